@@ -1,14 +1,13 @@
 /**
- * Produce (0): appends one batch for each partition. An error of one partition does not affect the others. The reply waits
- * until all batches are as safe as `acks` asks for. With acks=0 there is no reply, and an error closes the connection.
+ * Produce (0): appends one batch to each partition. An error in one partition does not affect the others. The response waits until all
+ * batches are as durable as `acks` requires. With acks=0 there is no response, and an error closes the connection.
  *
- * The batches are appended before the handler returns, so the connection's next Produce starts at once. Three kinds of batches have to
- * wait, and the connection's next requests with them, so that batches keep their order:
+ * The batches are appended before the handler returns, so the connection's next Produce starts immediately. In three cases a batch has to
+ * wait, and the connection's next requests wait with it to preserve batch order:
  *
- * - their partition is still being opened here, or compared with the object store (produce/coming-partitions.ts);
- * - they take long to decompress or compress, and are inspected in another thread (partition/leader/batch-inspector.ts);
- * - they may begin a transaction at their partition, and the transaction's coordinator has to agree
- *   (produce/transactional-batches.ts).
+ * - its partition is still being opened on this broker, or compared with the object store (produce/coming-partitions.ts);
+ * - it takes long to decompress or compress, and is inspected in a worker thread (partition/leader/batch-inspector.ts);
+ * - it may begin a transaction in its partition, which the transaction coordinator has to confirm (produce/transactional-batches.ts).
  */
 import { freeBuffer } from '@ottla/base'
 import type { TopicImage } from '@ottla/metadata'
@@ -53,23 +52,23 @@ type Request = RequestOf<typeof Produce>
 type Response = ResponseInputOf<typeof Produce>
 
 /**
- * In Kafka the producer's timeout applies to other replicas, so a topic with one replica needs none: kafka_ex sends 0 by
- * default. Here the sync takes time too, so a batch gets at least this much.
+ * The minimum produce timeout. In Kafka the producer's timeout covers only replication, so a topic with one replica needs none, and
+ * kafka_ex sends 0 by default. In Ottla the timeout also covers the fsync.
  */
 const TIMEOUT_MS_MIN = 1000
 
-/** One request until it is answered. */
+/** The state of one request until its response is sent. */
 interface Producing {
   readonly parts: Pick<BrokerParts, 'image' | 'partitions' | 'leaderTransactions'>
-  /** Null for a batch that has waited for its partition already. */
+  /** Null for a batch that has already waited for its partition. */
   readonly coming: ComingPartitions | null
   readonly context: RequestContext
   readonly request: Request
   readonly refusal: ReturnType<typeof refusalOfAll>
   readonly inspections: RequestInspections
-  /** Batches that the reply waits for. */
+  /** The batches that the response waits for. */
   readonly unsafe: UnsafeBatch[]
-  /** Resolves when the object store can keep up with diskless topics again; null if it does. */
+  /** Resolves when the object store has caught up with diskless topics; null if there is no backlog. */
   whenRoom: Promise<void> | null
 }
 
@@ -79,10 +78,10 @@ interface AskedBatch extends AskedPartition {
 
 type ReadyBatch = ProducedBatch & Pick<AppendRequest, 'inspection' | 'guard'>
 
-/** The row of a batch in the reply. If the batch has to wait first: a promise for the function that then appends it. */
+/** The response entry of a batch or, if the batch has to wait, a promise of the function that appends it. */
 type Produced = Row | Promise<() => Produced>
 
-/** A batch that has to wait, and its place in the reply. */
+/** A batch that has to wait, and its position in the response. */
 interface Postponed {
   readonly rows: Row[]
   readonly at: number
@@ -135,7 +134,7 @@ function produceBatch(producing: Producing, topic: TopicImage | ErrorName, asked
   if (arrival === null) {
     return isFound ? appendTo(producing, topic as TopicImage, partition, records) : failedRow(index, partition)
   }
-  // The connection uses the request's memory again as soon as the handler has returned.
+  // The connection reuses the request buffer as soon as the handler has returned.
   const kept = { ...asked, records: Buffer.from(records) }
   return arrival.then(() => () => {
     const topicNow = resolveTopic(producing.parts.image(), kept, kept.byId)
@@ -157,7 +156,7 @@ function appendTo(producing: Producing, topic: TopicImage, partition: Partition,
   const inspection = producing.inspections.inspect(batch, partition.leaderRole)
   if (inspection === null) return appendInTransaction(producing, partition, batch)
   if (!(inspection instanceof Promise)) return appendInTransaction(producing, partition, { ...batch, inspection })
-  // The batch does not wait for the other partitions of the request, so that all of them ask their coordinator together.
+  // The batch does not wait for the other partitions of the request, so that their checks with the coordinator are batched.
   const continued = inspection.then((inspected) => {
     const produced = appendInTransaction(producing, partition, inspected)
     freeBuffer(inspected.buffer)
@@ -168,7 +167,7 @@ function appendTo(producing: Producing, topic: TopicImage, partition: Partition,
   return continued
 }
 
-/** Asks the coordinator first if the batch may begin a transaction. */
+/** If the batch may begin a transaction, checks with the coordinator first. */
 function appendInTransaction(producing: Producing, partition: Partition, batch: ReadyBatch): Produced {
   const { parts, context, request } = producing
   if (!mayBeginTransaction(partition, batch)) return append(producing, partition, batch)
@@ -202,7 +201,7 @@ function append(producing: Producing, partition: Partition, batch: ReadyBatch): 
   return row
 }
 
-/** The row of a batch whose records go to the object store first. It is complete when the reply is sent. */
+/** The response entry of a batch whose records are uploaded to the object store first. It is filled in before the response is sent. */
 function rowWhenStored({ unsafe }: Producing, partition: Partition, stored: Promise<AppendResult>): Row {
   const row: Row = { index: partition.index, errorCode: 0, baseOffset: -1 }
   const whenSafe = stored.then((result) => {
@@ -213,7 +212,7 @@ function rowWhenStored({ unsafe }: Producing, partition: Partition, stored: Prom
   return row
 }
 
-/** In the order of the request. A partition that has come may still have to ask for the transaction. */
+/** Appends in request order. A partition that has become available may still need the check with the transaction coordinator. */
 async function appendPostponed({ unsafe }: Producing, postponed: readonly Postponed[]): Promise<void> {
   let handled = 0
   for (const { rows, at, batch } of postponed) {
@@ -226,19 +225,22 @@ async function appendPostponed({ unsafe }: Producing, postponed: readonly Postpo
   }
 }
 
-/** A batch may fail while the request waits for another one. The reply tells that afterwards, but an unhandled rejection ends the process. */
+/**
+ * A batch may fail while the request waits for another batch. The response reports the failure later, but an unhandled rejection would
+ * crash the process.
+ */
 function handleLater(): void {}
 
 function answer({ parts, context, request, unsafe }: Producing, reply: ProduceReply) {
   if (request.acks === 0) return closedOnError(reply)
   hintLeaders(parts, context, reply)
-  // The leader may have changed while the batches were waiting. Then this broker knows the new one.
+  // The leader may have changed while the batches were waiting, in which case this broker knows the new leader.
   return unsafe.length === 0 ? reply : replyWhenSafe(unsafe, reply, () => hintLeaders(parts, context, reply))
 }
 
-/** With acks=0 there is no error reply either: the connection is closed. */
+/** With acks=0 there is no error response either: the connection is closed. */
 function failedReply({ acks, topicData }: Request, { code, message }: Failure): Response {
-  if (acks === 0) throw new ConnectionCloseError(`a request with acks=0 failed: ${message}`)
+  if (acks === 0) throw new ConnectionCloseError(`a Produce request with acks=0 failed: ${message}`)
   const responses = topicData.map(({ name, topicId, partitionData }) => ({
     name,
     topicId,
@@ -260,8 +262,8 @@ interface Refusal {
 }
 
 /**
- * The checks of a request come in Kafka's order: authorization, existence of the partition, shape of the records, acks, internal topics.
- * Why all batches of the request are refused; null if they are not. One transactional batch makes the whole request transactional.
+ * Returns the error that rejects all batches of the request, or null. One transactional batch makes the whole request transactional. A
+ * request is validated in Kafka's order: authorization, existence of the partition, record format, acks, internal topics.
  */
 function refusalOfAll(context: RequestContext, { transactionalId, topicData }: Request): Refusal | null {
   let transactional = false
@@ -269,8 +271,8 @@ function refusalOfAll(context: RequestContext, { transactionalId, topicData }: R
   const producer = new RequestProducer()
   for (const { partitionData } of topicData) {
     for (const { records } of partitionData) {
-      // As in Kafka, null fails the whole request.
-      if (records === null) throw new Error('Produce without records')
+      // As in Kafka, null records fail the whole request.
+      if (records === null) throw new Error('Produce request has null records')
       if (!startsTransactional(records)) continue
       transactional = true
       hasOneProducer &&= producer.isSame(records, 0)
@@ -280,10 +282,10 @@ function refusalOfAll(context: RequestContext, { transactionalId, topicData }: R
   const mayWrite = transactionalId !== null && context.authorize('write', 'transactionalId', transactionalId)
   if (!mayWrite) return refuse('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
   if (hasOneProducer) return null
-  return refuse('INVALID_PRODUCER_ID_MAPPING', 'All transactional batches of a request come from one producer')
+  return refuse('INVALID_PRODUCER_ID_MAPPING', 'All transactional batches of a request must have the same producer id')
 }
 
-/** The one batch among the records. */
+/** Validates the records, which must consist of exactly one batch. */
 function checkBatch(
   { context, request }: { readonly context: RequestContext; readonly request: Request },
   topic: TopicImage,

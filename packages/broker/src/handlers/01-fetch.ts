@@ -1,12 +1,12 @@
 /**
- * Fetch (1): reads whole batches, from the one that contains the requested offset on. Replies at once if there are
- * `minBytes`, an error, or nothing to wait for. Otherwise it waits until a partition changes or `maxWaitMs` is over
+ * Fetch (1): reads whole batches, starting with the one that contains the requested offset. Responds immediately if `minBytes` are
+ * available, there is an error, or there is nothing to wait for. Otherwise it waits until a partition changes or `maxWaitMs` has elapsed
  * (fetch-operation.ts). Sessions are in fetch-sessions.ts.
  *
- * A follower fetches like a consumer, but also reads records that are not committed. Its fetch offset tells what it has
- * synced. While its fetch waits, a second request can add partitions to it.
+ * A follower fetches like a consumer, but also reads uncommitted records. Its fetch offset reports what it has fsynced. While its fetch is
+ * waiting, a second request can add partitions to it.
  *
- * Difference from Kafka: batches are never cut, so no reply ends with a partial batch.
+ * Unlike Kafka, Ottla never ends a response with a partial batch.
  */
 
 import { errorCode, type RequestOf, ZERO_UUID } from '@ottla/protocol'
@@ -24,13 +24,13 @@ import { type Failure, neverLogged, type ServedApi, serve } from './request/serv
 
 type Request = RequestOf<typeof Fetch>
 
-/** From this version on a reply has an error for the whole request. */
+/** The first version whose response has a top-level error code. */
 const REQUEST_ERROR_FROM = 7
 
-/** From this version on topics are named by id. */
+/** The first version that identifies topics by id. */
 const TOPIC_IDS_FROM = 13
 
-/** From this version on a consumer may read from followers, and a reply may name a nearer replica (KIP-392). */
+/** The first version in which a consumer may fetch from followers, and a response may name a preferred read replica (KIP-392). */
 const FOLLOWER_READS_FROM = 11
 const MARK_MAX = BigInt(Number.MAX_SAFE_INTEGER)
 
@@ -70,12 +70,12 @@ export function fetch(
   return { ...serve(Fetch, handle, failedReply, neverLogged), bytesQuota }
 }
 
-/** One reply must not use up more than the consumer's quota allows for the time that it measures. */
+/** One response must not exceed what the consumer's quota allows within the quota window. */
 function burstOf({ quotas }: Pick<BrokerParts, 'quotas'>, { principal, clientId }: RequestContext): number {
   return quotas.count === 0 ? Infinity : quotas.burstOf('consumer_byte_rate', { user: userOf(principal), clientId })
 }
 
-/** Null for a consumer. Below version 15 a follower does not send its broker epoch, so any epoch is accepted. */
+/** Returns null for a consumer. Below version 15, a follower does not send its broker epoch, so any epoch is accepted. */
 function followerOf({ replicaId, replicaState }: Request): FetchRequest['follower'] {
   if (replicaState.replicaId >= 0) return { replicaId: replicaState.replicaId, brokerEpoch: replicaState.replicaEpoch }
   return replicaId >= 0 ? { replicaId, brokerEpoch: -1 } : null
@@ -96,8 +96,7 @@ function sessionRequest(context: RequestContext, request: Request): FetchSession
         logStartOffset: asked.logStartOffset,
         cleanOffset: asked.cleanOffset,
         firstOpenOffset: asked.firstOpenOffset,
-        // Long.MAX means that the version is below 18, or that the follower does not want the high watermark at once
-        // (KIP-1166).
+        // Long.MAX means that the version is below 18, or that the follower does not want high watermark updates immediately (KIP-1166).
         knownHighWatermark: asked.highWatermark > MARK_MAX ? -1 : Number(asked.highWatermark),
       })
     }
@@ -106,7 +105,7 @@ function sessionRequest(context: RequestContext, request: Request): FetchSession
     sessionId: request.sessionId,
     sessionEpoch: request.sessionEpoch,
     usesTopicIds: context.apiVersion >= TOPIC_IDS_FROM,
-    // Any client can say so, and the session of a follower may end those of consumers.
+    // Authorization is required because any client can claim to be a follower, and a follower's session may evict consumers' sessions.
     isFollower: followerOf(request) !== null && context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME),
     partitions,
     forgotten: request.forgottenTopicsData.flatMap(({ topic, topicId, partitions }) =>

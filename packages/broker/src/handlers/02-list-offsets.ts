@@ -1,7 +1,7 @@
 /**
- * ListOffsets (2): offsets by time. Special timestamps, with their first version:
+ * ListOffsets (2): looks up offsets by timestamp. The special timestamps, with the first version that supports each:
  *
- * | timestamp | version | finds                                                                          |
+ * | timestamp | version | returns                                                                        |
  * | --------- | ------- | ------------------------------------------------------------------------------ |
  * | −1        | 0       | the latest offset                                                              |
  * | −2        | 0       | the earliest offset                                                            |
@@ -10,11 +10,11 @@
  * | −5        | 9       | the latest offset in tiered storage; nothing without it                        |
  * | −6        | 11      | the earliest offset that is not in tiered storage; nothing without it          |
  *
- * A new leader does not know at first how much is committed. Until its high watermark has reached the start of its epoch,
- * requests for the end of the log, or beyond the high watermark, get OFFSET_NOT_AVAILABLE (KIP-207). Otherwise a consumer
- * could see the end of the log move back. The same holds until the leader of a tiered partition has compared its log with the object store.
+ * A new leader does not initially know how much of its log is committed. Until its high watermark has reached the start of its epoch,
+ * requests for the end of the log, or beyond the high watermark, fail with OFFSET_NOT_AVAILABLE (KIP-207). Otherwise a consumer could see
+ * the end offset move backwards. The same applies until the leader of a tiered partition has compared its log with the object store.
  *
- * A search by time reads the log. The searches of one request run one after the other.
+ * A lookup by timestamp reads the log. The lookups of one request run sequentially.
  */
 
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -37,7 +37,7 @@ const MAX_TIMESTAMP = -3
 const EARLIEST_LOCAL = -4
 const LATEST_TIERED = -5
 const EARLIEST_PENDING_UPLOAD = -6
-/** The first version that knows each special timestamp. */
+/** The first version that supports each special timestamp. */
 const KNOWN_FROM: ReadonlyMap<number, number> = new Map([
   [LATEST, 0],
   [EARLIEST, 0],
@@ -46,11 +46,11 @@ const KNOWN_FROM: ReadonlyMap<number, number> = new Map([
   [LATEST_TIERED, 9],
   [EARLIEST_PENDING_UPLOAD, 11],
 ])
-/** Timestamps for which a broker without tiered storage finds nothing. */
+/** Timestamps that return no offset on a broker without tiered storage. */
 const FOUND_NOWHERE: ReadonlySet<number> = new Set([LATEST_TIERED, EARLIEST_PENDING_UPLOAD])
 const LEADER_EPOCH_FROM = 4
 const NOT_AVAILABLE_FROM = 5
-/** The replica id of tools that may ask any replica, leader or not. */
+/** The replica id with which debugging tools may query any replica, not only the leader. */
 const DEBUG_REPLICA = -2
 const CONSUMER = -1
 
@@ -90,7 +90,7 @@ async function listAll(parts: Parts, context: RequestContext, request: Request):
   return { topics }
 }
 
-/** Partitions that the request names more than once, in one entry of their topic or in several. */
+/** The partitions that occur more than once in the request, within one topic entry or across several. */
 function askedTwice({ topics }: Request): ReadonlySet<string> {
   const seen = new Set<string>()
   const twice = new Set<string>()
@@ -132,9 +132,9 @@ async function listOne(
   if (epochError) return epochError
   if (!partition.isLeader && request.replicaId !== DEBUG_REPLICA) return 'NOT_LEADER_OR_FOLLOWER'
   if (partition.isOffline) return 'KAFKA_STORAGE_ERROR'
-  // This replica was elected while it truncates its log. It will know the offsets in a moment.
+  // This replica was elected while truncating its log. Its offsets will be available shortly.
   if (!partition.log.isUsable) return 'NOT_LEADER_OR_FOLLOWER'
-  // A follower learns its tiered start from a leader, and the controller needs its answer to elect one.
+  // A follower learns its tiered start offset from a leader, and the controller needs the follower's response to elect a leader.
   if (partition.isLeader && partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const bound = boundOf(partition, request)
   const isLagging =
@@ -148,7 +148,7 @@ async function listOne(
   }
 }
 
-/** The end of what the client may see: committed records for consumers, all records for replicas. */
+/** The end offset visible to the client: that of committed records for consumers, and of all records for replicas. */
 function boundOf(partition: Partition, { replicaId, isolationLevel }: Request): number {
   if (replicaId !== CONSUMER) return partition.logEndOffset
   return isolationLevel === 1 ? partition.lastStableOffset : partition.highWatermark
@@ -158,7 +158,7 @@ async function find(partition: Partition, timestamp: number, bound: number): Pro
   const { log } = partition
   switch (timestamp) {
     case LATEST: {
-      // From a follower this tells which replica has the newest records (replica-log-questions.ts).
+      // In a follower's response, the epoch shows which replica has the newest records (replica-log-questions.ts).
       const leaderEpoch = partition.isLeader ? partition.leaderEpoch : partition.lastRecordEpoch
       return { offset: bound, timestamp: -1, leaderEpoch }
     }

@@ -145,13 +145,17 @@ test('the log tells why a topic cannot be created, once a minute however often c
   await askFor('orders', 'bills')
   const told = () => logger.lines.map(({ level, message }) => `${level} ${message}`)
   assert.equal(told().length, 2)
-  assert.match(told()[0]!, /^warn Cannot create topic "orders" .*INVALID_REPLICATION_FACTOR: .*3/)
+  assert.match(told()[0]!, /^warn Failed to auto-create topic "orders": INVALID_REPLICATION_FACTOR: .*3/)
   assert.match(told()[1]!, /"bills"/)
   await broker.timers.run(60_000)
   await askFor('orders')
   assert.equal(told().length, 3)
   await askFor('x', 'y', 'z')
-  assert.deepEqual([told().length, logger.lines[3]!.fields], [4, { others: 2 }], 'one line for a request')
+  assert.deepEqual(
+    [told().length, logger.lines[3]!.fields],
+    [4, { event: 'topic.auto-creation-failed', others: 2 }],
+    'one line for a request',
+  )
 })
 
 test('internal topics are created with settings of their own', async () => {

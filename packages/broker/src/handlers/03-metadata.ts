@@ -1,14 +1,15 @@
 /**
- * Metadata (3): brokers, topics, partitions and their leaders; of all topics, or of topics by name or id.
+ * Metadata (3): returns brokers, topics, partitions and their leaders, either for all topics or for topics given by name or id.
  *
- * A missing topic is created if the client, the broker's settings and the permissions allow it. Kafka answers
- * UNKNOWN_TOPIC_OR_PARTITION at first, and the client retries. Here the reply waits the few milliseconds until the topic
- * exists. If the creation fails, the answer is Kafka's: UNKNOWN_TOPIC_OR_PARTITION, or INVALID_TOPIC_EXCEPTION for an
- * invalid name. The topic counts for the client's quota for changes, and is not created beyond it.
+ * A missing topic is auto-created if the request, the broker's settings and the ACLs allow it. Kafka first returns
+ * UNKNOWN_TOPIC_OR_PARTITION, and the client retries. Ottla delays the response by the few milliseconds until the topic exists. If the
+ * creation fails, the error is Kafka's: UNKNOWN_TOPIC_OR_PARTITION, or INVALID_TOPIC_EXCEPTION for an invalid name. The creation is charged
+ * to the client's controller mutation quota, and is skipped if that quota is exceeded.
  *
- * The first request for a deleted topic is answered as by Kafka, so that the program that deleted the topic sees that it is gone.
+ * The first request for a deleted topic receives the same response as from Kafka, so that the application that deleted the topic sees that
+ * it is gone.
  *
- * The controller id in the reply is this broker's, unless it is fenced: every broker accepts admin requests.
+ * The controller id in the response is this broker's own id unless the broker is fenced, because every broker accepts admin requests.
  */
 
 import { deferred } from '@ottla/base'
@@ -47,17 +48,17 @@ type Response = ResponseInputOf<typeof Metadata>
 type TopicReply = NonNullable<Response['topics']>[number]
 type PartitionReply = NonNullable<TopicReply['partitions']>[number]
 
-/** The connection's next requests, also Produce and Fetch, wait for this reply. */
+/** The maximum wait for auto-creation. The connection's next requests, including Produce and Fetch, wait for this response. */
 const CREATE_MS_MAX = 1000
-/** Brokers take some time for each new topic, and serve others between these. */
+/** Topics are created in groups of this size, because each takes time and brokers serve other requests between the groups. */
 const CREATED_AT_ONCE_MAX = 100
 /**
- * Time between two log lines for the same topic that cannot be created, and the number of topics that are remembered for
- * this.
+ * The minimum interval between two log lines for the same topic that cannot be created, and the maximum number of topics tracked for this
+ * purpose.
  */
 const TELL_AGAIN_MS = 60_000
 const TOLD_MAX = 1000
-/** From this version on requests can name topics by id, and replies can have a null name. */
+/** The first version in which requests can identify topics by id, and responses can have a null name. */
 const IDS_SINCE = 12
 
 type Parts = Pick<BrokerParts, 'brokerId' | 'config' | 'image' | 'controllerAs' | 'timers' | 'clock' | 'logger'> & {
@@ -72,7 +73,10 @@ export function metadata(parts: Parts): ServedApi<typeof Metadata> {
     const wanted = request.topics
     if (wanted === null || (context.apiVersion === 0 && wanted.length === 0)) return reply(all(parts, context, request))
     if (context.apiVersion < IDS_SINCE && wanted.some(({ name, topicId }) => name === null || topicId !== ZERO_UUID)) {
-      throw new ProtocolError('INVALID_REQUEST', `Topics have names and no ids before version ${IDS_SINCE}`)
+      throw new ProtocolError(
+        'INVALID_REQUEST',
+        `Before version ${IDS_SINCE}, topics must be identified by name, not by id`,
+      )
     }
     const ids = wanted.map(({ topicId }) => topicId).filter((id) => id !== ZERO_UUID)
     if (ids.length > 0) return reply([...new Set(ids)].map((id) => byId(parts, context, { request, id })))
@@ -118,7 +122,7 @@ function byName(parts: Parts, context: RequestContext, asked: Asked & { name: st
   if (topicNameProblem(name) !== null) return { ...failed('INVALID_TOPIC_EXCEPTION', { name }), ...operations }
   const isRefused = mayCreate(parts, request) && !isAllowedToCreate(context, name)
   if (isRefused) return failed('TOPIC_AUTHORIZATION_FAILED', { name })
-  // Kafka also says for a missing topic whether it would be internal.
+  // As in Kafka, the response for a missing topic also indicates whether it would be internal.
   return { ...failed('UNKNOWN_TOPIC_OR_PARTITION', { name }), isInternal: isInternalTopic(name), ...operations }
 }
 
@@ -157,8 +161,8 @@ class MissingTopics {
   }
 
   /**
-   * Resolves when the topics exist, when their creation has failed, or after CREATE_MS_MAX. The caller then looks which
-   * topics exist. One of them may also have been created by another client.
+   * Resolves when the topics exist, when their creation has failed, or after CREATE_MS_MAX. The caller then checks which topics exist;
+   * another client may also have created one of them.
    */
   async create(names: readonly string[], context: RequestContext): Promise<void> {
     const fresh = names.filter((name) => !this.#underWay.has(name))
@@ -173,7 +177,7 @@ class MissingTopics {
     timer.cancel()
   }
 
-  /** For a client that does not wait for the topics. If the creation fails, the next request for them tries it again. */
+  /** Starts the creation for a client that does not wait for it. If it fails, the next request for the topics retries it. */
   start(names: readonly string[], context: RequestContext): void {
     this.create(names, context).catch(() => undefined)
   }
@@ -199,17 +203,17 @@ class MissingTopics {
   }
 
   /**
-   * The client sees only that the topics do not exist, and asks again several times a second. It may ask for thousands, so one line
-   * counts them.
+   * Logs the cause, because the client sees only that the topics do not exist, and retries several times per second. It may request
+   * thousands of topics, so one line summarizes them.
    */
   #tell(refused: readonly Refused[]): void {
     const [first, ...others] = refused.filter(({ name, refusal }) => this.#isNews(name, refusal))
     if (first === undefined) return
     const { error, message } = first.refusal
-    this.#parts.logger.warn(
-      `Cannot create topic "${first.name}" for a client that asks for it: ${error}: ${message}`,
-      others.length === 0 ? {} : { others: others.length },
-    )
+    this.#parts.logger.warn(`Failed to auto-create topic "${first.name}": ${error}: ${message}`, {
+      event: 'topic.auto-creation-failed',
+      ...(others.length === 0 ? {} : { others: others.length }),
+    })
   }
 
   #isNews(name: string, { error }: ProtocolError): boolean {
@@ -251,7 +255,7 @@ function topicOperations(context: RequestContext, request: Request, name: string
 
 function describePartition(image: MetadataImage, context: RequestContext, partition: SeenPartition): PartitionReply {
   const { listener, apiVersion } = context
-  // Version 0 leaves out dead replicas: the first clients failed if a replica was not among the listed brokers.
+  // Version 0 omits offline replicas, because early clients failed if a replica was not among the listed brokers.
   const shown = (ids: readonly number[]) => (apiVersion === 0 ? ids.filter((id) => isOnline(image, id, listener)) : ids)
   const error = partitionError(image, context, partition)
   return {

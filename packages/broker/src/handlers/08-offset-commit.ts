@@ -1,6 +1,6 @@
 /**
- * OffsetCommit (8): stores offsets of a group. An error of one partition does not affect the others. An error of the group
- * applies to all partitions that were not refused before.
+ * OffsetCommit (8): stores the offsets of a group. An error in one partition does not affect the others. A group-level error applies to all
+ * partitions that were not already rejected.
  */
 
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -15,7 +15,7 @@ type Request = RequestOf<typeof OffsetCommit>
 type Response = ResponseInputOf<typeof OffsetCommit>
 type AskedTopic = Request['topics'][number]
 
-/** From this version on topics are named by id. */
+/** The first version that identifies topics by id. */
 const IDS_FROM = 10
 
 export function offsetCommit(parts: Pick<BrokerParts, 'groups' | 'image'>): ServedApi<typeof OffsetCommit> {

@@ -1,6 +1,6 @@
 /**
- * OffsetFetch (9): committed offsets of one group up to version 7, and of several groups from version 8 on, each with its
- * own error. Neither the group nor the partitions need to exist: the answer is offset −1 without an error.
+ * OffsetFetch (9): returns the committed offsets of one group or, from version 8, of several groups, each with its own error. If the group
+ * or a partition does not exist, the response has offset −1 and no error.
  */
 
 import { type MetadataImage, ZERO_UUID } from '@ottla/metadata'
@@ -25,7 +25,7 @@ type AskedTopic = NonNullable<AskedGroup['topics']>[number]
 type GroupReply = NonNullable<Response['groups']>[number]
 type TopicReply = GroupReply['topics'][number]
 
-/** The first versions with an error for the whole group, with several groups, and with topic ids. */
+/** The first versions with a group-level error, with several groups, and with topic ids. */
 const GROUP_ERROR_FROM = 2
 const BATCHES_FROM = 8
 const IDS_FROM = 10
@@ -54,7 +54,7 @@ function shaped({ apiVersion }: Versioned, groups: GroupReply[]): Response {
   return { topics: topics.map(({ name, partitions }) => ({ name: name ?? '', partitions })), errorCode: code ?? 0 }
 }
 
-/** The same error for everything in the request. */
+/** Returns the same error for everything in the request. */
 function failedReply(request: Request, { code, version }: Failure): Response {
   const context = { apiVersion: version }
   return shaped(
@@ -80,13 +80,13 @@ async function fetchGroup(
     return await fetch(parts, context, { request, group })
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error
-    // As in Kafka: older Java consumers know only NOT_COORDINATOR here, and stop at the other error.
+    // As in Kafka: older Java consumers handle only NOT_COORDINATOR here, and treat the other error as fatal.
     const told = error.error === 'COORDINATOR_NOT_AVAILABLE' ? 'NOT_COORDINATOR' : error.error
     return groupError(context, group, told)
   }
 }
 
-/** Topics that the client may not describe are left out, as if the group had no offsets for them. */
+/** Topics that the client may not describe are omitted, as if the group had no offsets for them. */
 async function fetchAll(
   { groups, image }: Pick<BrokerParts, 'groups' | 'image'>,
   context: RequestContext,
@@ -122,10 +122,7 @@ async function fetchNamed(
   }
 }
 
-/**
- * Adds the name to a topic that is named by id, and the id to one that is named by name, because a deleted topic may have
- * had the same name.
- */
+/** Resolves the name of a topic given by id, and the id of a topic given by name, because a deleted topic may have had the same name. */
 function checkTopic(
   image: MetadataImage,
   context: RequestContext,
@@ -140,7 +137,7 @@ function checkTopic(
   return { topic: { ...asked, name, topicId }, error: isVisible ? null : 'TOPIC_AUTHORIZATION_FAILED' }
 }
 
-/** Below version 2 a reply has errors only for partitions. */
+/** Below version 2, a response has only partition-level errors. */
 function groupError({ apiVersion }: Versioned, { groupId, topics }: AskedGroup, error: ErrorName): GroupReply {
   if (apiVersion >= GROUP_ERROR_FROM) return { groupId, topics: [], errorCode: errorCode(error) }
   return { groupId, topics: (topics ?? []).map((topic) => topicError(topic, error)), errorCode: errorCode(error) }

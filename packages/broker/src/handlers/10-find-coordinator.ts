@@ -1,8 +1,7 @@
 /**
- * FindCoordinator (10): finds the coordinators of groups, transactional ids and share partitions. Every broker can answer:
- * the coordinator is the leader of the partition to which the key belongs. While the internal topic is being created, Kafka
- * answers COORDINATOR_NOT_AVAILABLE; here the answer waits for the topic.
- * Only brokers ask for the coordinators of share partitions.
+ * FindCoordinator (10): finds the coordinators of groups, transactional ids and share-partitions. Any broker can respond, because the
+ * coordinator is the leader of the partition that the key maps to. While the internal topic is being created, Kafka returns
+ * COORDINATOR_NOT_AVAILABLE; Ottla waits for the topic. Only brokers request the coordinators of share-partitions.
  */
 
 import { endpointOf, type MetadataImage, type PartitionImage } from '@ottla/metadata'
@@ -96,7 +95,7 @@ function failedReply({ coordinatorKeys }: Request, { code, message, version }: F
   return version >= BATCHES_FROM ? { coordinators: coordinatorKeys.map((key) => ({ key, ...unknown })) } : unknown
 }
 
-/** Whether the reply has an error worth logging. A coordinator that is not available yet is normal. */
+/** Whether the response has an error worth logging. A coordinator that is not available yet is normal. */
 function hasRefusedForGood(reply: Response): boolean {
   const errors = [reply.errorCode ?? 0, ...(reply.coordinators ?? []).map(({ errorCode }) => errorCode)]
   return errors.some((code) => code !== 0 && code !== errorCode('COORDINATOR_NOT_AVAILABLE'))

@@ -1,4 +1,4 @@
-/** DescribeMirrors (10000), of Ottla: how far the mirror partitions that this broker leads are. */
+/** DescribeMirrors (10000), an Ottla extension: returns the progress of the mirror partitions that this broker leads. */
 
 import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeMirrors } from '@ottla/protocol/apis/10000-describe-mirrors.ts'

@@ -1,4 +1,4 @@
-/** DescribeShareRecords (10001), of Ottla: which records a share group has in flight in the partitions that this broker leads. */
+/** DescribeShareRecords (10001), an Ottla extension: returns a share group's in-flight records in the partitions that this broker leads. */
 
 import { errorCode } from '@ottla/protocol'
 import { DescribeShareRecords } from '@ottla/protocol/apis/10001-describe-share-records.ts'

@@ -1,4 +1,4 @@
-/** DescribeRemoteLogs (10002), of Ottla: what the object store has of the tiered partitions that this broker leads. */
+/** DescribeRemoteLogs (10002), an Ottla extension: describes the remote logs of the tiered partitions that this broker leads. */
 
 import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-logs.ts'
@@ -16,7 +16,7 @@ const STORELESS =
 
 export function describeRemoteLogs(parts: Pick<BrokerParts, 'partitions'>): ServedApi<typeof DescribeRemoteLogs> {
   const handle: Handler<Request, Response> = (context, { topic }) => {
-    // As for the sizes of log directories.
+    // Requires the same permission as DescribeLogDirs.
     if (!context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)) {
       return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), partitions: [] }
     }

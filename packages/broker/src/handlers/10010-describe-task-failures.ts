@@ -1,4 +1,4 @@
-/** DescribeTaskFailures (10010), of Ottla: the background tasks of this broker that are failing. */
+/** DescribeTaskFailures (10010), an Ottla extension: lists this broker's failing background tasks. */
 
 import { errorCode } from '@ottla/protocol'
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'

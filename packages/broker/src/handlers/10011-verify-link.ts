@@ -1,4 +1,4 @@
-/** VerifyLink (10011), of Ottla: compares this cluster with the source of a link. `link/comparison.ts` does the work. */
+/** VerifyLink (10011), an Ottla extension: compares this cluster with the source of a link, using `link/comparison.ts`. */
 
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
@@ -12,7 +12,7 @@ type Response = ResponseInputOf<typeof VerifyLink>
 
 export function verifyLink(parts: Pick<BrokerParts, 'verifyLink'>): ServedApi<typeof VerifyLink> {
   const handle: Handler<Request, Response> = async (context, request) => {
-    // The response names topics, groups, ACLs and quotas of both clusters.
+    // The response reveals topics, groups, ACLs and quotas of both clusters.
     const operations = ['describe', 'describeConfigs'] as const
     if (!operations.every((operation) => context.authorize(operation, 'cluster', CLUSTER_RESOURCE_NAME))) {
       return failed(new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))

@@ -1,5 +1,5 @@
 /**
- * JoinGroup (11): joins a classic group and takes part in its rebalance. The reply comes by the ticket when all members have
+ * JoinGroup (11): joins a classic group and takes part in its rebalance. The response is sent through the ticket when all members have
  * joined, which may take minutes: see `announceGeneration` in coordinator/group/classic/rebalance.ts.
  */
 
@@ -24,7 +24,7 @@ export function joinGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
       const caller = callerOf(context)
       return groups.ask(groupId, (machine, ticket, nowMs) => machine.join({ request, caller, ticket }, nowMs))
     },
-    // The reply to a request that is refused here, or fails in the coordinator.
+    // The response to a request that is rejected here or fails in the coordinator.
     ({ memberId }, { code, version }) => joinRefusal(version, errorName(code), memberId),
     neverLogged,
   )

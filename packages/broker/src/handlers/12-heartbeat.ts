@@ -1,6 +1,6 @@
 /**
- * Heartbeat (12): keeps a member in a classic group, and tells it about a rebalance. While the group is being loaded the
- * answer is no error, because an error would make the member join again without need.
+ * Heartbeat (12): renews a member's session in a classic group, and notifies the member of a rebalance. While the group is being loaded,
+ * the response has no error, because an error would make the member rejoin needlessly.
  */
 
 import { errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'

@@ -1,4 +1,4 @@
-/** LeaveGroup (13): removes one member, or from version 3 on several, each with its own error. */
+/** LeaveGroup (13): removes one member or, from version 3, several members, each with its own error. */
 import { LeaveGroup } from '@ottla/protocol/apis/13-leave-group.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { callerOf, memberRefusal, refuse } from './request/group-requests.ts'

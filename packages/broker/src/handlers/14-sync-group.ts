@@ -1,4 +1,4 @@
-/** SyncGroup (14): takes the assignment from the group's leader, and then answers the ticket of each member with its own part. */
+/** SyncGroup (14): receives the assignment from the group leader, and then returns each member's own part to it. */
 
 import { errorName } from '@ottla/protocol'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
@@ -14,7 +14,7 @@ export function syncGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
     SyncGroup,
     (context, request) => {
       const { groupId, protocolType, protocolName } = request
-      // In Kafka's order: the protocol before the rights.
+      // As in Kafka, the protocol is validated before authorization.
       const lacksProtocol = protocolType === null || protocolName === null
       if (lacksProtocol && context.apiVersion >= VERSION_WITH_PROTOCOL) {
         return refuse('INCONSISTENT_GROUP_PROTOCOL')

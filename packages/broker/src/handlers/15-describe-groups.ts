@@ -1,4 +1,4 @@
-/** DescribeGroups (15): groups of the classic protocol with their members. */
+/** DescribeGroups (15): describes classic groups and their members. */
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
@@ -12,7 +12,7 @@ type Request = RequestOf<typeof DescribeGroups>
 type Response = ResponseInputOf<typeof DescribeGroups>
 type DescribedGroup = Response['groups'][number]
 
-/** From this version on errors have a message. */
+/** The first version with error messages. */
 const MESSAGE_FROM = 6
 
 export function describeGroups(parts: Pick<BrokerParts, 'groups'>): ServedApi<typeof DescribeGroups> {

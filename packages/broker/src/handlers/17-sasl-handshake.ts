@@ -1,6 +1,6 @@
 /**
- * SaslHandshake (17): here only for clients that are logged in already, or whose listener has no SASL. network/sasl-authenticator.ts answers all
- * others.
+ * SaslHandshake (17): this handler sees only clients that are already authenticated, or whose listener does not use SASL.
+ * network/sasl-authenticator.ts handles all others.
  */
 
 import { ProtocolError } from '@ottla/protocol'
@@ -11,7 +11,10 @@ export function saslHandshake(): ServedApi<typeof SaslHandshake> {
   return serve(
     SaslHandshake,
     () => {
-      throw new ProtocolError('ILLEGAL_SASL_STATE', 'This connection needs no login now')
+      throw new ProtocolError(
+        'ILLEGAL_SASL_STATE',
+        'This connection is already authenticated, or its listener does not use SASL',
+      )
     },
     (_, { code }) => ({ errorCode: code, mechanisms: [] }),
   )

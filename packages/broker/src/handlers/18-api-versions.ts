@@ -1,8 +1,8 @@
 /**
- * ApiVersions (18): the APIs and versions that this broker serves, taken from the tables of the served APIs.
+ * ApiVersions (18): lists the APIs and versions that this broker supports, taken from the tables of the served APIs.
  *
- * An unknown version of this request is answered in version 0, with UNSUPPORTED_VERSION and the range of this API alone
- * (KIP-511). `handlers/dispatch/dispatcher` does so before it parses anything else.
+ * An unknown version of this request receives a version 0 response with UNSUPPORTED_VERSION and the version range of this API only
+ * (KIP-511). `handlers/dispatch/dispatcher` sends that response before it parses anything else.
  */
 
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf, type VersionRange } from '@ottla/protocol'
@@ -16,19 +16,19 @@ type Request = RequestOf<typeof ApiVersions>
 type Response = ResponseInputOf<typeof ApiVersions>
 type Versions = Pick<ServedApi, 'api' | 'versions'>
 
-/** Kafka's pattern for the software's name and version. */
+/** Kafka's pattern for the client software name and version. */
 const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/
 /** Before version 4 a feature whose lowest level is 0 cannot be sent (KIP-584). */
 const ZERO_LEVELS_FROM = 4
 const API_VERSIONS_KEY = 18
-/** What a client sends that does not know the node behind the address (KIP-1242). */
+/** Sent by a client that does not know which node is at the address (KIP-1242). */
 const NO_NODE = -1
-/** The APIs of Ottla have higher keys than those that Kafka may have one day. */
+/** Ottla's own APIs have keys above this value, well beyond any that Kafka may assign. */
 const KAFKA_KEY_MAX = 9_999
 const OWN_CLIENT = 'ottla-client'
 /**
- * librdkafka before 1.9 does not produce to a broker that does not list Produce 0. So the versions 0 to 2 are listed, but
- * refused.
+ * librdkafka before 1.9 does not produce to a broker that does not advertise Produce version 0, so versions 0 to 2 are advertised but
+ * rejected.
  */
 const PRODUCE_KEY = 0
 const PRODUCE_ADVERTISED_FROM = 0
@@ -64,7 +64,7 @@ export function apiVersions(
       knowsCaller: caller !== null,
     }
   }
-  // Brokers ask this too, before anything tells them from clients.
+  // Exempt from quotas, because brokers also send this request before they can be distinguished from clients.
   return { ...serve(ApiVersions, handle, (_, { code }) => ({ errorCode: code, apiKeys: [] })), bytesQuota: () => null }
 }
 
@@ -78,7 +78,7 @@ function addressMistake(
   return clusterId === image().clusterId && nodeId === brokerId ? null : 'REBOOTSTRAP_REQUIRED'
 }
 
-/** Leaves out the APIs that only brokers use, and Ottla's own ones for other clients. */
+/** Omits inter-broker APIs, and omits Ottla's own APIs unless the client is Ottla's. */
 function advertised(served: readonly Versions[], software: string): Response['apiKeys'] {
   const keyMax = software === OWN_CLIENT ? Number.POSITIVE_INFINITY : KAFKA_KEY_MAX
   const forClients = served.filter(({ api }) => api.listeners.includes('broker') && api.key <= keyMax)

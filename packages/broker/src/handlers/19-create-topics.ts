@@ -1,6 +1,6 @@
 /**
- * CreateTopics (19): answers for each topic, once it can be used on this broker; Kafka answers a little earlier. The
- * controller checks names, settings and placement. The checks here need the request or the client.
+ * CreateTopics (19): responds once each topic is usable on this broker; Kafka responds slightly earlier. The controller validates names,
+ * settings and placement. This file has the checks that depend on the request or the client.
  */
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -20,9 +20,9 @@ type Request = RequestOf<typeof CreateTopics>
 type Response = ResponseInputOf<typeof CreateTopics>
 type TopicReply = NonNullable<Response['topics']>[number]
 
-/** The log of Kafka's own metadata. This name cannot be used for a topic here either. */
+/** The name of Kafka's own metadata log, which is reserved in Ottla too. */
 const CLUSTER_METADATA_TOPIC = '__cluster_metadata'
-/** From this version on a client beyond its quota for changes is refused. */
+/** The first version in which a client that exceeds its controller mutation quota is rejected. */
 const STRICT_SINCE = 6
 
 export function createTopics(

@@ -1,7 +1,6 @@
 /**
- * DeleteTopics (20): by name, and from version 6 on also by id. Internal topics can be deleted. Answers when the topics are
- * gone from this broker's metadata; their files are removed later. The reply keeps the order of the request, which Kafka's
- * does not.
+ * DeleteTopics (20): deletes topics by name or, from version 6, by id. Internal topics can be deleted. Responds when the topics are gone
+ * from this broker's metadata; their files are removed later. Unlike Kafka's, the response preserves the order of the request.
  */
 
 import { type MetadataImage, type TopicImage, type Uuid, ZERO_UUID } from '@ottla/metadata'
@@ -19,10 +18,10 @@ type Request = RequestOf<typeof DeleteTopics>
 type Response = ResponseInputOf<typeof DeleteTopics>
 type Parts = Pick<BrokerParts, 'controllerAs' | 'config' | 'image' | 'newestImage'>
 
-/** From this version on a client beyond its quota for changes is refused. */
+/** The first version in which a client that exceeds its controller mutation quota is rejected. */
 const STRICT_SINCE = 5
 
-/** A client may name thousands of topics, and the stack of an error takes longer than everything else for a topic. */
+/** A request may list thousands of topics, and capturing an error's stack trace costs more than all other work per topic. */
 const DENIED = errorWithoutStack('TOPIC_AUTHORIZATION_FAILED')
 const MISSING = errorWithoutStack('UNKNOWN_TOPIC_OR_PARTITION')
 
@@ -32,7 +31,7 @@ interface Target {
 }
 
 interface Verdict {
-  /** How the reply names the topic. */
+  /** How the response identifies the topic. */
   readonly shown: Target
   readonly outcome: TopicImage | ProtocolError
 }
@@ -71,9 +70,7 @@ function deletionDisabled({ apiVersion }: RequestContext): ProtocolError {
     : new ProtocolError('INVALID_REQUEST', 'Topic deletion is disabled.')
 }
 
-/**
- * A missing topic may have been created through another broker a moment ago, so it is looked up again in the newest image.
- */
+/** A missing topic may just have been created through another broker, so it is looked up again in the latest image. */
 async function judgeOnNewest(parts: Parts, context: RequestContext, targets: readonly Target[]): Promise<Verdict[]> {
   const verdicts = judge(parts.image(), context, targets)
   return verdicts.some(isUnknown) ? judge(await parts.newestImage(), context, targets) : verdicts
@@ -84,7 +81,7 @@ function isUnknown({ outcome }: Verdict): boolean {
   return outcome.error === 'UNKNOWN_TOPIC_OR_PARTITION' || outcome.error === 'UNKNOWN_TOPIC_ID'
 }
 
-/** Returns one result for each topic, even if the request names it more than once. */
+/** Returns one result per topic, even if the request lists the topic more than once. */
 function judge(image: MetadataImage, context: RequestContext, targets: readonly Target[]): Verdict[] {
   const groups = Map.groupBy(targets, (target) => identity(image, target))
   return [...groups.values()].flatMap((same): Verdict[] => {
@@ -100,7 +97,7 @@ function judge(image: MetadataImage, context: RequestContext, targets: readonly 
   })
 }
 
-/** A client that names a topic both by name and by id learns from the error for that which name the id has. */
+/** If a request lists a topic both by name and by id, the duplicate error would reveal the name that belongs to the id. */
 function mustHideName(image: MetadataImage, context: RequestContext, same: readonly Target[]): boolean {
   const names = new Set(same.map(({ name }) => name))
   const topic = image.topicsById.get(same.find(({ name }) => name === null)?.topicId ?? ZERO_UUID)
@@ -130,7 +127,7 @@ function judgeOne(image: MetadataImage, context: RequestContext, target: Target)
 function judgeId(image: MetadataImage, context: RequestContext, shown: Target): Verdict {
   const topic = image.topicsById.get(shown.topicId)
   if (topic === undefined) return { shown, outcome: new ProtocolError('UNKNOWN_TOPIC_ID') }
-  // A client that named the topic by id gets its name only if it may describe the topic.
+  // A client that specified the topic by id receives its name only if it may describe the topic.
   const named = isAllowed(context, 'describe', topic.name) ? { ...shown, name: topic.name } : shown
   if (isAllowed(context, 'delete', topic.name)) return { shown: named, outcome: topic }
   return { shown: named, outcome: DENIED }
@@ -144,7 +141,7 @@ function judgeName(image: MetadataImage, context: RequestContext, shown: Target 
   return { shown: { name: topic.name, topicId: topic.id }, outcome: topic }
 }
 
-/** Who may delete on the cluster may delete, and so see, every topic. */
+/** Delete permission on the cluster allows a client to delete, and therefore to describe, every topic. */
 function isAllowed(context: RequestContext, operation: 'describe' | 'delete', name: string): boolean {
   return context.authorize('delete', 'cluster', CLUSTER_RESOURCE_NAME) || context.authorize(operation, 'topic', name)
 }

@@ -1,7 +1,7 @@
 /**
- * DeleteRecords (21): raises the log start offset of partitions. When the reply comes, no reader can get the records below
- * it any more, whatever crashes and whichever replica is elected next. Segments that lie completely below the start are
- * removed from the disk.
+ * DeleteRecords (21): advances the log start offset of partitions. Once the response is sent, the records below that offset can never be
+ * read again, regardless of crashes and of which replica is elected next. Segments that lie entirely below the start offset are removed
+ * from disk.
  */
 
 import { deferred } from '@ottla/base'
@@ -15,7 +15,7 @@ import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
-/** The partition does not change when a replica dies that is not in sync, so the state is checked again after this time. */
+/** The polling interval. Polling is needed because the partition does not change when an out-of-sync replica dies. */
 const CHECK_AGAIN_MS = 500
 
 type Request = RequestOf<typeof DeleteRecords>
@@ -50,7 +50,7 @@ async function deleteAll(parts: Parts, context: RequestContext, { topics, timeou
   return { topics: await Promise.all(answers) }
 }
 
-/** The lowest log start of all replicas that may lead, or the error if that is not known. */
+/** Returns the lowest log start offset of all replicas that may become leader, or an error if it is unknown. */
 async function deleteOne(
   parts: Parts,
   context: RequestContext,
@@ -77,13 +77,12 @@ async function deleteOne(
 type Deleted = Pick<Partition, 'isLeader' | 'isOffline' | 'logStartOffset' | 'lowWatermark' | 'waiters'>
 
 /**
- * DeleteRecords waits until the records are deleted on every live replica, and on every in-sync or eligible leader replica, even
- * if its broker is away. Otherwise they would be back when that replica leads. Followers report their log start with each fetch.
- * Resolves with the low watermark once it has reached the requested offset. −1 requests the current log start. The low
- * watermark may stay below the leader's own log start, which can be far beyond the requested offset. Rejects with
- * ProtocolError:
+ * Waits until the records are deleted on every live replica, and on every replica in the ISR or ELR, even if its broker is unavailable.
+ * Otherwise the records would reappear when that replica becomes leader. Followers report their log start offset with each fetch. Resolves
+ * with the low watermark once it has reached the requested offset; −1 requests the current log start offset. The low watermark may stay
+ * below the leader's own log start offset, which can be far beyond the requested offset. Rejects with ProtocolError:
  *
- * - REQUEST_TIMED_OUT: the records are deleted on this broker, but may come back;
+ * - REQUEST_TIMED_OUT: the records are deleted on this broker, but may reappear;
  * - NOT_LEADER_OR_FOLLOWER;
  * - KAFKA_STORAGE_ERROR.
  */

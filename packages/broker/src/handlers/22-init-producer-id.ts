@@ -1,6 +1,6 @@
 /**
- * InitProducerId (22): gives an idempotent producer its id, with epoch 0. A producer with a transactional id gets the id and
- * the next epoch from the coordinator of that id, which fences the producer that had them before.
+ * InitProducerId (22): allocates a producer id with epoch 0 to an idempotent producer. A transactional producer receives its id and the
+ * next epoch from its transaction coordinator, which fences the previous producer with that transactional id.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -17,9 +17,9 @@ type Response = ResponseInputOf<typeof InitProducerId>
 
 type Parts = Pick<BrokerParts, 'producerIds' | 'transactions' | 'config'>
 
-/** Clients below this version do not know PRODUCER_FENCED. */
+/** The first version that supports PRODUCER_FENCED. */
 const FENCED_FROM = 4
-/** A two-phase commit, which another system ends. */
+/** The timeout of a two-phase commit, which an external coordinator ends. */
 const NO_TIMEOUT_MS = 2_147_483_647
 
 export function initProducerId(parts: Parts): ServedApi<typeof InitProducerId> {
@@ -59,7 +59,7 @@ function check(parts: Parts, context: RequestContext, request: Request): ErrorNa
   if (transactionalId !== null && !context.authorize('write', 'transactionalId', transactionalId)) {
     return 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'
   }
-  // Such a transaction never times out, so it can hold back readers for ever.
+  // Such a transaction never times out, so it can block consumers indefinitely.
   if (
     enable2Pc &&
     transactionalId !== null &&
@@ -83,7 +83,7 @@ function checkTransaction(config: BrokerConfig, request: Request): ErrorName | n
   return enable2Pc || isTimeoutPossible ? null : 'INVALID_TRANSACTION_TIMEOUT'
 }
 
-/** IdempotentWrite on the cluster, or Write on any topic. */
+/** Whether the client has IdempotentWrite on the cluster, or Write on any topic. */
 function mayWriteSomewhere(context: RequestContext): boolean {
   return (
     context.authorize('idempotentWrite', 'cluster', CLUSTER_RESOURCE_NAME) ||

@@ -1,6 +1,6 @@
 /**
- * OffsetForLeaderEpoch (23): where an epoch ended, so that a client finds out whether its position was lost in a
- * change of leaders (KIP-320). Only the leader answers.
+ * OffsetForLeaderEpoch (23): returns the end offset of a leader epoch, so that a client can detect whether its position was truncated in a
+ * leader change (KIP-320). Only the leader serves this request.
  */
 
 import { type ErrorName, errorCode, type RequestOf } from '@ottla/protocol'
@@ -57,7 +57,7 @@ function endOf(
   if (epochError) return epochError
   if (!partition.isLeader) return 'NOT_LEADER_OR_FOLLOWER'
   if (partition.isOffline) return 'KAFKA_STORAGE_ERROR'
-  // It was elected while it truncates its log, or has yet to compare the log with the object store.
+  // The leader was elected while truncating its log, or has not yet compared the log with the object store.
   if (!partition.log.isUsable || partition.isEndUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   return partition.log.leaderEpochs.endOffsetFor(asked.leaderEpoch, partition.logEndOffset) ?? NOTHING_KNOWN
 }

@@ -1,6 +1,6 @@
 /**
- * AddPartitionsToTxn (24). Up to version 3 a producer names the partitions that it is about to write to; one that may not be
- * added fails all of them. From version 4 on the leaders of partitions ask, for several transactions at once.
+ * AddPartitionsToTxn (24). Up to version 3, a producer lists the partitions that it is about to write to; if one cannot be added, all fail.
+ * From version 4, partition leaders send the request, for several transactions at once.
  */
 
 import { isInternalTopic } from '@ottla/metadata'
@@ -16,9 +16,9 @@ type Request = RequestOf<typeof AddPartitionsToTxn>
 type Response = ResponseInputOf<typeof AddPartitionsToTxn>
 type Parts = Pick<BrokerParts, 'transactions' | 'image'>
 
-/** From this version on brokers ask. */
+/** The first version that is sent by brokers. */
 const BROKERS_FROM = 4
-/** Clients below it do not know PRODUCER_FENCED. */
+/** The first version that supports PRODUCER_FENCED. */
 const FENCED_FROM = 2
 
 export function addPartitionsToTxn(parts: Parts): ServedApi<typeof AddPartitionsToTxn> {
@@ -64,7 +64,7 @@ async function addForClient({ transactions, image }: Parts, context: RequestCont
   }
 }
 
-/** The error as clients of this version know it. */
+/** Maps the error to one that clients of this version support. */
 export function forClient(error: ErrorName, apiVersion: number, fencedFrom = FENCED_FROM): ErrorName {
   return error === 'PRODUCER_FENCED' && apiVersion < fencedFrom ? 'INVALID_PRODUCER_EPOCH' : error
 }

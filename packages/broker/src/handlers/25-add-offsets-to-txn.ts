@@ -1,4 +1,4 @@
-/** AddOffsetsToTxn (25): adds the partition in which a group's offsets are stored to the transaction. */
+/** AddOffsetsToTxn (25): adds the partition that stores a group's offsets to the transaction. */
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { AddOffsetsToTxn } from '@ottla/protocol/apis/25-add-offsets-to-txn.ts'

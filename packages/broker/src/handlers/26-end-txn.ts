@@ -1,6 +1,6 @@
 /**
- * EndTxn (26): commits or aborts a transaction. The reply is sent as soon as the decision is stored; the partitions get their
- * markers in the background. From version 5 on it names the producer id and epoch of the next transaction (KIP-890).
+ * EndTxn (26): commits or aborts a transaction. The response is sent as soon as the decision is stored; the markers are written in the
+ * background. From version 5, the response contains the producer id and epoch of the next transaction (KIP-890).
  */
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -14,7 +14,7 @@ type Request = RequestOf<typeof EndTxn>
 type Response = ResponseInputOf<typeof EndTxn>
 type Parts = Pick<BrokerParts, 'transactions'>
 
-/** From this version on each end raises the producer's epoch. */
+/** The first version in which ending a transaction bumps the producer epoch. */
 const EPOCHS_FROM = 5
 
 export function endTxn(parts: Parts): ServedApi<typeof EndTxn> {

@@ -1,6 +1,6 @@
 /**
- * WriteTxnMarkers (27): writes the end of transactions into partitions. Transaction coordinators ask for it, and operators who
- * end a transaction that hangs.
+ * WriteTxnMarkers (27): writes transaction markers to partitions. Sent by transaction coordinators, and by operators who abort a hanging
+ * transaction.
  */
 
 import { ProtocolError } from '@ottla/protocol'

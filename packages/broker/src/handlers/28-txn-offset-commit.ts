@@ -1,6 +1,6 @@
 /**
- * TxnOffsetCommit (28): stores offsets of a group that count once the producer's transaction is committed. Partitions that are
- * refused do not hold up the others; what the coordinators say holds for all that are left.
+ * TxnOffsetCommit (28): stores group offsets that take effect when the producer's transaction commits. Rejected partitions do not block the
+ * others; an error from either coordinator applies to all remaining partitions.
  */
 
 import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -20,12 +20,12 @@ type AskedTopic = Request['topics'][number]
 type NamedRequest = Omit<TransactionalCommitCall['request'], 'guard'>
 type Parts = Pick<BrokerParts, 'groups' | 'image' | 'leaderTransactions'>
 
-/** Clients below it may crash over COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296). */
+/** Clients below this version may crash on COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296). */
 const LOADING_FROM = 2
-/** From these versions on a client knows TRANSACTION_ABORTABLE, and leaves it to the coordinator to add the partition. */
+/** The first versions in which a client supports TRANSACTION_ABORTABLE, and in which it relies on the coordinator to add the partition. */
 const ABORTABLE_FROM = 4
 const BY_LEADER_FROM = 5
-/** From this version on topics are named by id. */
+/** The first version that identifies topics by id. */
 const IDS_FROM = 6
 
 export function txnOffsetCommit(parts: Parts): ServedApi<typeof TxnOffsetCommit> {

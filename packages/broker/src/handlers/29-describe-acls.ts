@@ -1,4 +1,4 @@
-/** DescribeAcls (29): the entries of access control lists that a filter finds, by resource pattern. */
+/** DescribeAcls (29): returns the ACLs that match a filter, grouped by resource pattern. */
 
 import { findAcls } from '@ottla/metadata'
 import type { ResponseInputOf } from '@ottla/protocol'

@@ -1,6 +1,6 @@
 /**
- * CreateAcls (30): adds entries to access control lists. Good entries are added although others are refused. Unlike Kafka, it refuses a
- * host and a principal that no client can have: an entry that denies nobody would be noticed too late.
+ * CreateAcls (30): creates ACLs. Valid ACLs are created even if others are rejected. Unlike Kafka, Ottla rejects a host or principal that
+ * no client can have, because a deny rule that matches no client would be noticed too late.
  */
 import {
   ACL_OPERATIONS,
@@ -50,7 +50,7 @@ async function create(
   return {
     results: asked.map((acl) => {
       const outcome = acl instanceof ProtocolError ? acl : byAcl.get(acl)
-      // Unlike other replies, this one has an empty message on success.
+      // Unlike other responses, this one has an empty error message on success.
       return outcome instanceof ProtocolError ? errorFields(outcome) : { errorCode: 0, errorMessage: '' }
     }),
   }
@@ -71,7 +71,9 @@ function aclOf(creation: Creation): Acl | ProtocolError {
   }
   if (resourceName === '') return invalid('Invalid empty resource name')
   if (!isOfClients(principal))
-    return invalid(`Invalid principal "${principal}": no client has it; expected User:NAME, such as User:alice`)
+    return invalid(
+      `Invalid principal "${principal}": it cannot match any client; expected User:NAME, such as User:alice`,
+    )
   if (!isHostOfClients(host)) {
     return invalid(`Invalid host "${host}": expected an IP address, a range such as 10.0.0.0/8, or * for all`)
   }

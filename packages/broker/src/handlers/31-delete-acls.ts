@@ -1,4 +1,4 @@
-/** DeleteAcls (31): removes the entries that filters find, and names them. */
+/** DeleteAcls (31): deletes the ACLs that match the filters, and returns them. */
 import { type Acl, type AclFilter, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'

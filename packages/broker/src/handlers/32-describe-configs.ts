@@ -1,6 +1,6 @@
 /**
- * DescribeConfigs (32): the effective settings of topics, this broker, all brokers (""), groups and client metrics, each
- * with its source. The documentation of settings is Ottla's own, and is loaded when it is first requested.
+ * DescribeConfigs (32): returns the effective settings of topics, this broker, all brokers (""), groups and client metrics, each with its
+ * source. The documentation of the settings is Ottla's own, and is loaded on first use.
  */
 
 import type { ConfigType } from '@ottla/config'
@@ -69,8 +69,8 @@ export function describeConfigs(parts: Parts): ServedApi<typeof DescribeConfigs>
 }
 
 /**
- * Merges repeated resources, with all their requested keys. A few bytes that name a resource again would otherwise cost a
- * reply with all its settings again.
+ * Merges duplicate resources, combining their requested keys. Otherwise, a few request bytes that repeat a resource would add all its
+ * settings to the response again.
  */
 function eachOnce(resources: readonly Resource[]): Resource[] {
   const groups = Map.groupBy(resources, ({ resourceType, resourceName }) => `${resourceType} ${resourceName}`)
@@ -95,7 +95,7 @@ function describeResource(
   const keys = new Set(resource.configurationKeys)
   const wanted = keys.size === 0 ? entries : entries.filter(({ key }) => keys.has(key.name))
   return {
-    // Kafka sends "" here, and null in all other successful replies.
+    // Kafka sends "" here, and null in all other successful responses.
     errorCode: errorCode('NONE'),
     errorMessage: '',
     resourceType: resource.resourceType,

@@ -1,6 +1,7 @@
 /**
- * AlterReplicaLogDirs (34): succeeds for a replica that is in the wanted log directory. Kafka's tool asks this of each replica when it
- * carries out a plan that names log directories, as its own plan for a rollback does. Replicas do not move between directories.
+ * AlterReplicaLogDirs (34): succeeds only for a replica that is already in the requested log directory, because Ottla does not move
+ * replicas between directories. Kafka's reassignment tool sends this request for each replica when it executes a plan that specifies log
+ * directories, as its own rollback plans do.
  */
 import { resolve } from 'node:path'
 import { type ErrorName, errorCode, ProtocolError, type RequestOf } from '@ottla/protocol'
@@ -44,7 +45,7 @@ function resultsOf({ dirs }: Request, answer: Answer) {
   return { results }
 }
 
-/** Whether the replicas that one request names are where it wants them. */
+/** Checks whether the replicas in one request are in the requested log directories. */
 class PlaceCheck {
   readonly #parts: Parts
   readonly #held = new Map<LogDirectory, ReadonlySet<Partition>>()
@@ -61,12 +62,19 @@ class PlaceCheck {
     const known = image().topicsByName.get(topic)
     if (known === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
     const partition = findPartition(partitions, known, index)
-    // The tool asks again until the replica has been created.
+    // The tool retries until the replica has been created.
     if (partition === 'NOT_LEADER_OR_FOLLOWER') return 'REPLICA_NOT_AVAILABLE'
     if (typeof partition === 'string') return partition
     if (this.#heldIn(directory).has(partition)) return 'NONE'
-    const replica = { topic, partition: index, wanted: path }
-    logger.info('A replica stays in its log directory, as replicas cannot move to another one', replica)
+    logger.info(
+      'Replica stays in its current log directory: moving replicas between log directories is not supported',
+      {
+        event: 'replica.move-rejected',
+        topic,
+        partition: index,
+        wanted: path,
+      },
+    )
     return 'UNSUPPORTED_VERSION'
   }
 

@@ -1,6 +1,6 @@
 /**
- * DescribeLogDirs (35): the log directories, the partitions in each, and from version 4 on the size and free space of their
- * disks, from version 5 on whether they take new partitions. Partitions that are not on this broker are missing in the reply.
+ * DescribeLogDirs (35): returns the log directories and the partitions in each. Version 4 adds the total and free disk space, and version 5
+ * whether a directory accepts new partitions. Partitions that are not on this broker are omitted from the response.
  */
 import { resolve } from 'node:path'
 import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'

@@ -1,6 +1,6 @@
 /**
- * SaslAuthenticate (36): here only for clients that are logged in already, or whose listener has no SASL. network/sasl-authenticator.ts answers all
- * others.
+ * SaslAuthenticate (36): this handler sees only clients that are already authenticated, or whose listener does not use SASL.
+ * network/sasl-authenticator.ts handles all others.
  */
 
 import { ProtocolError } from '@ottla/protocol'
@@ -11,7 +11,10 @@ export function saslAuthenticate(): ServedApi<typeof SaslAuthenticate> {
   return serve(
     SaslAuthenticate,
     () => {
-      throw new ProtocolError('ILLEGAL_SASL_STATE', 'This connection needs no login now')
+      throw new ProtocolError(
+        'ILLEGAL_SASL_STATE',
+        'This connection is already authenticated, or its listener does not use SASL',
+      )
     },
     (_, { code, message }) => ({ errorCode: code, errorMessage: message, authBytes: Buffer.alloc(0) }),
   )

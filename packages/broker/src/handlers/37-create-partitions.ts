@@ -1,6 +1,6 @@
 /**
- * CreatePartitions (37): adds partitions to topics. The controller checks counts and assignments. Answers when the
- * partitions can be used on this broker.
+ * CreatePartitions (37): adds partitions to topics. The controller validates counts and assignments. Responds when the partitions are
+ * usable on this broker.
  */
 
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -15,7 +15,7 @@ import { type ServedApi, serve } from './request/served-api.ts'
 type Request = RequestOf<typeof CreatePartitions>
 type Response = ResponseInputOf<typeof CreatePartitions>
 
-/** From this version on a client beyond its quota for changes is refused. */
+/** The first version in which a client that exceeds its controller mutation quota is rejected. */
 const STRICT_SINCE = 3
 
 export function createPartitions(parts: Pick<BrokerParts, 'controllerAs'>): ServedApi<typeof CreatePartitions> {

@@ -1,4 +1,4 @@
-/** ExpireDelegationToken (40): sets when a token expires, or removes it at once. */
+/** ExpireDelegationToken (40): sets a token's expiry time, or removes the token immediately. */
 import { ExpireDelegationToken } from '@ottla/protocol/apis/40-expire-delegation-token.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type ServedApi, serve } from './request/served-api.ts'

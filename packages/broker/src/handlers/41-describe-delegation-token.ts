@@ -1,6 +1,6 @@
 /**
- * DescribeDelegationToken (41): the tokens that the client owns, may renew, or has the right to see. There may be thousands, so they are
- * looked at in slices between the turns of the event loop.
+ * DescribeDelegationToken (41): returns the tokens that the client owns, may renew, or is authorized to describe. There may be thousands,
+ * so they are scanned in time slices that yield to the event loop.
  */
 import { SlicedJobs } from '@ottla/base/time'
 import type { MetadataImage, TokenImage } from '@ottla/metadata'
@@ -32,7 +32,7 @@ export function describeDelegationToken(
   )
 }
 
-/** `wanted`: only tokens with one of these principals. Null: all. */
+/** `wanted` restricts the result to tokens with one of these principals; null selects all tokens. */
 function* visibleRows(
   { tokens }: Pick<MetadataImage, 'tokens'>,
   context: RequestContext,

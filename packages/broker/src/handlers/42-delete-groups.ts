@@ -1,4 +1,4 @@
-/** DeleteGroups (42): removes empty groups of all kinds with their offsets. Each group has its own result. */
+/** DeleteGroups (42): deletes empty groups of any type, with their offsets. Each group has its own result. */
 
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DeleteGroups } from '@ottla/protocol/apis/42-delete-groups.ts'
@@ -20,7 +20,7 @@ export function deleteGroups(parts: Pick<BrokerParts, 'shareOffsets'>): ServedAp
   )
 }
 
-/** A group that the request names twice has one result. */
+/** A group that the request lists twice has one result. */
 async function remove(
   { shareOffsets }: Pick<BrokerParts, 'shareOffsets'>,
   context: RequestContext,

@@ -1,6 +1,6 @@
 /**
- * ElectLeaders (43): elects the preferred leader of partitions, or the live replica that has the most even if it is not in sync
- * (unclean), KIP-183 and KIP-460. Answers once this broker knows the new leaders. Version 0 has preferred elections only.
+ * ElectLeaders (43): elects the preferred leader of partitions or, in an unclean election, the most up-to-date live replica even if it is
+ * not in the ISR (KIP-183, KIP-460). Responds once this broker knows the new leaders. Version 0 supports only preferred elections.
  */
 
 import {
@@ -39,14 +39,14 @@ async function elect(
   if (!context.authorize('alter', 'cluster', CLUSTER_RESOURCE_NAME)) {
     return refused('CLUSTER_AUTHORIZATION_FAILED')
   }
-  // As in Kafka, this comes before the check of the election type.
+  // As in Kafka, this precedes the validation of the election type.
   if (topicPartitions?.length === 0) return failedReply(request, { code: errorCode('NONE'), version })
   const election = ELECTIONS[electionType]
   if (election === undefined) return refused('INVALID_REQUEST')
   const partitions = topicPartitions?.flatMap(({ topic, partitions }) => partitions.map((index) => ({ topic, index })))
   const outcome = await parts.controllerAs(context).electLeaders({ election, partitions: partitions ?? null })
   if (outcome instanceof ProtocolError) return refused(outcome.error)
-  // Kafka's reply has each requested topic, even without results.
+  // Kafka's response contains every requested topic, even one without results.
   const topics = topicPartitions?.map(({ topic }) => topic) ?? [...parts.image().topicsByName.keys()]
   const results = Map.groupBy(outcome, ({ topic }) => topic)
   return {
@@ -58,13 +58,13 @@ async function elect(
   }
 }
 
-/** After an unclean election the message says what each replica has, also if there is no error. */
+/** After an unclean election, the message describes each replica's log, even if there is no error. */
 function resultOf({ index, error, replicas }: ElectedPartition) {
   const message = error === null ? replicas : errorMessage(error) + (replicas === undefined ? '' : ` (${replicas})`)
   return { partitionId: index, errorCode: errorCode(error ?? 'NONE'), errorMessage: message ?? null }
 }
 
-/** The reply if the whole request fails. Version 0 has errors only for partitions. */
+/** The response if the whole request fails. Version 0 has only partition-level errors. */
 function failedReply({ topicPartitions }: Request, { code, version }: Pick<Failure, 'code' | 'version'>): Response {
   return {
     ...(version === 0 ? {} : { errorCode: code }),

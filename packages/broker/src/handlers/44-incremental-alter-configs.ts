@@ -1,6 +1,6 @@
 /**
- * IncrementalAlterConfigs (44): sets and removes settings of topics, brokers, groups and client metrics, and changes lists
- * in them.
+ * IncrementalAlterConfigs (44): sets and removes settings of topics, brokers, groups and client metrics, and appends to or subtracts from
+ * list settings.
  */
 
 import type { RequestOf, ResponseInputOf } from '@ottla/protocol'

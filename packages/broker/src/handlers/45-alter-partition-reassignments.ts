@@ -1,6 +1,6 @@
 /**
- * AlterPartitionReassignments (45): assigns other replicas to partitions, or cancels that (KIP-455, KIP-860). Answers once
- * this broker knows of the change. The new replicas then copy the records, see ListPartitionReassignments.
+ * AlterPartitionReassignments (45): starts or cancels partition reassignments (KIP-455, KIP-860). Responds once the change has reached this
+ * broker. The new replicas then catch up; see ListPartitionReassignments.
  */
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -14,7 +14,7 @@ import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 type Request = RequestOf<typeof AlterPartitionReassignments>
 type Response = ResponseInputOf<typeof AlterPartitionReassignments>
 
-/** Before this version a request cannot forbid a change of the replication factor, so any change is allowed. */
+/** Before this version, a request cannot forbid a change of the replication factor, so any change is allowed. */
 const FACTOR_CHANGE_SINCE = 1
 
 export function alterPartitionReassignments(
@@ -60,7 +60,7 @@ async function alter(
   }
 }
 
-/** The reply if the whole request fails: each partition gets the error too. */
+/** The response if the whole request fails. Each partition also carries the error. */
 function failedReply(request: Request, { code, message, version }: Failure): Response {
   const error = { errorCode: code, errorMessage: message }
   return {

@@ -1,6 +1,6 @@
 /**
- * ListPartitionReassignments (46): the reassignments that are under way, as the controller knows them. Other partitions are
- * left out (KIP-455).
+ * ListPartitionReassignments (46): lists the reassignments in progress, according to the controller. Other partitions are omitted
+ * (KIP-455).
  */
 
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -48,7 +48,7 @@ async function list(
   }
 }
 
-/** As in Kafka, an error reply has the requested partitions, without replicas. */
+/** As in Kafka, an error response contains the requested partitions, without replicas. */
 function failedReply({ topics }: Request, { code, message }: Pick<Failure, 'code' | 'message'>): Response {
   const noReplicas = { replicas: [], addingReplicas: [], removingReplicas: [] }
   return {

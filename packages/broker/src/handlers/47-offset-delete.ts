@@ -1,6 +1,6 @@
 /**
- * OffsetDelete (47): removes committed offsets of topics to which no member of the group is subscribed. The coordinator is
- * asked even if no partition is left after the checks: the reply has to say whether the group exists and may lose offsets.
+ * OffsetDelete (47): deletes the committed offsets of topics that no member of the group subscribes to. The coordinator is called even if
+ * no partition passes validation, because the response must report whether the group exists and allows the deletion.
  */
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -28,7 +28,7 @@ export function offsetDelete(parts: Pick<BrokerParts, 'groups' | 'image'>): Serv
   )
 }
 
-/** With an error for the whole group, the reply has no partitions. */
+/** With a group-level error, the response contains no partitions. */
 async function remove(
   { groups }: Pick<BrokerParts, 'groups'>,
   request: Request,

@@ -1,4 +1,4 @@
-/** DescribeClientQuotas (48): the client quotas of the entities that match all given components. */
+/** DescribeClientQuotas (48): returns the client quotas of the entities that match all filter components. */
 
 import {
   ProtocolError,
@@ -15,7 +15,7 @@ import { type ServedApi, serve } from './request/served-api.ts'
 
 type Component = RequestOf<typeof DescribeClientQuotas>['components'][number]
 
-/** The orders in which Kafka answers. Some clients rely on them. */
+/** The sort orders of Kafka's response. Some clients rely on them. */
 const ENTITY_ORDER: readonly QuotaEntityType[] = ['ip', 'client-id', 'user']
 const VALUE_ORDER: readonly QuotaName[] = [
   'connection_creation_rate',
@@ -25,7 +25,7 @@ const VALUE_ORDER: readonly QuotaName[] = [
   'controller_mutation_rate',
 ]
 
-/** Kafka's codes: a name, the default, or every name. */
+/** Kafka's match types: an exact name, the default, or any specified name. */
 const [EXACT, DEFAULT, SPECIFIED] = [0, 1, 2]
 
 export function describeClientQuotas({ image }: Pick<BrokerParts, 'image'>): ServedApi<typeof DescribeClientQuotas> {
@@ -60,7 +60,7 @@ function check(components: readonly Component[]): void {
       throw invalid(`Duplicate filter component entity type ${entityType}`)
     }
     const isValid = matchType === EXACT ? match !== null : [DEFAULT, SPECIFIED].includes(matchType) && match === null
-    if (!isValid) throw invalid(`The match of ${entityType} does not fit its type ${matchType}`)
+    if (!isValid) throw invalid(`The match value for ${entityType} is not valid for match type ${matchType}`)
   }
   if (types.includes('ip') && types.length > 1) {
     throw invalid('Invalid entity filter component combination, IP filter component should not be used with others')

@@ -1,6 +1,5 @@
 /**
- * AlterClientQuotas (49): changes the quotas of users, client ids and addresses. Good entries are changed although others are
- * refused.
+ * AlterClientQuotas (49): changes the quotas of users, client ids and IP addresses. Valid entries are applied even if others are rejected.
  */
 
 import { ProtocolError } from '@ottla/protocol'
@@ -37,7 +36,7 @@ export function alterClientQuotas(parts: Parts): ServedApi<typeof AlterClientQuo
   )
 }
 
-/** The plans of the controller are pure, so the broker that has the request finds out whether a host exists. */
+/** The controller's plans are pure functions, so the broker that receives the request resolves the host names. */
 async function alter(
   { controller, addressOf }: Pick<Parts, 'addressOf'> & { readonly controller: ControllerClient },
   alterations: readonly AlterQuotas[],
@@ -63,8 +62,8 @@ async function hostProblem(
 }
 
 /**
- * The command may travel to the controller as JSON, which writes other numbers as null, and null removes a limit. The controller
- * refuses 0 and the largest numbers.
+ * The command may be forwarded to the controller as JSON, which serializes non-finite numbers as null, and null removes a quota. They are
+ * therefore mapped to 0 or the largest numbers, which the controller rejects.
  */
 function finite(value: number): number {
   if (Number.isNaN(value)) return 0

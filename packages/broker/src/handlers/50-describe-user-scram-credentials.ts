@@ -1,4 +1,6 @@
-/** DescribeUserScramCredentials (50): which users have SCRAM credentials, and for which mechanisms. Never the credentials. */
+/**
+ * DescribeUserScramCredentials (50): lists the users that have SCRAM credentials, and their mechanisms. It never returns the credentials.
+ */
 
 import type { ScramUser } from '@ottla/metadata'
 import { errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'

@@ -1,6 +1,6 @@
 /**
- * AlterUserScramCredentials (51): sets and deletes what users log in with. Clients send no password, but a salted hash of it, and
- * only keys that are made from that are stored.
+ * AlterUserScramCredentials (51): sets and deletes users' SCRAM credentials. Clients send a salted hash instead of the password, and only
+ * keys derived from that hash are stored.
  */
 
 import { scramUserKey } from '@ottla/metadata'
@@ -38,7 +38,7 @@ export function alterUserScramCredentials(parts: Parts): ServedApi<typeof AlterU
   )
 }
 
-/** One result for each user. */
+/** Returns one result per user. */
 async function alter(
   parts: Parts,
   context: RequestContext,
@@ -55,7 +55,7 @@ async function alter(
   return { results }
 }
 
-/** A user may be named once. As in Kafka, the error of the first entry counts before that. */
+/** A user may be listed only once. As in Kafka, an error in the first entry takes precedence over the duplicate error. */
 function changeOfUser({ image }: Parts, entries: readonly Entry[]): ScramChange | ProtocolError {
   const first = changeOf(entries[0]!)
   if (first instanceof ProtocolError || entries.length === 1) return first
@@ -81,7 +81,7 @@ function changeOf({
   }
   if (iterations < SCRAM_ITERATIONS_MIN) return new ProtocolError('UNACCEPTABLE_CREDENTIAL', 'Too few iterations')
   if (iterations > SCRAM_ITERATIONS_MAX) return new ProtocolError('UNACCEPTABLE_CREDENTIAL', 'Too many iterations')
-  // Without a key the proof of a login could be made by anybody.
+  // With an empty key, anyone could compute a valid client proof.
   if (saltedPassword.length === 0) return new ProtocolError('UNACCEPTABLE_CREDENTIAL', 'Salted password is empty')
   const credential = scramUser({ user, mechanism }, { salted: saltedPassword, salt, iterations })
   return { user, mechanism, credential }

@@ -1,7 +1,7 @@
 /**
- * UpdateFeatures (57): raises and lowers finalized feature levels, all of a request or none. Answers once this broker works
- * at the new levels. Versions 0 and 1 have a result for each feature on success. A downgrade is possible from version 1 on,
- * as Kafka's controller ignores the `allowDowngrade` of version 0.
+ * UpdateFeatures (57): upgrades and downgrades finalized feature levels, atomically for the whole request. Responds once this broker runs
+ * at the new levels. Versions 0 and 1 have a result for each feature on success. A downgrade requires version 1 or later, because Kafka's
+ * controller ignores `allowDowngrade` in version 0.
  */
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -18,7 +18,7 @@ type Response = ResponseInputOf<typeof UpdateFeatures>
 
 const DIRECTIONS: readonly FeatureUpdate['direction'][] = ['unknown', 'upgrade', 'safe downgrade', 'unsafe downgrade']
 const NAMES_FEATURES_UNTIL = 1
-/** Kafka sends the name of the error as the message here, and null in other replies. */
+/** Kafka sends the error's name as the message here, and null in other responses. */
 const DONE = { errorCode: errorCode('NONE'), errorMessage: 'NONE' }
 
 export function updateFeatures(parts: Pick<BrokerParts, 'controllerAs'>): ServedApi<typeof UpdateFeatures> {

@@ -1,16 +1,16 @@
 /**
- * Envelope (58): a command that another broker forwards to the controller (cluster/commands/forwarded-call.ts), or the proof
- * that the other side is a broker of this cluster (cluster/commands/introduction.ts). With an authorizer only brokers may
- * send commands. Without one, every client that reaches the listener of `inter.broker.listener.name` can do so.
+ * Envelope (58): carries a command that another broker forwards to the controller (cluster/commands/forwarded-call.ts), or the proof that
+ * the peer is a broker of this cluster (cluster/commands/introduction.ts). With an authorizer, only brokers may send commands. Without one,
+ * any client that can reach the `inter.broker.listener.name` listener can send them.
  *
- * As in Kafka, the authorizer of the controller decides whether the client that asked the other broker may have the command
- * carried out. Versions before the first release do not name that client:
+ * As in Kafka, the controller's authorizer decides whether the original client may run the command. Versions before the first release do
+ * not forward that client's identity:
  *
- * | the other broker | what the controller does |
+ * | the forwarding broker | the controller |
  * | --- | --- |
- * | names the client | checks the client's rights |
- * | names none, and has an authorizer | carries the command out: the broker has checked the client, or asks for itself |
- * | names none, and has no authorizer | carries out only what brokers ask for themselves |
+ * | identifies the client | authorizes the client |
+ * | identifies no client, and has an authorizer | executes the command: the broker has authorized the client, or acts on its own behalf |
+ * | identifies no client, and has no authorizer | executes only commands that brokers send on their own behalf |
  */
 
 import { controlsAccess, isInternalTopic, type MetadataImage } from '@ottla/metadata'
@@ -38,7 +38,7 @@ const CHECKS: { readonly [Method in ControllerMethod]: Check<Method> } = {
   createTopics: (access, topic) => refusalUnless(mayCreateTopic(access, topic), 'TOPIC_AUTHORIZATION_FAILED'),
   deleteTopics: (access, id) => {
     const name = access.image.topicsById.get(id)?.name
-    // The controller says that an unknown topic does not exist.
+    // An unknown topic passes this check, and the controller reports that it does not exist.
     const isAllowed = name === undefined || onCluster(access, 'delete') || access.authorize('delete', 'topic', name)
     return refusalUnless(isAllowed, 'TOPIC_AUTHORIZATION_FAILED')
   },
@@ -54,7 +54,7 @@ const CHECKS: { readonly [Method in ControllerMethod]: Check<Method> } = {
       owner === requester || access.authorize('createTokens', 'user', owner),
       'DELEGATION_TOKEN_AUTHORIZATION_FAILED',
     ),
-  // The owner of a token and its renewers may do this. The controller knows them.
+  // A token's owner and its renewers may do this. The controller checks them.
   alterToken: () => null,
   updateFeatures: clusterCheck('alter'),
   electLeaders: clusterCheck('alter'),
@@ -102,13 +102,13 @@ async function replyTo(call: ForwardedCall, outcome: Promise<Result>): Promise<R
 
 async function outcomeOf(parts: Parts, call: ForwardedCall, sender: number | null): Promise<Result> {
   const image = parts.image()
-  // Another broker may know newer access control lists.
+  // Only the controller authorizes commands, because another broker may have newer ACLs.
   if (image.controllerId !== parts.brokerId) return failAll(call, notController())
   const access = { image, authorize: rightsOf(parts, call, sender) }
   return await carryOutAllowed(parts.localController, call, (command) => refusalOf(call.method, command, access))
 }
 
-/** `sender`: the broker that has forwarded the command. Null if it has not proven which one it is. */
+/** `sender` is the broker that forwarded the command, or null if it has not proven its identity. */
 function rightsOf({ authorizer, image }: Parts, { caller }: ForwardedCall, sender: number | null): Authorize {
   const { rules } = authorizer
   if (rules === null) return () => true
@@ -117,11 +117,11 @@ function rightsOf({ authorizer, image }: Parts, { caller }: ForwardedCall, sende
   return sender !== null && controlsAccess(image(), sender) ? () => true : isForBrokers
 }
 
-/** What brokers ask for themselves: all that needs this right of a broker, and the topics of the coordinators. */
+/** Allows what brokers request on their own behalf: all ClusterAction operations, and the creation of the coordinators' topics. */
 const isForBrokers: Authorize = (operation, type, name) =>
   operation === 'clusterAction' || (operation === 'create' && type === 'topic' && isInternalTopic(name))
 
-/** What the caller of a command may do. */
+/** The permissions of a command's caller. */
 interface Access extends Pick<RequestContext, 'authorize'> {
   readonly image: MetadataImage
 }
@@ -131,9 +131,9 @@ type Command<Method extends ControllerMethod> = Commands<Method> extends readonl
 type Check<Method extends ControllerMethod> = (access: Access, command: Command<Method>) => ProtocolError | null
 
 /**
- * The rights that each forwarded command needs. The broker that has the client's request checks them too, and shapes the reply by
- * them. But it may lack the authorizer, or have other super users than the controller.
- * Why the caller may not have the command carried out. Null if it may.
+ * Checks the permissions that a forwarded command needs. Returns the authorization error, or null if the caller may run the command. The
+ * broker that received the client's request checks them too, and builds its response accordingly, but it may have no authorizer, or
+ * different super users than the controller.
  */
 function refusalOf(method: ControllerMethod, command: unknown, access: Access): ProtocolError | null {
   return (CHECKS[method] as (access: Access, command: unknown) => ProtocolError | null)(access, command)

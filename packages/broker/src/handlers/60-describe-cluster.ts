@@ -1,7 +1,7 @@
 /**
- * DescribeCluster (60): the cluster's id, and its brokers on the client's listener. The controller is the elected one, because
- * people look at this answer. Metadata names the broker that answers, because clients send requests to the controller that they
- * find there.
+ * DescribeCluster (60): returns the cluster id, and the brokers on the client's listener. It reports the elected controller, because
+ * operators read this response. Metadata reports the responding broker instead, because clients send requests to the controller listed
+ * there.
  */
 
 import { endpointOf } from '@ottla/metadata'

@@ -1,6 +1,6 @@
 /**
- * DescribeProducers (61): the idempotent producers that a partition knows, and the start of their open transactions
- * (KIP-664). Admin clients ask the leader unless they name a broker. Every replica answers from its own log.
+ * DescribeProducers (61): returns a partition's idempotent producers, and the start offsets of their open transactions (KIP-664). Admin
+ * clients query the leader unless they specify a broker. Every replica responds from its own log.
  */
 
 import { topicNameProblem } from '@ottla/metadata'
@@ -48,7 +48,7 @@ function producersOf(
   const partition = findPartition(parts.partitions, topic, partitionIndex)
   if (typeof partition === 'string') return partition
   if (partition.isOffline) return 'KAFKA_STORAGE_ERROR'
-  // This replica truncates its log. It will know its producers in a moment.
+  // This replica is truncating its log. Its producer state will be available shortly.
   if (!partition.log.isUsable) return 'NOT_LEADER_OR_FOLLOWER'
   try {
     return partition.log.producers.described()

@@ -1,6 +1,6 @@
 /**
- * UnregisterBroker (64): removes the registration of a broker that will not come back. Unlike Kafka, it refuses a live
- * broker, which would register again at once, and a broker that alone has all records of a partition.
+ * UnregisterBroker (64): removes the registration of a decommissioned broker. Unlike Kafka, Ottla rejects the request for a live broker,
+ * which would re-register immediately, and for a broker that holds the only complete replica of a partition.
  */
 
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'

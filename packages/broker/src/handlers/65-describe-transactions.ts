@@ -1,4 +1,4 @@
-/** DescribeTransactions (65): the state of transactional ids that this broker coordinates (KIP-664). */
+/** DescribeTransactions (65): returns the state of transactional ids that this broker coordinates (KIP-664). */
 
 import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeTransactions } from '@ottla/protocol/apis/65-describe-transactions.ts'

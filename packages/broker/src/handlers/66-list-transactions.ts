@@ -1,6 +1,7 @@
 /**
- * ListTransactions (66): the transactional ids that this broker coordinates, by state, producer, age and pattern (KIP-664). There may be
- * thousands, and a match of a client's pattern may take milliseconds. So they are looked at in slices between the turns of the event loop.
+ * ListTransactions (66): lists the transactional ids that this broker coordinates, filtered by state, producer, duration and pattern
+ * (KIP-664). There may be thousands, and matching a client's pattern may take milliseconds, so they are scanned in time slices that yield
+ * to the event loop.
  */
 import { SlicedJobs } from '@ottla/base/time'
 import { clientPattern } from '@ottla/config'
@@ -15,7 +16,7 @@ type Request = RequestOf<typeof ListTransactions>
 type Response = ResponseInputOf<typeof ListTransactions>
 type Parts = Pick<BrokerParts, 'transactions' | 'clock' | 'timers'>
 
-/** Kafka knows two states more, in which no id is ever shown. */
+/** Kafka has two more states, in which no transactional id is ever listed. */
 const STATES: readonly string[] = [...TRANSACTION_STATES, 'Dead', 'PrepareEpochFence']
 
 export function listTransactions(parts: Parts): ServedApi<typeof ListTransactions> {
@@ -50,7 +51,7 @@ function* fitting(
   const found: Transaction[] = []
   for (const transaction of transactions) {
     if (closed.aborted) return []
-    // Rights first: the pattern of a client without any takes no time.
+    // Authorize first, so that no time is spent on the pattern of an unauthorized client.
     const isVisible = context.authorize('describe', 'transactionalId', transaction.transactionalId)
     if (isVisible && fits(transaction)) found.push(transaction)
     yield

@@ -1,4 +1,4 @@
-/** ConsumerGroupHeartbeat (68): joins, stays in and leaves a group of the consumer protocol (KIP-848). */
+/** ConsumerGroupHeartbeat (68): a member joins, stays in or leaves a consumer group (KIP-848). */
 
 import { type ErrorName, ProtocolError, type RequestOf } from '@ottla/protocol'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
@@ -10,7 +10,7 @@ import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof ConsumerGroupHeartbeat>
 
-/** From this version on the client chooses its member id (KIP-1082). */
+/** The first version in which the client generates its own member id (KIP-1082). */
 const OWN_MEMBER_ID_VERSION = 1
 
 export function consumerGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): ServedApi<typeof ConsumerGroupHeartbeat> {
@@ -24,13 +24,13 @@ export function consumerGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): Serv
         machine.consumerHeartbeat({ request, caller, ticket }, nowMs),
       )
     },
-    // The reply to a request that is refused here, or that the group answers with an error.
+    // The response to a request that is rejected here or by the group.
     (_, { code, message }) => ({ errorCode: code, errorMessage: message, memberEpoch: 0, heartbeatIntervalMs: 0 }),
     neverLogged,
   )
 }
 
-/** The topics that a regular expression matches are filtered by permission, not refused. */
+/** The topics that match a regular expression are filtered by permission instead of failing the request. */
 function refusal(
   { groups }: Pick<BrokerParts, 'groups'>,
   context: RequestContext,
@@ -45,7 +45,7 @@ function refusal(
   return heartbeatProblem(request, { apiVersion: context.apiVersion, assignors })
 }
 
-/** The checks that do not need the group, in Kafka's order. */
+/** The validation that does not need the group, in Kafka's order. */
 export function heartbeatProblem(
   request: Request,
   { apiVersion, assignors }: { readonly apiVersion: number; readonly assignors: readonly string[] },

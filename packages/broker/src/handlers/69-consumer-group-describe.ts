@@ -1,4 +1,4 @@
-/** ConsumerGroupDescribe (69): groups of the consumer protocol with their members and assignments. */
+/** ConsumerGroupDescribe (69): describes consumer groups with their members and assignments. */
 import { ConsumerGroupDescribe } from '@ottla/protocol/apis/69-consumer-group-describe.ts'
 import { undescribedGroup } from '../coordinator/group/group-admin.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

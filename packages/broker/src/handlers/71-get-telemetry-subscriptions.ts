@@ -1,4 +1,4 @@
-/** GetTelemetrySubscriptions (71): a client asks which of its metrics it shall push, and how often (KIP-714). Anybody may ask. */
+/** GetTelemetrySubscriptions (71): returns which metrics a client should push, and how often (KIP-714). It requires no authorization. */
 import { randomUuid } from '@ottla/base'
 import { errorCode, type ResponseInputOf, ZERO_UUID } from '@ottla/protocol'
 import { GetTelemetrySubscriptions } from '@ottla/protocol/apis/71-get-telemetry-subscriptions.ts'
@@ -9,7 +9,7 @@ import { telemetryClient } from './telemetry/telemetry-client.ts'
 
 type Response = ResponseInputOf<typeof GetTelemetrySubscriptions>
 
-/** The one that a client should prefer comes first, as in Kafka. */
+/** In order of preference, as in Kafka. */
 const CODECS = (['zstd', 'lz4', 'gzip', 'snappy'] as const).map(compressionNumber)
 
 export function getTelemetrySubscriptions(
@@ -28,7 +28,7 @@ export function getTelemetrySubscriptions(
         acceptedCompressionTypes: CODECS,
         pushIntervalMs: wish.intervalMs,
         telemetryMaxBytes: parts.config().int('telemetry.max.bytes'),
-        // Whole counters need no memory of earlier pushes, which another broker may have got.
+        // Cumulative counters need no state from earlier pushes, which another broker may have received.
         deltaTemporality: false,
         requestedMetrics: wish.metrics,
       }

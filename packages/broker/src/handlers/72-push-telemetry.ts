@@ -1,4 +1,4 @@
-/** PushTelemetry (72): a client pushes the metrics that it was asked for (KIP-714). */
+/** PushTelemetry (72): a client pushes the metrics of its subscription (KIP-714). */
 
 import { errorCode, ZERO_UUID } from '@ottla/protocol'
 import { PushTelemetry } from '@ottla/protocol/apis/72-push-telemetry.ts'
@@ -6,7 +6,7 @@ import type { BrokerParts } from './request/broker-parts.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 import { telemetryClient } from './telemetry/telemetry-client.ts'
 
-/** Ids that Kafka has reserved. */
+/** UUIDs that Kafka reserves. */
 const NO_CLIENTS: ReadonlySet<string> = new Set([ZERO_UUID, 'AAAAAAAAAAAAAAAAAAAAAQ'])
 
 export function pushTelemetry(parts: Pick<BrokerParts, 'clientTelemetry'>): ServedApi<typeof PushTelemetry> {

@@ -1,6 +1,6 @@
 /**
- * ListConfigResources (74): the names of resources that can have settings: all topics and brokers, and the groups and
- * client-metrics subscriptions with settings of their own (KIP-1142). Version 0 lists client-metrics subscriptions only.
+ * ListConfigResources (74): lists the resources that can have settings: all topics and brokers, and the groups and client-metrics
+ * subscriptions that have settings of their own (KIP-1142). Version 0 lists only client-metrics subscriptions.
  */
 
 import { configuredNames, type MetadataImage } from '@ottla/metadata'
@@ -16,7 +16,7 @@ type Request = RequestOf<typeof ListConfigResources>
 type Response = ResponseInputOf<typeof ListConfigResources>
 
 const CLIENT_METRICS_TYPE = 16
-/** From this version on a request names the types that it wants; none means all. */
+/** The first version in which a request lists resource types; an empty list means all. */
 const TYPES_FROM = 1
 
 export function listConfigResources(parts: Pick<BrokerParts, 'image'>): ServedApi<typeof ListConfigResources> {

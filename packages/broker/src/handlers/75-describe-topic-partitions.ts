@@ -1,6 +1,6 @@
 /**
- * DescribeTopicPartitions (75): topics in the order of their names. The reply ends after a number of partitions, with a
- * cursor at which the next request continues. A partition without a leader has leader −1 and no error.
+ * DescribeTopicPartitions (75): describes topics in name order. The response is limited to a number of partitions, and has a cursor at
+ * which the next request continues. A partition without a leader has leader −1 and no error.
  */
 
 import { isInternalTopic, type MetadataImage, NO_LEADER, topicNameProblem, ZERO_UUID } from '@ottla/metadata'
@@ -35,7 +35,7 @@ export function describeTopicPartitions(parts: Parts): ServedApi<typeof Describe
     const limit = Math.max(1, Math.min(request.responsePartitionLimit, parts.config().describedPartitionsMax))
     const { topics, nextCursor } = page(parts, context, { names: visible, cursor: request.cursor, limit })
     return {
-      // A request for all topics gets no errors for topics that the client may not describe.
+      // A request for all topics receives no errors for topics that the client may not describe.
       topics: request.topics.length === 0 ? topics : [...topics, ...hidden.map(unauthorized)],
       nextCursor,
     }
@@ -88,7 +88,7 @@ function describe(
   if (topic === undefined) {
     const error = topicNameProblem(name) === null ? 'UNKNOWN_TOPIC_OR_PARTITION' : 'INVALID_TOPIC_EXCEPTION'
     const topicAuthorizedOperations = authorizedOperations(context, 'topic', name)
-    // Kafka also says for a missing topic whether it would be internal.
+    // As in Kafka, the response for a missing topic also indicates whether it would be internal.
     return { ...failed(error, name), isInternal: isInternalTopic(name), topicAuthorizedOperations }
   }
   return {

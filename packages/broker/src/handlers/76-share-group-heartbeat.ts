@@ -1,4 +1,4 @@
-/** ShareGroupHeartbeat (76): joins, stays in and leaves a share group (KIP-932). */
+/** ShareGroupHeartbeat (76): a member joins, stays in or leaves a share group (KIP-932). */
 
 import { type ErrorName, ProtocolError, type RequestOf } from '@ottla/protocol'
 import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
@@ -10,7 +10,7 @@ import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof ShareGroupHeartbeat>
 
-/** That of a UUID. */
+/** The length of a UUID. */
 const MEMBER_ID_LENGTH_MAX = 36
 
 export function shareGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): ServedApi<typeof ShareGroupHeartbeat> {
@@ -42,7 +42,7 @@ function refusal(
   return mayDescribeAll ? heartbeatProblem(request) : 'TOPIC_AUTHORIZATION_FAILED'
 }
 
-/** The checks that do not need the group, in Kafka's order. */
+/** The validation that does not need the group, in Kafka's order. */
 function heartbeatProblem(request: Request): ProtocolError | null {
   const { memberId, groupId, rackId, memberEpoch, subscribedTopicNames } = request
   const blank = [

@@ -1,4 +1,4 @@
-/** ShareGroupDescribe (77): share groups with their members and assignments. */
+/** ShareGroupDescribe (77): describes share groups with their members and assignments. */
 import { ShareGroupDescribe } from '@ottla/protocol/apis/77-share-group-describe.ts'
 import { undescribedGroup } from '../coordinator/group/group-admin.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -1,8 +1,9 @@
 /**
- * ShareFetch (78): a share consumer asks for records that no other consumer of its group has (KIP-932), and acknowledges earlier ones in
- * the same request. It waits like Fetch (share-partition/share-fetch.ts). Its session (share-partition/share-sessions.ts) remembers the partitions.
+ * ShareFetch (78): a share consumer acquires records that no other consumer of its group holds (KIP-932), and acknowledges earlier records
+ * in the same request. The request waits like Fetch (share-partition/share-fetch.ts). The share session (share-partition/share-sessions.ts)
+ * caches the partitions.
  *
- * Difference from Kafka: a client that is over its quota pauses after the reply. Kafka empties the reply, and its records stay locked.
+ * A client that exceeds its quota is throttled after the response. Kafka instead empties the response, whose records stay locked.
  */
 import { pause } from '@ottla/base/time'
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -31,7 +32,7 @@ type Request = RequestOf<typeof ShareFetch>
 type Response = ResponseInputOf<typeof ShareFetch>
 type Row = Draft<Response['responses'][number]['partitions'][number]>
 
-/** `shareAcquireMode`: never more than `maxRecords`. */
+/** The `shareAcquireMode` that never returns more than `maxRecords`. */
 const RECORD_LIMIT = 1
 
 export function shareFetch(parts: Parts): ServedApi<typeof ShareFetch> {
@@ -61,7 +62,7 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
       partitions: partitions.filter(({ acknowledgementBatches }) => acknowledgementBatches.length > 0),
     }))
     .filter(({ partitions }) => partitions.length > 0)
-  // A new session has no records that could be acknowledged.
+  // A new session has no records to acknowledge.
   if (epoch === 0 && acknowledged.length > 0) return failed('INVALID_REQUEST')
   const session = shareDelivery.sessions.fetch({
     groupId,
@@ -80,7 +81,7 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
   const { isRenewAck = false } = request
   const acknowledging = acknowledgeAll(parts, { context, groupId, memberId, isRenewAck }, acknowledged)
   const fetchesNothing = epoch === FINAL_EPOCH || isRenewAck || request.maxRecords <= 0 || request.maxBytes <= 0
-  // A consumer that takes no records yet can have the start offsets of a new group set.
+  // A consumer that does not want records yet can still trigger the initialization of a new group's start offsets.
   const onlyLoads = epoch === 0 && request.maxRecords === 0 && request.maxWaitMs > 0
   const targets = fetchesNothing && !onlyLoads ? { failed: [], found: [] } : targetsOf(parts, context, session)
   if (epoch === 0) for (const one of targets.found) void one.compareWithStored()
@@ -90,7 +91,7 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
     const fetched = targets.found.length > 0 && !onlyLoads ? await operation.run() : []
     const results = await acknowledging
     if (epoch === FINAL_EPOCH) shareDelivery.sessions.end(session)
-    // As in Kafka, the first reply of a session also names partitions without records.
+    // As in Kafka, the first response of a session also lists partitions without records.
     const empty = epoch === 0 ? targets.found.filter((target) => !fetched.some(({ from }) => from === target)) : []
     const emptyRows = empty.map(({ id, error }) => ({
       topicId: id.topicId,
@@ -150,7 +151,7 @@ function operationOf(
   const { context, request, partitions } = asked
   const { principal, clientId, receivedMs, closed } = context
   const { quotas, config } = parts
-  // One reply must not use up more than the consumer's quota allows for the time that it measures.
+  // One response must not exceed what the consumer's quota allows within the quota window.
   const burst =
     quotas.count === 0 ? Infinity : quotas.burstOf('consumer_byte_rate', { user: userOf(principal), clientId })
   return new ShareFetchOperation(
@@ -203,8 +204,8 @@ function withAcknowledgements(rows: readonly TopicRow[], results: readonly Ackno
 }
 
 /**
- * Kafka's clients fetch again at once after this error. So the reply waits, as in Kafka, but only until there is a place: the consumers that had
- * one may have closed their connections a moment ago.
+ * Kafka's clients retry immediately after this error, so the response is delayed, as in Kafka, but only until a session slot is free: the
+ * consumers that held the slots may just have closed their connections.
  */
 function failedLater(
   { timers, shareDelivery }: Parts,

@@ -1,6 +1,6 @@
 /**
- * ShareAcknowledge (79): a share consumer has processed records, gives them back, rejects them, or needs more time (KIP-932). With the
- * final epoch it also leaves: others get the records that it still has.
+ * ShareAcknowledge (79): a share consumer accepts, releases or rejects records, or renews their locks (KIP-932). The final epoch also
+ * closes the session, which releases the consumer's remaining records to others.
  */
 
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'

@@ -1,4 +1,4 @@
-/** WriteShareGroupState (85): stores what the leaders of partitions have changed in the state of share partitions. Brokers ask for it. */
+/** WriteShareGroupState (85): stores partition leaders' changes to share-partition state. An inter-broker API. */
 import { WriteShareGroupState } from '@ottla/protocol/apis/85-write-share-group-state.ts'
 import { writeStates } from '../coordinator/share/share-requests.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

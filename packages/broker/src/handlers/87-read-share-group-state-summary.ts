@@ -1,4 +1,7 @@
-/** ReadShareGroupStateSummary (87): says where share partitions start, and how many records behind the start are finished. Brokers ask for it. */
+/**
+ * ReadShareGroupStateSummary (87): returns the start offsets of share-partitions, and the number of finished records after each. An
+ * inter-broker API.
+ */
 import { ReadShareGroupStateSummary } from '@ottla/protocol/apis/87-read-share-group-state-summary.ts'
 import { summarizeStates } from '../coordinator/share/share-requests.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -1,4 +1,4 @@
-/** StreamsGroupHeartbeat (88): joins, stays in and leaves a group of instances of a Kafka Streams application (KIP-1071). */
+/** StreamsGroupHeartbeat (88): an instance of a Kafka Streams application joins, stays in or leaves its streams group (KIP-1071). */
 
 import type { Clock } from '@ottla/base/time'
 import { isInternalTopic, topicNameProblem } from '@ottla/metadata'
@@ -21,9 +21,9 @@ import { callerOf, refuse } from './request/group-requests.ts'
 import { payerOf } from './request/quota-entity.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
-/** Brokers take some time for each new topic, and serve others between these. */
+/** Topics are created in groups of this size, because each takes time and brokers serve other requests between the groups. */
 const CREATED_AT_ONCE_MAX = 100
-/** Failures that are remembered. */
+/** The maximum number of cached failures. */
 const FAILURES_MAX = 1000
 const FAILURES_TOLD_MAX = 3
 
@@ -95,13 +95,13 @@ function refusal(
 
 interface Failure {
   readonly message: string
-  /** Monotonic. The topic is not tried again before. */
+  /** The monotonic time before which the creation is not retried. */
   readonly untilMs: number
 }
 
 /**
- * Creates the internal topics of Kafka Streams applications, for the client that needs them and with its rights. A heartbeat does not
- * wait for them: the next one finds them, or says why they are missing.
+ * Creates the internal topics of Kafka Streams applications, on behalf of the requesting client and with its permissions. A heartbeat does
+ * not wait for the topics: the next heartbeat finds them, or reports why they are missing.
  */
 class InternalTopics {
   readonly #parts: TopicParts
@@ -112,7 +112,9 @@ class InternalTopics {
     this.#parts = parts
   }
 
-  /** Begins to create the topics, unless the client may not create one of them. Returns what is wrong, or null. */
+  /**
+   * Starts creating the topics, unless the client is not authorized to create one of them. Returns a description of any failure, or null.
+   */
   create(topics: readonly CreateTopic[], context: RequestContext, retryMs: number): string | null {
     const denied = topics.filter((topic) => !mayCreateTopic(context, topic)).map(({ name }) => name)
     if (denied.length > 0) return `Unauthorized to CREATE on topics ${summary(denied)}.`
@@ -146,7 +148,8 @@ class InternalTopics {
     if (this.#failures.size >= FAILURES_MAX) this.#failures.delete(this.#failures.keys().next().value!)
     this.#failures.set(name, { message: outcome.message, untilMs: this.#parts.clock.monotonicMs() + retryMs })
     this.#parts.logger.warn(
-      `Cannot create the internal topic "${name}" of a Kafka Streams application, which does not work without it: ${outcome.error}: ${outcome.message}`,
+      `Failed to create internal topic "${name}", which a Kafka Streams application needs to run: ${outcome.error}: ${outcome.message}`,
+      { event: 'streams-group.topic-creation-failed' },
     )
   }
 }

@@ -1,4 +1,4 @@
-/** StreamsGroupDescribe (89): groups of Kafka Streams applications with their topology, members and tasks. */
+/** StreamsGroupDescribe (89): describes streams groups with their topology, members and tasks. */
 import { StreamsGroupDescribe } from '@ottla/protocol/apis/89-streams-group-describe.ts'
 import { undescribedGroup } from '../coordinator/group/group-admin.ts'
 import { describeStreamsGroup } from '../coordinator/group/streams/describe-streams-group.ts'
@@ -25,7 +25,7 @@ export function streamsGroupDescribe({ groups }: Pick<BrokerParts, 'groups'>): S
   )
 }
 
-/** A group that is not described has no assignor here. The requests for other groups have an empty text in its place. */
+/** A group with an error has a null assignor name here. The describe APIs of other group types use an empty string instead. */
 function withoutAssignor<Group extends { readonly errorCode: number }>(group: Group) {
   return group.errorCode === 0 ? group : { ...group, assignorName: null }
 }

@@ -1,4 +1,4 @@
-/** DescribeShareGroupOffsets (90): where share groups go on in their partitions, and how many records are not finished. */
+/** DescribeShareGroupOffsets (90): returns the start offset and lag of share groups in each of their partitions. */
 
 import { ZERO_UUID } from '@ottla/metadata'
 import {
@@ -51,7 +51,7 @@ async function describe(
   }
 }
 
-/** The partitions that the group has begun to read, of topics that the client may see. */
+/** Describes the group's initialized partitions, in the topics that the client may describe. */
 async function describeAll(parts: Parts, context: RequestContext, groupId: string): Promise<DescribedTopic[]> {
   const { topicsById } = parts.image()
   const maySee = (topicId: string): boolean => {
@@ -68,7 +68,7 @@ async function describeAll(parts: Parts, context: RequestContext, groupId: strin
   }))
 }
 
-/** A topic that does not exist, and one that the group has not read, have no offsets. That is not an error. */
+/** A topic that does not exist, or that the group has not consumed, has no offsets. That is not an error. */
 async function describeNamed(
   parts: Parts,
   context: RequestContext,

@@ -1,4 +1,4 @@
-/** AlterShareGroupOffsets (91): sets where an empty share group goes on. The group is created if there is none. */
+/** AlterShareGroupOffsets (91): sets the start offsets of an empty share group. The group is created if it does not exist. */
 
 import { ZERO_UUID } from '@ottla/metadata'
 import {
@@ -34,7 +34,7 @@ async function alter(parts: Parts, context: RequestContext, { groupId, topics }:
   const offsets = new Map<string, Map<number, number>>()
   const asked = topics.map(({ topicName, partitions }) => {
     const mayRead = context.authorize('read', 'topic', topicName)
-    // The reply has its id, which would tell that it exists.
+    // Hide an unauthorized topic, because its id in the response would reveal that it exists.
     const topic = mayRead ? topicsByName.get(topicName) : undefined
     const exists = (index: number): boolean => topic?.partitions[index] !== undefined
     const known = partitions.filter(({ partitionIndex }) => exists(partitionIndex))

@@ -1,4 +1,4 @@
-/** DeleteShareGroupOffsets (92): an empty share group forgets topics, as if it had never read them. */
+/** DeleteShareGroupOffsets (92): deletes an empty share group's state for topics, as if it had never consumed them. */
 
 import { ZERO_UUID } from '@ottla/metadata'
 import {

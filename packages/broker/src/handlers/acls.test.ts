@@ -111,7 +111,7 @@ test('the log names the topic that a reader may not read, although other errors 
   await fetchOne(one.admin, { topic: 'none' })
   await fetchOne(one.client)
   const told = one.fixture.logger.lines.slice(before).map(({ message }) => message)
-  assert.deepEqual(told, ['Refused Fetch of "t-0": TOPIC_AUTHORIZATION_FAILED'])
+  assert.deepEqual(told, ['Rejected Fetch for "t-0": TOPIC_AUTHORIZATION_FAILED'])
 })
 
 test('filters find entries as Kafka’s do', async () => {

@@ -263,7 +263,7 @@ test('rights of programs and quotas come along if asked for, and those of operat
   await clusters.link('orders', { acls: 'true', quotas: 'true' })
   await time.run(5000)
   assert.deepEqual(await time.until(listAcls(here)), [ofTopic])
-  assert.doesNotMatch(JSON.stringify(clusters.own.logger.lines), /no client has it/)
+  assert.doesNotMatch(JSON.stringify(clusters.own.logger.lines), /cannot match any client/)
   const [quotas, ...others] = await time.until(listQuotas(here))
   assert.deepEqual([quotas!.entity, [...quotas!.values], others], [{ user: 'ann' }, [['consumer_byte_rate', 1000]], []])
 })

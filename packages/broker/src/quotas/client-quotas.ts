@@ -1,9 +1,9 @@
 /**
- * Limits what users and client ids may send, fetch and let this broker work (Kafka's client quotas). Each broker counts for
- * itself. The quota of the most precise entity that matches a client counts, in Kafka's order.
+ * Kafka's client quotas: limits on the produce rate, fetch rate and request time of users and client ids. Each broker enforces them
+ * independently. The quota of the most specific entity that matches a client applies, in Kafka's order of precedence.
  *
- * All client ids of a user share the user's quota; a quota for a user with a client id belongs to this pair. Time comes from the
- * caller's monotonic clock.
+ * All client ids of a user share the user's quota; a quota for a user and a client id applies to that pair alone. The caller supplies
+ * monotonic time.
  */
 import { createHash } from 'node:crypto'
 import { LayeredMap } from '@ottla/base'
@@ -29,11 +29,11 @@ export function userOf(principal: string): string {
 
 export interface Limit {
   readonly perSecond: number
-  /** Clients with the same text share what they have used. */
+  /** Clients with the same key share their usage. */
   readonly sharedBy: string
 }
 
-/** Entities from the most precise one to the most general one; `true` stands for the client's own name. */
+/** Entities from the most specific to the most general; `true` stands for the client's own name. */
 const PRECEDENCE: readonly (readonly [user: true | null | undefined, clientId: true | null | undefined])[] = [
   ...([
     [true, true],
@@ -50,11 +50,11 @@ const PRECEDENCE: readonly (readonly [user: true | null | undefined, clientId: t
     [undefined, null],
   ] as const),
 ]
-/** Rates and found limits of clients, before unused ones are removed. Clients choose their ids, so there may be many. */
+/** The number of cached rates and resolved limits above which unused ones are evicted. Clients choose their ids, so there may be many. */
 const KEPT_MAX = 10_000
-/** With more clients than this in a few seconds, the use of those that came first is forgotten. */
+/** If more clients than this are active within a few seconds, the usage of the earliest ones is dropped. */
 const RATES_MAX = 50_000
-/** Longer names are remembered by their hash. */
+/** Longer names are stored as their hash. */
 const NAME_LENGTH_MAX = 100
 
 export class ClientQuotas {
@@ -65,14 +65,14 @@ export class ClientQuotas {
   readonly #names = new Map<string, number>()
   readonly #limits = new Map<string, Limit | null>()
   readonly #rates = new Map<string, SampledRate>()
-  /** When there are so many rates, those that are not used any more are removed. */
+  /** The number of rates at which unused ones are evicted. */
   #ratesMax = KEPT_MAX
 
   constructor(options: { readonly windows: () => RateWindows }) {
     this.#windows = options.windows
   }
 
-  /** Takes the quotas of the newest metadata image. What clients have used already counts on. */
+  /** Applies the quotas of the latest metadata image. The usage that clients have already accumulated is preserved. */
   publish(quotas: ReadonlyMap<string, EntityQuotas>): void {
     if (quotas === this.#quotas) return
     const before = this.#quotas
@@ -96,12 +96,12 @@ export class ClientQuotas {
     return this.#windows().windowMs
   }
 
-  /** For tests: the number of clients whose use is remembered. */
+  /** For tests: the number of clients whose usage is tracked. */
   get rates(): number {
     return this.#rates.size
   }
 
-  /** Counts what the client has used, and returns how long it must pause. */
+  /** Records the client's usage, and returns its throttle time. */
   charge(name: QuotaName, client: QuotaClient, { amount, nowMs }: { amount: number; nowMs: number }): number {
     const limit = this.limitOf(name, client)
     if (limit === null) return 0
@@ -116,7 +116,7 @@ export class ClientQuotas {
     return rate.waitMs(limit.perSecond, windows, nowMs)
   }
 
-  /** What the client may use at once without breaking its limit for longer than the measured time. */
+  /** The largest amount that the client may use at once without exceeding its quota for longer than the measurement window. */
   burstOf(name: QuotaName, client: QuotaClient): number {
     const limit = this.limitOf(name, client)
     if (limit === null) return Number.POSITIVE_INFINITY
@@ -124,7 +124,7 @@ export class ClientQuotas {
     return (limit.perSecond * (windows - 1) * windowMs) / 1000
   }
 
-  /** Null: the client may use as much as it likes. */
+  /** Returns null if the client has no quota. */
   limitOf(name: QuotaName, client: QuotaClient): Limit | null {
     // While no client has a quota of this kind, nothing is measured.
     if (!this.#names.has(name)) return null
@@ -148,7 +148,7 @@ export class ClientQuotas {
 
   #findLimit(name: QuotaName, { user, clientId }: QuotaClient): Limit | null {
     for (const [ofUser, ofClientId] of PRECEDENCE) {
-      // A client without an id has no quota for client ids.
+      // Client id quotas do not apply to a client with an empty id.
       if (ofClientId !== undefined && clientId === '') continue
       const entity = entityText(ofUser === true ? user : ofUser, ofClientId === true ? clientId : ofClientId)
       const perSecond = this.#byEntity.get(entity)?.get(name)
@@ -164,7 +164,7 @@ export class ClientQuotas {
     for (const [key, rate] of this.#rates) if (rate.isOver(windows, nowMs)) this.#rates.delete(key)
     const tooMany = this.#rates.size - RATES_MAX / 2
     if (tooMany > 0) for (const key of this.#rates.keys().take(tooMany)) this.#rates.delete(key)
-    // If most are in use, the next search waits until there are twice as many, so that its cost stays small.
+    // If most rates are in use, the next eviction waits until their number has doubled, so that its amortized cost stays small.
     this.#ratesMax = Math.max(KEPT_MAX, 2 * this.#rates.size)
   }
 }
@@ -177,7 +177,7 @@ function shortened(name: string): string {
   return name.length <= NAME_LENGTH_MAX ? name : `#${createHash('sha256').update(name).digest('base64url')}`
 }
 
-/** An entity for addresses has neither a user nor a client id, and matches no client here. */
+/** An IP entity has neither a user nor a client id, and matches no client here. */
 function entityText(user: string | null | undefined, clientId: string | null | undefined): string {
   return JSON.stringify([user === undefined ? [] : [user], clientId === undefined ? [] : [clientId]])
 }

@@ -1,17 +1,17 @@
 /**
- * Limits how many partitions clients create and delete (Kafka's `controller_mutation_rate`). Only the controller asks. It begins
- * its term with full buckets.
+ * Limits the rate at which clients create and delete partitions (Kafka's `controller_mutation_rate`). Only the controller enforces this
+ * quota, and a newly elected controller starts with full token buckets.
  */
 import type { Clock } from '@ottla/base/time'
 import type { ClientQuotas, QuotaClient } from './client-quotas.ts'
 import type { RateWindows } from './sampled-rate.ts'
 
-/** Clients whose use is remembered. Beyond this, the client is forgotten that has changed nothing for the longest time. */
+/** The maximum number of tracked clients. Beyond this, the client with the least recent mutation is evicted. */
 const BUCKETS_MAX = 10_000
-/** As in Kafka, the use of a client that has changed nothing for so long is forgotten, and with it what it owes. */
+/** As in Kafka, the usage of a client that has made no mutation for this long expires, including any debt. */
 const FORGOTTEN_MS = 3_600_000
 
-/** A client that has used too much gets no more if `isStrict`, and otherwise must only pause. */
+/** A client that has exceeded its quota is rejected if `isStrict`, and otherwise only throttled. */
 export interface ChargedClient extends QuotaClient {
   readonly isStrict: boolean
 }
@@ -29,20 +29,20 @@ export interface MutationQuotasOptions {
 
 export class MutationQuotas {
   readonly #options: MutationQuotasOptions
-  /** In the order of their last use. */
+  /** Least recently used first. */
   readonly #uses = new Map<string, Use>()
 
   constructor(options: MutationQuotasOptions) {
     this.#options = options
   }
 
-  /** For one request. */
+  /** Starts the accounting for one request. */
   billOf(client: ChargedClient): MutationBill {
     const { clock } = this.#options
     return new MutationBill({ clock, isStrict: client.isStrict, take: (partitions) => this.#take(client, partitions) })
   }
 
-  /** Returns the time in ms until the client has paid for what it used too much, or 0. */
+  /** Returns the time in ms until the client is back within its quota, or 0. */
   #take(client: ChargedClient, partitions: number): number {
     const { quotas, windows, clock } = this.#options
     const limit = quotas.limitOf('controller_mutation_rate', client)
@@ -67,7 +67,7 @@ interface MutationBillOptions {
   readonly take: (partitions: number) => number
 }
 
-/** What one request costs its client. */
+/** The mutations that one request charges to its client. */
 class MutationBill {
   readonly #options: MutationBillOptions
   #paidMs = Number.NEGATIVE_INFINITY
@@ -76,7 +76,7 @@ class MutationBill {
     this.#options = options
   }
 
-  /** False: the client is beyond its quota and gets no more. */
+  /** Returns false if the client has exceeded its quota, and the mutation is rejected. */
   take(partitions: number): boolean {
     const { clock, isStrict, take } = this.#options
     const owedMs = take(partitions)
@@ -84,22 +84,21 @@ class MutationBill {
     return owedMs === 0 || !isStrict
   }
 
-  /** How long the client must pause from now on: the time that the request itself has taken counts. */
+  /** The remaining throttle time. The time that the request itself has taken is deducted. */
   get pauseMs(): number {
     return Math.max(0, Math.round(this.#paidMs - this.#options.clock.monotonicMs()))
   }
 }
 
 /**
- * What a client may still use, for quotas whose load comes in bursts. Computed as in Kafka: the bucket begins full, holds what the
- * rate gives in `windows × windowMs`, and is refilled all the time. It may fall below zero by one use of any size. Pure: the caller
- * passes the time of a monotonic clock.
+ * A token bucket, for quotas with bursty load. As in Kafka, the bucket starts full, holds the tokens that accrue in `windows × windowMs`,
+ * and is refilled continuously. One use of any size may take it below zero. The caller supplies monotonic time.
  */
 class TokenBucket {
   #left = Number.POSITIVE_INFINITY
   #atMs = 0
 
-  /** What is left, below zero if too much was used. `perSecond` may change between calls. */
+  /** The remaining tokens; negative if too many were taken. `perSecond` may change between calls. */
   left(perSecond: number, { windows, windowMs }: RateWindows, nowMs: number): number {
     const refilled = this.#left + (perSecond * (nowMs - this.#atMs)) / 1000
     this.#left = Math.min(refilled, (perSecond * windows * windowMs) / 1000)
@@ -107,7 +106,7 @@ class TokenBucket {
     return this.#left
   }
 
-  /** Call `left` before, which refills the bucket. */
+  /** Call `left` first, which refills the bucket. */
   take(amount: number): void {
     this.#left -= amount
   }

@@ -1,7 +1,7 @@
 /**
- * The rate of the last seconds, computed as Kafka does, so that the same load is throttled in the same way. A sample begins with
- * its first value and takes values for `windowMs`. It counts until its last value is `windows × windowMs` old. Pure: the caller
- * passes the time of a monotonic clock.
+ * The rate over the last few seconds, computed as in Kafka, so that the same load is throttled in the same way. A sample starts with its
+ * first value and accepts values for `windowMs`. It expires when its last value is `windows × windowMs` old. The caller supplies monotonic
+ * time.
  */
 
 export interface RateWindows {
@@ -18,7 +18,7 @@ interface Sample {
 export class SampledRate {
   readonly #samples: Sample[] = []
 
-  /** Whether no value counts any more. */
+  /** Whether all samples have expired. */
   isOver({ windows, windowMs }: RateWindows, nowMs: number): boolean {
     return this.#samples.every(({ lastMs }) => nowMs - lastMs >= windows * windowMs)
   }
@@ -33,14 +33,14 @@ export class SampledRate {
     }
   }
 
-  /** How long nothing more may come, so that the rate falls to the limit (amount a second). */
+  /** The throttle time after which the rate will have fallen to `limit` (an amount per second). */
   waitMs(limit: number, settings: RateWindows, nowMs: number): number {
     const { windows, windowMs } = settings
     while (this.#samples.length > 0 && nowMs - this.#samples[0]!.lastMs >= windows * windowMs) this.#samples.shift()
     const oldest = this.#samples[0]
     if (oldest === undefined) return 0
     const elapsedMs = nowMs - oldest.startMs
-    // A new rate counts as if its windows had passed without a value. So a burst of this length is allowed.
+    // A new rate is treated as if its windows had passed without any value, so a burst of that length is allowed.
     const missing = Math.max(0, windows - 1 - Math.floor(elapsedMs / windowMs))
     const measuredMs = elapsedMs + missing * windowMs
     const sum = this.#samples.reduce((total, sample) => total + sample.sum, 0)

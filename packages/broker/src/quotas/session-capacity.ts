@@ -1,9 +1,9 @@
 /**
- * Bounds the partitions that the fetch sessions of clients name, also in share groups. Clients may name partitions that do not exist. Each
- * takes about 600 bytes, and some time in each fetch.
+ * Bounds the number of partitions in clients' fetch sessions and share sessions. Clients may list partitions that do not exist, and each
+ * takes about 600 bytes and some time in every fetch.
  */
 
-/** Of one session, and of all together, in any cluster; and how many more for each partition of the cluster. */
+/** The limits for one session and for all sessions together in any cluster, and the additional allowance per partition of the cluster. */
 const PARTITIONS_MAX = 4_000
 const ALL_PARTITIONS_MAX = 100_000
 const ALL_PER_PARTITION = 50
@@ -21,13 +21,13 @@ export class SessionRoom {
     return count > PARTITIONS_MAX && count > PARTITIONS_MAX + this.#clusterPartitions()
   }
 
-  /** Whether all sessions have too many partitions, or would have with so many more. */
+  /** Whether all sessions together have too many partitions, or would have after adding `more`. */
   isFull(more = 0): boolean {
     const count = this.#taken + more
     return count > ALL_PARTITIONS_MAX && count > ALL_PARTITIONS_MAX + ALL_PER_PARTITION * this.#clusterPartitions()
   }
 
-  /** A session has so many more partitions, or fewer if the number is negative. */
+  /** Records that a session has gained this many partitions, or lost them if the number is negative. */
   change(by: number): void {
     this.#taken += by
   }

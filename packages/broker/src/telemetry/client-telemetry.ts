@@ -1,8 +1,8 @@
 /**
- * Metrics that clients push to this broker (KIP-714). Tells each client which ones to push and how often, and keeps what comes for
- * `/metrics`. Owns Kafka's rules of who may ask and push when.
+ * Metrics that clients push to this broker (KIP-714). Returns to each client which metrics to push and how often, and stores the pushed
+ * values for `/metrics`. Enforces Kafka's rules on when a client may request its subscription and push.
  *
- * Brokers share nothing: a client that goes on at another broker asks there, and gets the same answer.
+ * Brokers share no state: a client that moves to another broker requests its subscription there, and receives the same one.
  */
 import { type Clock, SlicedJobs, type Timers } from '@ottla/base/time'
 import { CLIENT_METRICS_RESOURCE_KEYS, type ClientPattern, clientPattern, items } from '@ottla/config'
@@ -12,15 +12,15 @@ import { codecOf, crc32c, DecompressionError, decompress, MissingModuleError } f
 import type { OtlpReader } from './otlp-metrics.ts'
 import { PushedMetrics } from './pushed-metrics.ts'
 
-/** Kafka's limit. Beyond it, the client is forgotten that has said nothing for the longest time. */
+/** Kafka's limit. Beyond it, the least recently active client is evicted. */
 const CLIENTS_MAX = 16_384
-/** Pushes that are read at the same time. Each has up to `telemetry.max.bytes`. */
+/** The maximum number of pushes that are decoded concurrently. Each has up to `telemetry.max.bytes`. */
 const READING_MAX = 64
 const SILENCE_MS_MIN = 60_000
-/** So many intervals without a word, and the client is gone. */
+/** A client expires after this many push intervals without a request. */
 const SILENT_INTERVALS = 3
 const LOOK_MS = 10_000
-/** Errors after which a client may ask again at once. */
+/** Errors after which a client may request its subscription again immediately. */
 const ASKED_AT_ONCE: ReadonlySet<ErrorName | null> = new Set<ErrorName | null>([
   'UNKNOWN_SUBSCRIPTION_ID',
   'UNSUPPORTED_COMPRESSION_TYPE',
@@ -28,7 +28,7 @@ const ASKED_AT_ONCE: ReadonlySet<ErrorName | null> = new Set<ErrorName | null>([
 
 const ALL = '*'
 
-/** How a client is seen on its connection. */
+/** A client's attributes, as seen on its connection. */
 export interface TelemetryClient {
   readonly facts: ClientFacts
   readonly connectionId: number
@@ -44,7 +44,7 @@ export interface Push {
 
 export interface ClientTelemetryOptions {
   readonly image: () => MetadataImage
-  /** `telemetry.max.bytes`, packed and unpacked. */
+  /** `telemetry.max.bytes`, which limits both the compressed and the decompressed size. */
   readonly bytesMax: () => number
   readonly clock: Clock
   readonly timers: Timers
@@ -53,7 +53,7 @@ export interface ClientTelemetryOptions {
 
 interface Instance {
   readonly wish: Wish
-  /** Of the subscriptions by which the wish was made. */
+  /** The version of the subscriptions from which the client's effective subscription was computed. */
   readonly version: number
   askedMs: number
   pushedMs: number
@@ -64,15 +64,15 @@ interface Instance {
 
 export class ClientTelemetry {
   readonly pushed = new PushedMetrics()
-  /** Pushes by their outcome. */
+  /** The number of pushes by outcome. */
   readonly pushes = { stored: 0, throttled: 0, refused: 0 }
   readonly #options: ClientTelemetryOptions
   readonly #jobs: SlicedJobs
-  /** Pushes that are being read. */
+  /** The number of pushes that are being decoded. */
   #readingCount = 0
-  /** The client that was heard last is the last one. */
+  /** Least recently active first. */
   readonly #instances = new Map<string, Instance>()
-  /** The client that was heard last on a connection. */
+  /** The most recently active client on each connection. */
   readonly #byConnection = new Map<number, string>()
   #configs: MetadataImage['configs'] | null = null
   #revisions = ''
@@ -85,12 +85,12 @@ export class ClientTelemetry {
     this.#jobs = new SlicedJobs(options)
   }
 
-  /** How many clients have asked. */
+  /** The number of clients that have requested a subscription. */
   get count(): number {
     return this.#instances.size
   }
 
-  /** What the client shall push, or an error. */
+  /** Returns the client's effective subscription, or an error. */
   ask(client: TelemetryClient): Wish | ErrorName {
     const nowMs = this.#options.clock.monotonicMs()
     const instance = this.#instanceOf(client, nowMs)
@@ -102,7 +102,7 @@ export class ClientTelemetry {
     return wish
   }
 
-  /** Returns the error, or null. Uses the bytes only until it returns the promise. */
+  /** Returns the error, or null. The request's bytes are not used after this function has returned. */
   push(client: TelemetryClient, push: Push): Promise<ErrorName | null> | ErrorName | null {
     const nowMs = this.#options.clock.monotonicMs()
     const instance = this.#instanceOf(client, nowMs)
@@ -115,16 +115,16 @@ export class ClientTelemetry {
       return unpacked
     }
     instance.lastError = null
-    // A client without a subscription has nothing to push. Any client may send something all the same.
+    // A client without a subscription has nothing to push, but any client can still send data.
     const isWanted = unpacked.length > 0 && instance.wish.metrics.length > 0
     return isWanted ? this.#store(client, instance, unpacked) : null
   }
 
-  /** In Kafka's order. */
+  /** The checks run in Kafka's order. */
   #refusal(instance: Instance, { subscriptionId, terminating, metrics }: Push, nowMs: number): ErrorName | null {
     if (instance.isTerminating) return 'INVALID_REQUEST'
     const { askedMs, pushedMs, wish } = instance
-    // The first push after the question may come early: clients spread their pushes.
+    // The first push after GetTelemetrySubscriptions may come early, because clients add jitter to it.
     const isInTime = askedMs > pushedMs || nowMs - pushedMs >= wish.intervalMs
     if (isInTime) instance.pushedMs = nowMs
     else if (!terminating) return 'THROTTLING_QUOTA_EXCEEDED'
@@ -158,7 +158,7 @@ export class ClientTelemetry {
       this.pushes.stored++
       return null
     } catch {
-      // The library throws errors of several types for bytes that are no message.
+      // The library throws several types of error for malformed messages.
       this.pushes.refused++
       instance.lastError = 'INVALID_RECORD'
       return 'INVALID_RECORD'
@@ -181,14 +181,14 @@ export class ClientTelemetry {
     return instance
   }
 
-  /** A client that is new, or whose subscriptions have changed. */
+  /** Registers a client that is new, or whose subscriptions have changed. */
   #begin({ facts }: TelemetryClient): Instance {
     const times = { askedMs: -Infinity, pushedMs: -Infinity, endMs: Infinity }
     const wish = wishFor(facts, this.#subscriptions)
     return { ...times, wish, version: this.#version, isTerminating: false, lastError: null }
   }
 
-  /** One listener for each connection, however many clients it names. */
+  /** Adds one listener per connection, however many client instances use it. */
   #watch({ facts, connectionId, closed }: TelemetryClient): void {
     const isKnown = this.#byConnection.has(connectionId)
     this.#byConnection.set(connectionId, facts.client_instance_id)
@@ -202,7 +202,7 @@ export class ClientTelemetry {
     this.pushed.end(id, this.#options.clock.monotonicMs())
   }
 
-  /** Looks at all clients, so not with each request. */
+  /** Scans all clients, so it runs periodically instead of on each request. */
   #forgetOld(nowMs: number): void {
     if (nowMs < this.#nextLookMs) return
     this.#nextLookMs = nowMs + LOOK_MS
@@ -210,7 +210,7 @@ export class ClientTelemetry {
     for (const [id, { endMs }] of this.#instances) if (endMs <= nowMs) this.#instances.delete(id)
   }
 
-  /** The metrics of all clients for `/metrics`, in pieces. */
+  /** The metrics of all clients for `/metrics`, in chunks. */
   texts(): Iterable<string> {
     this.#forgetOld(this.#options.clock.monotonicMs())
     return this.pushed.texts()
@@ -230,7 +230,7 @@ export class ClientTelemetry {
   }
 }
 
-/** What a subscription can choose clients by: the names are those in its setting `match`. */
+/** The attributes by which a subscription selects clients, named as in its `match` setting. */
 interface ClientFacts {
   readonly client_instance_id: string
   readonly client_id: string
@@ -241,18 +241,18 @@ interface ClientFacts {
 }
 
 interface Subscription {
-  /** Prefixes of names. `*` for all, as in the setting. */
+  /** Metric name prefixes, or `*` for all metrics, as in the setting. */
   readonly metrics: readonly string[]
   readonly intervalMs: number
-  /** All must match. Null: nobody is meant, because a pattern was stored before patterns were checked. */
+  /** All patterns must match. If null, no client matches, because an invalid pattern was stored before patterns were validated. */
   readonly match: readonly (readonly [fact: keyof ClientFacts, pattern: ClientPattern])[] | null
 }
 
-/** What one client shall push. */
+/** The effective subscription of one client. */
 interface Wish {
-  /** The same on every broker. A client that names another one has to ask again. */
+  /** The same on every broker. A client that sends a different id has to request its subscription again. */
   readonly id: number
-  /** Prefixes of names; `*` alone for all, and none for no metrics. */
+  /** Metric name prefixes: `*` alone for all metrics, and an empty list for none. */
   readonly metrics: readonly string[]
   readonly intervalMs: number
 }
@@ -280,8 +280,8 @@ function patternsOf(matches: readonly string[]): Subscription['match'] {
 }
 
 /**
- * Which metrics a client shall push: the sum of the subscriptions that operators have configured and that match the client. Pure.
- * As in Kafka, no interval is longer than the default.
+ * Computes a client's effective subscription: the union of the configured subscriptions that match the client. As in Kafka, the interval is
+ * never longer than the default.
  */
 function wishFor(client: ClientFacts, subscriptions: Iterable<Subscription>): Wish {
   let intervalMs = Number(CLIENT_METRICS_RESOURCE_KEYS.get('interval.ms')!.defaultValue)

@@ -1,37 +1,37 @@
 /**
- * Reads metrics that clients push: MetricsData of OpenTelemetry's protocol, version 1, as Protobuf. Only what clients of Kafka send is
- * read: gauges and sums. Loaded with the first push, as the library is large.
+ * Decodes the metrics that clients push: MetricsData of the OpenTelemetry protocol, version 1, in Protobuf. Only the types that Kafka
+ * clients send are decoded: gauges and sums. This module is loaded on the first push, because the library is large.
  *
- * The message is read piece by piece, so that the broker can serve others in between: any client may push, and a megabyte may have half a
- * million empty objects.
+ * The message is decoded incrementally, so that the broker can serve other clients in between: any client may push, and a megabyte may
+ * contain half a million empty objects.
  */
 import protobuf from 'protobufjs/light.js'
 
 export interface Point {
   readonly name: string
   readonly kind: 'gauge' | 'counter'
-  /** Whether the value is what has been added since the last push. */
+  /** Whether the value is the delta since the last push. */
   readonly isDelta: boolean
-  /** Of the client as a whole, and then of the point. The former are the same objects at all points. */
+  /** The client's resource attributes, followed by the point's own. All points share the same resource attribute objects. */
   readonly attributes: readonly (readonly [name: string, value: string])[]
   readonly value: number
 }
 
-/** Of a point, with those of its client. Others are left out. */
+/** The maximum number of attributes of a point, including its resource attributes. Further attributes are dropped. */
 const ATTRIBUTES_MAX = 16
 const DELTA = 1
 
-/** Wire types of Protobuf. */
+/** Protobuf wire types. */
 const [VARINT, FIXED64, LENGTH] = [0, 1, 2]
 
-/** Numbers and types of the fields in opentelemetry/proto/metrics/v1/metrics.proto and common.proto, as they stand before each field. */
+/** The field tags (number and wire type) from opentelemetry/proto/metrics/v1/metrics.proto and common.proto. */
 const FIELD = {
   data: { resourceMetrics: tag(1, LENGTH) },
   resourceMetrics: { resource: tag(1, LENGTH), scopeMetrics: tag(2, LENGTH) },
   resource: { attributes: tag(1, LENGTH) },
   scopeMetrics: { metrics: tag(2, LENGTH) },
   metric: { name: tag(1, LENGTH), gauge: tag(5, LENGTH), sum: tag(7, LENGTH) },
-  /** A gauge has the first of these only. */
+  /** A gauge has only the first of these fields. */
   sum: { dataPoints: tag(1, LENGTH), aggregationTemporality: tag(2, VARINT), isMonotonic: tag(3, VARINT) },
   dataPoint: { asDouble: tag(4, FIXED64), asInt: tag(6, FIXED64), attributes: tag(7, LENGTH) },
   keyValue: { key: tag(1, LENGTH), value: tag(2, LENGTH) },
@@ -41,7 +41,9 @@ const FIELD = {
 type Attribute = Point['attributes'][number]
 
 export class OtlpReader {
-  /** Null: no point has been found yet. Throws an Error, also later, if the bytes are not of this type. */
+  /**
+   * Yields each point, and null while it has not found the next one. Throws an Error, possibly mid-iteration, if the bytes are malformed.
+   */
   *read(bytes: Buffer): Generator<Point | null> {
     for (const resourceMetrics of messagesIn(bytes, FIELD.data.resourceMetrics)) {
       yield null
@@ -125,12 +127,12 @@ function textOf(anyValue: Uint8Array): string {
   return text
 }
 
-/** The messages in this field, one after the other. */
+/** Yields each message in the given field. */
 function* messagesIn(message: Uint8Array, wanted: number): Generator<Uint8Array> {
   for (const [field, reader] of fieldsOf(message)) if (field === wanted) yield reader.bytes()
 }
 
-/** The caller reads the value of the field, or leaves it. */
+/** The caller may read the value of each field; otherwise the value is skipped. */
 function* fieldsOf(message: Uint8Array): Generator<readonly [field: number, reader: protobuf.Reader]> {
   const reader = protobuf.Reader.create(message)
   while (reader.pos < reader.len) {

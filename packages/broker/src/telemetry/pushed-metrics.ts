@@ -1,24 +1,25 @@
 /**
- * The newest metrics of each client, for `/metrics`. Owns the limits of what clients can make the broker keep, and the form of names and
- * labels in Prometheus' text format: clients choose both.
+ * The latest metrics of each client, for `/metrics`. Limits how much clients can make the broker store, and converts metric names and
+ * labels, which clients choose, to the Prometheus text format.
  *
- * Names are written as OpenTelemetry's collector writes them: `org.apache.kafka.producer.record.error.total` becomes
- * `org_apache_kafka_producer_record_error_total`. Others get the prefix `client_`, so that no client can use a name of the broker.
+ * Names are converted as the OpenTelemetry collector converts them: `org.apache.kafka.producer.record.error.total` becomes
+ * `org_apache_kafka_producer_record_error_total`. Other names receive the prefix `client_`, so that no client can use the name of a broker
+ * metric.
  */
 import { getOrInsert, keptText } from '@ottla/base'
 import { escaped } from '@ottla/base/metrics'
 import type { Point } from './otlp-metrics.ts'
 
-/** Kafka's limit. Beyond it, the client is forgotten that has pushed nothing for the longest time. */
+/** Kafka's limit. Beyond it, the client with the least recent push is evicted. */
 const CLIENTS_MAX = 16_384
-/** Of all clients together. Each takes some hundred bytes. */
+/** The maximum number of series of all clients together. Each takes a few hundred bytes. */
 const SERIES_MAX = 50_000
-/** And so many values of each push are looked at. */
+/** The maximum number of series per client, which also limits how many values of each push are processed. */
 const SERIES_PER_CLIENT_MAX = 2_000
-/** With the name and all labels. */
+/** The maximum length of a series, including its name and all labels. */
 const SERIES_LENGTH_MAX = 1_500
 const TEXT_LENGTH_MAX = 200
-/** What a client has pushed last is still there for a scrape after it has left. */
+/** How long a client's last push remains available for scraping after the client has left. */
 const AFTER_END_MS = 60_000
 const KNOWN_PREFIX = 'org_apache_kafka_'
 const TOO_MUCH = 'too much'
@@ -27,21 +28,21 @@ type Kind = Point['kind']
 type Attribute = Point['attributes'][number]
 
 interface Label {
-  /** Null if nothing is left of it. */
+  /** Null if the name is empty after sanitizing. */
   readonly name: string | null
   readonly text: string
 }
 
-/** By the name of the metric, and then by the whole series as text. */
+/** Keyed by metric name, and then by the full text of the series. */
 type Series = Map<string, Map<string, number>>
 
 interface PushedValue extends Omit<Point, 'attributes'> {
-  /** The whole series. */
+  /** The full text of the series. */
   readonly text: string
 }
 
 interface PushedClient {
-  /** Counters stay. A gauge that is missing in a push is gone. */
+  /** Counters persist across pushes. A gauge that is missing from a push is removed. */
   readonly series: { readonly counter: Series; gauge: Series }
   count: number
   endMs: number
@@ -50,7 +51,7 @@ interface PushedClient {
 export interface Pusher {
   readonly instanceId: string
   readonly clientId: string
-  /** When its metrics are too old if nothing comes, in monotonic ms. */
+  /** The monotonic time in ms at which the client's metrics expire unless it pushes again. */
   readonly endMs: number
 }
 
@@ -65,9 +66,9 @@ export class PushedMetrics {
   readonly #clientsMax: number
   readonly #max: number
   readonly #perClientMax: number
-  /** The series of all clients. */
+  /** The number of series of all clients. */
   count = 0
-  /** Values that were left out because of a limit. */
+  /** The number of values that were dropped because of a limit. */
   leftOut = 0
 
   constructor(options: PushedMetricsOptions = {}) {
@@ -76,7 +77,7 @@ export class PushedMetrics {
     this.#perClientMax = options.seriesPerClientMax ?? SERIES_PER_CLIENT_MAX
   }
 
-  /** Ends a slice after each point. Nothing has changed before the last one. */
+  /** Yields after each point. The stored metrics do not change until the last point has been read. */
   *push({ instanceId, clientId, endMs }: Pusher, points: Iterable<Point | null>): Generator<void, void> {
     const values: PushedValue[] = []
     const labels = new Labels([
@@ -96,7 +97,7 @@ export class PushedMetrics {
     for (const value of values) this.#set(client, value)
   }
 
-  /** The client that has pushed last is the last one. */
+  /** Moves the client to the end of the map, which is ordered by last push. */
   #begin(instanceId: string): PushedClient {
     const client = this.#clients.get(instanceId) ?? {
       series: { counter: new Map(), gauge: new Map() },
@@ -129,7 +130,7 @@ export class PushedMetrics {
     this.count += count
   }
 
-  /** The client has left. */
+  /** Called when the client has left. */
   end(instanceId: string, nowMs: number): void {
     const client = this.#clients.get(instanceId)
     if (client !== undefined) client.endMs = Math.min(client.endMs, nowMs + AFTER_END_MS)
@@ -145,7 +146,7 @@ export class PushedMetrics {
     this.#clients.delete(instanceId)
   }
 
-  /** In pieces, as there may be many. Clients may push meanwhile. */
+  /** Yields the text in chunks, because there may be many series. Clients may push in the meantime. */
   *texts(): Generator<string, void, void> {
     const metrics = new Map<string, { readonly kind: Kind; readonly families: ReadonlyMap<string, number>[] }>()
     for (const { series } of this.#clients.values()) {
@@ -163,7 +164,7 @@ export class PushedMetrics {
   }
 }
 
-/** Null if nothing is left of the name. */
+/** Returns null if the name is empty after sanitizing. */
 function pushedValue(point: Point, labels: Labels): PushedValue | typeof TOO_MUCH | null {
   const name = metricName(point.name)
   if (name === null) return null
@@ -175,14 +176,14 @@ function sizeOf(series: Series): number {
   return series.values().reduce((sum, family) => sum + family.size, 0)
 }
 
-/** Null if nothing is left of it. */
+/** Null if the name is empty after sanitizing. */
 function metricName(name: string): string | null {
   const plain = plainName(name)
   if (plain === null) return null
   return plain.startsWith(KNOWN_PREFIX) ? plain : `client_${plain}`
 }
 
-/** What Prometheus allows in names of metrics and labels. Those that begin with an underscore are its own. */
+/** Sanitizes a metric or label name for Prometheus, which reserves names that begin with an underscore. */
 function plainName(name: string): string | null {
   const plain = keptText(name, TEXT_LENGTH_MAX)
     .replaceAll(/[^A-Za-z0-9_]/g, '_')
@@ -193,15 +194,15 @@ function plainName(name: string): string | null {
 /** The labels of all points of one push. */
 class Labels {
   readonly #own: Point['attributes']
-  /** Most attributes are the same at all points. */
+  /** A cache, because most attributes are the same for all points. */
   readonly #known = new Map<Attribute, Label>()
 
-  /** `own` come last. */
+  /** The labels in `own` come last. */
   constructor(own: Point['attributes']) {
     this.#own = own
   }
 
-  /** A later value of the same name counts. */
+  /** If a name occurs more than once, its last value is used. */
   textOf(attributes: Point['attributes']): string {
     const texts = new Map<string, string>()
     for (const attribute of [...attributes, ...this.#own]) {

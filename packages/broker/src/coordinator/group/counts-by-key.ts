@@ -1,6 +1,6 @@
 import { assert } from '@ottla/base'
 
-/** Counts how often each key occurs. Keys with a count of 0 are not kept. */
+/** Counts how often each key occurs. Keys whose count drops to 0 are removed. */
 export class Counter<K> {
   readonly #counts = new Map<K, number>()
 
@@ -29,7 +29,7 @@ export class Counter<K> {
     return copy
   }
 
-  /** The key with the highest count. Null if there is none, or if several keys have it. */
+  /** Returns the key with the highest count, or null if there are no keys or there is a tie. */
   most(): K | null {
     let most: K | null = null
     let mostCount = 0

@@ -1,4 +1,4 @@
-/** The requests of administrators: list, describe and delete groups. */
+/** Admin requests that list, describe and delete groups. */
 
 import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
@@ -16,7 +16,7 @@ import type { StreamsContext } from './streams/streams-group-context.ts'
 export type ListFilters = RequestOf<typeof ListGroups>
 export type DeletedGroup = ResponseInputOf<typeof DeleteGroups>['results'][number]
 
-/** An empty filter accepts every group. An unknown state or type accepts none. */
+/** An empty filter matches every group. An unknown state or type matches none. */
 export function filterGroups(
   groups: readonly ListedGroup[],
   { statesFilter, typesFilter }: ListFilters,
@@ -29,7 +29,7 @@ export function filterGroups(
   )
 }
 
-/** For groups of the classic protocol only. */
+/** Describes the group only if it is a classic group. */
 export function describeClassic(group: AnyGroup | undefined, groupId: string, apiVersion: number): DescribedGroup {
   if (group?.kind === 'classic') return group.describe()
   const absent = describeAbsentGroup(groupId, apiVersion)
@@ -37,17 +37,17 @@ export function describeClassic(group: AnyGroup | undefined, groupId: string, ap
   return { ...absent, errorMessage: `Group ${groupId} is not a classic group.` }
 }
 
-/** For groups of the consumer protocol only. */
+/** Describes the group only if it is a consumer group. */
 export function describeConsumer(group: AnyGroup | undefined, groupId: string): DescribedConsumerGroup {
   return group?.kind === 'consumer' ? group.describe() : notOfKind(group, groupId, 'a consumer group')
 }
 
-/** For share groups only. */
+/** Describes the group only if it is a share group. */
 export function describeShare(group: AnyGroup | undefined, groupId: string): DescribedShareGroup {
   return group?.kind === 'share' ? group.describe() : notOfKind(group, groupId, 'a share group')
 }
 
-/** For streams groups only. */
+/** Describes the group only if it is a streams group. */
 export function describeStreams(
   group: AnyGroup | undefined,
   groupId: string,
@@ -61,7 +61,7 @@ function notOfKind(group: AnyGroup | undefined, groupId: string, kind: string) {
   return undescribedGroup(groupId, new ProtocolError('GROUP_ID_NOT_FOUND', `Group ${groupId} ${reason}.`))
 }
 
-/** What ConsumerGroupDescribe, ShareGroupDescribe and StreamsGroupDescribe show instead of a group. */
+/** The entry that ConsumerGroupDescribe, ShareGroupDescribe and StreamsGroupDescribe return for a group that cannot be described. */
 export function undescribedGroup(
   groupId: string,
   { code, message }: { readonly code: number; readonly message: string },
@@ -73,7 +73,7 @@ export function undescribedGroup(
 interface Doomed {
   readonly groups: ReadonlyMap<string, AnyGroup>
   readonly offsets: GroupOffsets
-  /** The records that remove the group itself, and the end of its timers. */
+  /** Returns the step that writes the group's own tombstones and cancels its timers. */
   readonly removal: (group: AnyGroup) => Step
 }
 
@@ -91,7 +91,9 @@ function deletionError(group: Group | undefined): ErrorName | null {
   return group.isEmpty() ? null : 'NON_EMPTY_GROUP'
 }
 
-/** Kafka ignores case and outer spaces in filters. It finds the state NotReady only by the name `not_ready`, which is good here, too. */
+/**
+ * Kafka ignores case and surrounding whitespace in filters. It matches the state NotReady only as `not_ready`, which is accepted here too.
+ */
 function folded(text: string): string {
   const name = text.trim().toLowerCase()
   return name === 'not_ready' ? 'notready' : name

@@ -1,19 +1,18 @@
 /**
- * Removes expired offsets, groups that have no members and no offsets, and the offsets of deleted topics. It works in
- * slices, so that neither a turn of the event loop nor a batch grows with the number of groups. Owns the list of what
- * is left to check.
+ * Removes expired offsets, groups that have neither members nor offsets, and the offsets of deleted topics. The work is done in slices, so
+ * that neither an event loop turn nor a batch grows with the number of groups. This file also tracks what remains to be checked.
  */
 import type { ImageChange } from '@ottla/metadata'
 import { type CoordinatorRecord, type Step, step, type TimerStart, together } from '../runtime/state-machine.ts'
 import type { AnyGroup } from './groups-by-id.ts'
 import type { GroupOffsets } from './offsets-of-groups.ts'
 
-/** Groups to check in one turn. With few offsets each, that takes about a millisecond. */
+/** The number of groups to check in one event loop turn. With few offsets each, that takes about a millisecond. */
 const GROUPS_PER_SLICE = 500
-/** The pause before records are offered again that the log refused. */
+/** The backoff before retrying records that the log rejected. */
 const RETRY_MS = 1000
 
-/** The tombstones of one step: a quarter of the default of `message.max.bytes`. */
+/** The maximum size of the tombstones in one step: a quarter of the default `message.max.bytes`. */
 const STEP_BYTES_MAX = 262_144
 /** The approximate size of a record without its key. */
 const OVERHEAD_BYTES = 16
@@ -26,17 +25,17 @@ export interface CleanupOptions {
   readonly offsets: GroupOffsets
   readonly retentionMs: (groupId: string) => number
   readonly checkIntervalMs: () => number
-  /** The records that remove an empty group, and the end of its timers. */
+  /** Returns the step that removes an empty group and cancels its timers. */
   readonly removal: (group: AnyGroup) => Step
 }
 
 export class Cleanup {
   readonly #options: CleanupOptions
-  /** Groups that the present pass has not checked yet. */
+  /** Groups that the current pass has not checked yet. */
   #unseen: string[] = []
   /**
-   * Names of deleted topics whose offsets are still to be removed. The value is a sequence number: offsets from that
-   * number on belong to a newer topic of the same name, and stay.
+   * The names of deleted topics whose offsets have not been removed yet. The value is a sequence number: offsets from that number on belong
+   * to a newer topic of the same name, and are retained.
    */
   readonly #deletedTopics = new Map<string, number>()
 
@@ -49,7 +48,7 @@ export class Cleanup {
     return step({ timers: [this.#expiryTimer(this.#options.checkIntervalMs(), (nowMs) => this.#beginPass(nowMs))] })
   }
 
-  /** A topic that was deleted and created again under its name is a new topic. */
+  /** A topic that was deleted and recreated under the same name is a different topic. */
   imageChanged({ topics }: ImageChange): Step {
     for (const { name, before, after } of topics) {
       const isGone = before !== undefined && after?.id !== before.id
@@ -71,9 +70,9 @@ export class Cleanup {
       const group = this.#options.groups.get(this.#unseen.pop()!)
       if (group === undefined) continue
       const isBare = this.#expire(group, tombstones, nowMs)
-      // The rest of this group's offsets follows in the next slice.
+      // The group's remaining offsets are handled in the next slice.
       if (tombstones.isFull) this.#unseen.push(group.groupId)
-      // What a share group has read is not among the offsets, and must outlive its members.
+      // A share group's progress is not stored as committed offsets, and must outlive its members.
       else if (isBare && group.isEmpty() && group.kind !== 'share') {
         const { records, ...end } = this.#options.removal(group)
         tombstones.takeAll(records)
@@ -124,7 +123,7 @@ export class Cleanup {
   }
 }
 
-/** Gathers the tombstones of one step, up to a size that fits well into one batch. The rest follows when these are applied. */
+/** Collects the tombstones of one step, up to a size that fits comfortably into one batch. The rest follow once these are applied. */
 class TombstoneBatch {
   readonly records: CoordinatorRecord[] = []
   #bytes = 0
@@ -133,7 +132,7 @@ class TombstoneBatch {
     return this.#bytes >= STEP_BYTES_MAX
   }
 
-  /** Stops when the limit is reached. Returns how many records were taken. */
+  /** Adds records until the limit is reached. Returns how many were added. */
   take(records: Iterable<CoordinatorRecord>): number {
     const before = this.records.length
     for (const record of records) {
@@ -143,7 +142,7 @@ class TombstoneBatch {
     return this.records.length - before
   }
 
-  /** Takes all records, even above the limit. The tombstones of one group must be in one batch. */
+  /** Adds all records, even above the limit, because the tombstones of one group must be in one batch. */
   takeAll(records: Iterable<CoordinatorRecord>): void {
     for (const record of records) this.#add(record)
   }

@@ -1,6 +1,6 @@
 /**
- * The coordinator of groups. Handlers reach a group with `ask` and `read` of `runtime/coordinator.ts`. Owns the settings of
- * groups, and what is asked about all groups of this broker.
+ * The group coordinator. Handlers reach a group through `ask` and `read` of `runtime/coordinator.ts`. This class adds group settings, and
+ * queries across all groups on this broker.
  */
 import { type Random, randomUuid } from '@ottla/base'
 import { codecOf } from '@ottla/protocol/records'
@@ -15,13 +15,13 @@ import { LateCopies } from './stale-requests.ts'
 export const OFFSETS_TOPIC = '__consumer_offsets'
 
 export class GroupCoordinator extends Coordinator<GroupMachine> {
-  /** The settings of the broker, changed by those of the group itself. */
+  /** The broker's settings, with the group's own overrides applied. */
   readonly settings: (groupId: string) => GroupSettings
 
   constructor(
     parts: CoordinatorParts & {
       readonly random: Random
-      /** Asks the share coordinator to make states for a share group. */
+      /** Asks the share coordinator to initialize share-partition states for a share group. */
       readonly initializeShares: (initialization: Initialization) => void
     },
   ) {
@@ -44,7 +44,7 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
     this.settings = settings
   }
 
-  /** For the metrics: the groups and offsets that are loaded on this broker. */
+  /** For metrics: the number of groups and offsets that are loaded on this broker. */
   counts(): { groups: number; offsets: number } {
     const machines = [...this.machines()]
     return {
@@ -53,33 +53,33 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
     }
   }
 
-  /** For the metrics: the groups that are loaded on this broker. */
+  /** For metrics: the groups that are loaded on this broker. */
   *progress(): Generator<GroupProgress> {
     for (const machine of this.machines()) yield* machine.progress()
   }
 
-  /** Whether KIP-848 is enabled, by the broker's settings and by the cluster's features. */
+  /** Whether both the broker's settings and the cluster's features enable KIP-848. */
   get speaksConsumerProtocol(): boolean {
     return this.settings('').consumerProtocolEnabled
   }
 
-  /** Whether there may be share groups, by the cluster's features. */
+  /** Whether the cluster's features enable share groups. */
   get hasShareGroups(): boolean {
     return this.settings('').shareGroupsEnabled
   }
 
-  /** Whether there may be streams groups, by the broker's settings and by the cluster's features. */
+  /** Whether both the broker's settings and the cluster's features enable streams groups. */
   get hasStreamsGroups(): boolean {
     return this.settings('').streams.isEnabled
   }
 
-  /** The groups of the partitions that this broker leads. */
+  /** Lists the groups in the partitions that this broker leads. */
   list(filters: ListFilters): Promise<ListedGroup[]> {
     return this.readAll((machine) => machine.list(filters))
   }
 }
 
-/** In the format of `java.util.UUID`. */
+/** Returns a random UUID in the format of `java.util.UUID`. */
 function javaUuid(random: Random): string {
   const hex = Buffer.from(randomUuid(random), 'base64url').toString('hex')
   return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-')

@@ -1,12 +1,11 @@
 /**
- * The machine for one partition of `__consumer_offsets`: all groups whose ids belong to the partition, and their
- * offsets. Hands each request and each record to the object that handles it. `groups-by-id.ts` owns the groups, `offsets-of-groups.ts`
- * the offsets. `classic/`, `consumer/`, `share/` and `streams/` handle the requests to a group.
+ * The state machine of one `__consumer_offsets` partition: all groups whose ids map to the partition, and their offsets. It dispatches each
+ * request and each record to the object that handles it. `groups-by-id.ts` owns the groups, and `offsets-of-groups.ts` the offsets.
+ * `classic/`, `consumer/`, `share/` and `streams/` handle the requests to a group.
  *
- * JoinGroup and the heartbeats of the newer protocols create a group, and so does an OffsetCommit that names no
- * generation: it creates a classic group that has only offsets. An empty classic group is replaced when a member of another protocol
- * joins, and an empty consumer or streams group when a classic member joins. A share group is never replaced, because it has more than
- * its members.
+ * JoinGroup and the heartbeats of the newer protocols create a group. So does an OffsetCommit without a generation, which creates a classic
+ * group that has only offsets. An empty classic group is replaced when a member of another protocol joins, and an empty consumer or streams
+ * group is replaced when a classic member joins. A share group is never replaced, because it has state besides its members.
  */
 
 import type { ImageChange } from '@ottla/metadata'
@@ -83,20 +82,23 @@ import type { DescribedStreamsGroup } from './streams/describe-streams-group.ts'
 import type { HandleHeartbeat, StreamsContext } from './streams/streams-group-context.ts'
 import type { StreamsHeartbeatCall } from './streams/streams-heartbeat-request.ts'
 
-/** For the metrics. */
+/** A group's offsets, as reported in metrics. */
 export interface GroupProgress {
   readonly groupId: string
   readonly members: number
-  /** By topic and partition. */
+  /** Keyed by topic and partition. */
   readonly offsets: ReadonlyMap<string, TopicOffsets>
 }
 
 export interface GroupMachineOptions {
   readonly environment: MachineEnvironment
   readonly expiryCheckIntervalMs: () => number
-  /** Asks the share coordinator to make states for a share group. */
+  /** Asks the share coordinator to initialize share-partition states for a share group. */
   readonly initializeShares: (initialization: Initialization) => void
-  /** Shared by the machines of a broker, because a stale request can arrive after its partition was reloaded. Default: its own. */
+  /**
+   * Shared by the machines of a broker, because a stale request can arrive after its partition was reloaded. By default, the machine
+   * creates its own.
+   */
   readonly lateCopies?: LateCopies
 }
 
@@ -128,7 +130,7 @@ export class GroupMachine implements Machine {
     })
   }
 
-  /** By id. */
+  /** The groups, keyed by id. */
   get groups(): ReadonlyMap<string, AnyGroup> {
     return this.#groups.all
   }
@@ -179,12 +181,12 @@ export class GroupMachine implements Machine {
     return this.#cleanup.imageChanged(change)
   }
 
-  /** Replies about a group show only its members. So they wait for the records of these members, not for all records. */
+  /** Responses about a group reveal only its members, so they wait only for the records of those members to be committed. */
   requiredHighWatermark(groupId: string): number {
     return this.#groups.uncommitted.endOf(groupId)
   }
 
-  /** JoinGroup. A new member creates the group, also in the place of an empty consumer or streams group. */
+  /** Handles JoinGroup. A new member creates the group, replacing an empty consumer or streams group if there is one. */
   join(call: JoinCall, nowMs: number): Step {
     const { request, caller, ticket } = call
     const { groupId, memberId } = request
@@ -194,13 +196,13 @@ export class GroupMachine implements Machine {
     if (group?.kind === 'share' || group?.isEmpty() === false) {
       return replied(ticket, joinRefusal(caller.apiVersion, 'INCONSISTENT_GROUP_PROTOCOL'))
     }
-    // A group that does not exist has not given out any member id.
+    // A group that does not exist has not issued any member id.
     if (memberId !== '') return replied(ticket, joinRefusal(caller.apiVersion, 'UNKNOWN_MEMBER_ID', memberId))
     const created = new ClassicGroup(groupId, this.#environment)
     return this.#withNewGroup(created, createGroup(created, call, nowMs), group)
   }
 
-  /** SyncGroup. As for the next two requests, the members of share and streams groups speak other protocols. */
+  /** Handles SyncGroup. This request and the next two do not apply to share and streams groups, whose members use other protocols. */
   sync(call: SyncCall, nowMs: number): Step {
     const group = this.#groups.get(call.request.groupId)
     if (group?.kind === 'classic') return syncGroup(group, call, nowMs)
@@ -225,8 +227,8 @@ export class GroupMachine implements Machine {
   }
 
   /**
-   * ConsumerGroupHeartbeat. The first member's heartbeat creates the group. A classic group of that id is replaced when it is
-   * empty, and converted when its members are consumers (KIP-848).
+   * Handles ConsumerGroupHeartbeat. The first member's heartbeat creates the group. A classic group with the same id is replaced if it is
+   * empty, and upgraded if its members are consumers (KIP-848).
    */
   consumerHeartbeat(call: ConsumerHeartbeatCall, nowMs: number): Step {
     const { groupId, memberEpoch } = call.request
@@ -248,7 +250,7 @@ export class GroupMachine implements Machine {
     return this.#withNewGroup(created, created.heartbeat(call, nowMs), group)
   }
 
-  /** ShareGroupHeartbeat. The first member's heartbeat creates the group. */
+  /** Handles ShareGroupHeartbeat. The first member's heartbeat creates the group. */
   shareHeartbeat(call: ShareHeartbeatCall): Step {
     const { groupId, memberEpoch } = call.request
     const group = this.#groups.get(groupId)
@@ -258,7 +260,7 @@ export class GroupMachine implements Machine {
     return this.ofShareGroup(groupId, call.ticket, (known) => known.heartbeat(call))
   }
 
-  /** StreamsGroupHeartbeat. The first member's heartbeat creates the group, also in the place of an empty classic group. */
+  /** Handles StreamsGroupHeartbeat. The first member's heartbeat creates the group, replacing an empty classic group if there is one. */
   streamsHeartbeat(call: StreamsHeartbeatCall, handle: HandleHeartbeat): Step {
     const { groupId, memberEpoch } = call.request
     const group = this.#groups.get(groupId)
@@ -271,7 +273,7 @@ export class GroupMachine implements Machine {
     return this.#withNewGroup(created, created.heartbeat(call, handle), group)
   }
 
-  /** An operator sets the offsets of a share group. This creates the group, as in Kafka. */
+  /** Handles an operator's request to alter the offsets of a share group. As in Kafka, this creates the group if it does not exist. */
   alterShares(groupId: string, partitions: TopicPartitions, ticket: Ticket<Omit<Initialization, 'groupId'>>): Step {
     if (this.#groups.get(groupId) === undefined) {
       return this.#groups.keepOnceWritten(this.#groups.newShareGroup(groupId)).beginAlteration(partitions, ticket)
@@ -279,7 +281,7 @@ export class GroupMachine implements Machine {
     return this.ofShareGroup(groupId, ticket, (known) => known.beginAlteration(partitions, ticket))
   }
 
-  /** Refuses with GROUP_ID_NOT_FOUND if there is no share group of this id. */
+  /** Rejects the request with GROUP_ID_NOT_FOUND if there is no share group with this id. */
   ofShareGroup(groupId: string, ticket: Ticket<never>, act: (group: ShareGroup) => Step): Step {
     const group = this.#groups.get(groupId)
     if (group?.kind === 'share') return act(group)
@@ -323,7 +325,7 @@ export class GroupMachine implements Machine {
     return { reply, requiredHighWatermark: this.#groups.uncommitted.endOf(groupId) }
   }
 
-  /** The partitions that a share group has begun to read. A group of another kind has none. */
+  /** The initialized partitions of a share group. Other types of group have none. */
   initializedShares(groupId: string): StateRead<TopicPartitions> {
     const group = this.#groups.get(groupId)
     const reply = group?.kind === 'share' ? group.initialized : NO_PARTITIONS
@@ -348,8 +350,8 @@ export class GroupMachine implements Machine {
   }
 
   /**
-   * The step of the first member, `joined`, creates the group, unless the member was refused. `replaced` is an empty group that has had
-   * the id until now.
+   * `joined`, the step of the first member, creates the group unless the member was rejected. `replaced` is an empty group that previously
+   * had the id.
    */
   #withNewGroup(group: AnyGroup, joined: Step, replaced: AnyGroup | undefined): Step {
     if (joined.records.length === 0) return joined
@@ -373,7 +375,7 @@ function refusal(ticket: Ticket<never>, message: string): Step {
   return step({ answers: [answerError(ticket, new ProtocolError('GROUP_ID_NOT_FOUND', message))] })
 }
 
-/** The records that remove the group from the log, and the end of its timers and waiting requests. */
+/** Returns the step that removes the group from the log, cancels its timers and completes its pending requests. */
 function removal(group: AnyGroup): Step {
   const records = step({ records: group.tombstones() })
   return group.kind === 'classic' ? together([records, whenReplaced(group)]) : records

@@ -1,9 +1,8 @@
 /**
- * The records of `__consumer_offsets`. One table lists their types. Records are encoded in the versions that Kafka 4.2
- * writes, and decoded in all versions that it reads. Unknown types, and types of groups that Ottla does not have,
- * decode to null.
+ * The records of `__consumer_offsets`, whose types are listed in one table. Records are encoded in the versions that Kafka 4.2 writes, and
+ * decoded in all versions that it reads. Unknown record types, and records of group types that Ottla does not support, decode to null.
  *
- * `groupIdOf` tells the group of a record. What a record means is known where it is applied.
+ * `groupIdOf` returns the group of a record. The code that applies a record defines its meaning.
  */
 import {
   type DataInputOf,
@@ -70,7 +69,7 @@ import {
 } from '@ottla/protocol/persisted/streams-groups.ts'
 import type { CoordinatorRecord } from '../runtime/state-machine.ts'
 
-/** Each type with the version in which its value is written. */
+/** The record types, each with the version in which its value is written. */
 const TYPES = {
   offsetCommit: { key: OffsetCommitKey, value: OffsetCommitValue, version: 4 },
   groupMetadata: { key: GroupMetadataKey, value: GroupMetadataValue, version: 3 },
@@ -152,7 +151,7 @@ const TYPES = {
   streamsGroupTopology: { key: StreamsGroupTopologyKey, value: StreamsGroupTopologyValue, version: 0 },
 } as const
 
-/** The only version with an expiry time for each offset. */
+/** The only version with a per-offset expiry time. */
 const OFFSET_VERSION_WITH_EXPIRY = 1
 
 export type GroupRecordType = keyof typeof TYPES
@@ -168,7 +167,7 @@ export interface GroupRecordOf<T extends GroupRecordType> {
   readonly value: GroupRecordValue<T> | null
 }
 
-/** Check `type` to narrow it. */
+/** A union that is discriminated by `type`. */
 export type GroupRecord = { [T in GroupRecordType]: GroupRecordOf<T> }[GroupRecordType]
 
 export function groupRecord<T extends GroupRecordType>(
@@ -186,8 +185,8 @@ export function groupTombstone<T extends GroupRecordType>(type: T, key: KeyInput
 }
 
 /**
- * Null for unknown types. Throws DecodeError if the bytes do not match a known type. The result shares no memory with
- * the record.
+ * Returns null for unknown types. Throws DecodeError if the bytes of a known type are malformed. The result shares no memory with the
+ * record.
  */
 export function decodeGroupRecord(record: CoordinatorRecord): GroupRecord | null {
   const keyType = keyTypeOf(record.key)
@@ -214,15 +213,12 @@ const BY_KEY_TYPE: ReadonlyMap<number, GroupRecordType> = new Map(
   Object.entries(TYPES).map(([type, { key }]) => [key.type, type as GroupRecordType]),
 )
 
-/** Types with byte fields: these fields must be copied, because decoding returns views of the log's memory. */
+/** The types that have bytes fields. These fields must be copied, because decoding returns views into the log's memory. */
 const WITH_BYTES: ReadonlySet<GroupRecordType> = new Set(['groupMetadata', 'consumerGroupMemberMetadata'])
 
 type AnyMessage = DataMessage<Record<string, never>>
 
-/**
- * In a generic function the compiler does not know which schema belongs to which type. The signatures of the callers
- * ensure it.
- */
+/** In a generic function, the compiler cannot correlate a schema with its type. The callers' signatures guarantee the match. */
 function schemaOf(type: GroupRecordType): { key: AnyMessage; value: AnyMessage; version: number } {
   return TYPES[type] as unknown as { key: AnyMessage; value: AnyMessage; version: number }
 }
@@ -231,7 +227,7 @@ function hasExpiry(type: GroupRecordType, value: object): boolean {
   return type === 'offsetCommit' && ((value as ValueInput<'offsetCommit'>).expireTimestamp ?? -1) !== -1
 }
 
-/** Kafka before 0.9 used another type number for the same key. */
+/** Before 0.9, Kafka used a different type number for the same key. */
 function decodeLegacyOffset({ key, value }: CoordinatorRecord): GroupRecord {
   const legacy = value === null ? null : decodeVersioned(LegacyOffsetCommitValue, value)
   return {

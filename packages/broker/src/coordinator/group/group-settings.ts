@@ -1,7 +1,4 @@
-/**
- * Reads the settings of a group: those of the broker, changed by those that were set on the group itself
- * (ConfigResource GROUP).
- */
+/** Reads the settings of a group: the broker's settings, overridden by those set on the group itself (ConfigResource GROUP). */
 import { assert } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
 import { assignorName, GROUP_RESOURCE_KEYS, groupValue } from '@ottla/config'
@@ -15,16 +12,16 @@ export interface GroupSettings {
   readonly maxSize: number
   readonly offsetMetadataBytesMax: number
   readonly offsetsRetentionMs: number
-  /** Whether KIP-848 is enabled, by `group.coordinator.rebalance.protocols` and the feature group.version. */
+  /** Whether `group.coordinator.rebalance.protocols` and the group.version feature enable KIP-848. */
   readonly consumerProtocolEnabled: boolean
   readonly consumerSessionTimeoutMs: number
   readonly consumerHeartbeatIntervalMs: number
   readonly consumerMaxSize: number
-  /** Names in order of preference. The first is the default. */
+  /** Assignor names in order of preference. The first is the default. */
   readonly consumerAssignors: readonly string[]
   readonly consumerMigrationPolicy: 'bidirectional' | 'upgrade' | 'downgrade' | 'disabled'
   readonly consumerRegexRefreshMs: number
-  /** Whether there may be share groups (KIP-932), by the feature share.version. */
+  /** Whether the share.version feature enables share groups (KIP-932). */
   readonly shareGroupsEnabled: boolean
   readonly shareSessionTimeoutMs: number
   readonly shareHeartbeatIntervalMs: number
@@ -32,30 +29,27 @@ export interface GroupSettings {
   readonly streams: StreamsSettings
 }
 
-/** For the groups of Kafka Streams applications. */
+/** The settings of streams groups, which Kafka Streams applications use. */
 export interface StreamsSettings {
-  /** Whether there may be such groups (KIP-1071), by `group.coordinator.rebalance.protocols` and the feature streams.version. */
+  /** Whether `group.coordinator.rebalance.protocols` and the streams.version feature enable streams groups (KIP-1071). */
   readonly isEnabled: boolean
   readonly sessionTimeoutMs: number
   readonly heartbeatIntervalMs: number
   readonly maxSize: number
   readonly initialRebalanceDelayMs: number
   readonly standbyReplicas: number
-  /** The keys of `client.tag.` that members must have. */
+  /** The `client.tag.` keys that members must provide. */
   readonly rackAwareTags: readonly string[]
   readonly taskOffsetIntervalMs: number
   readonly acceptableRecoveryLag: number
 }
 
 const MS_PER_MINUTE = 60_000
-/** The lowest finalized level of group.version that allows groups of KIP-848. */
+/** The lowest finalized level of group.version that allows KIP-848 consumer groups. */
 const GROUP_VERSION_WITH_CONSUMER = 1
 const STREAMS_TAGS = 'streams.rack.aware.assignment.tags'
 
-/**
- * Settings are read for each request to a group. So the part that all groups share is computed once for each image and
- * configuration.
- */
+/** Settings are read on every request to a group, so the part that all groups share is cached per image and configuration. */
 export class GroupSettingsReader {
   readonly #config: () => BrokerConfig
   readonly #image: () => MetadataImage

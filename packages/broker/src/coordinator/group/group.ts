@@ -1,8 +1,8 @@
 /**
- * A request on its way to a group, and the interface of a group, for all group protocols. `classic/`, `consumer/`, `share/` and `streams/` implement them;
- * `group-machine.ts` creates, replaces and removes the groups.
+ * The request types and the group interface that all group protocols share. `classic/`, `consumer/`, `share/` and `streams/` implement the
+ * interface; `group-machine.ts` creates, replaces and removes the groups.
  *
- * State that is in the log changes in `apply` alone, both in normal operation and in a replay.
+ * Persistent state changes only in `apply`, both in normal operation and during replay.
  */
 
 import type { MetadataImage, Uuid } from '@ottla/metadata'
@@ -12,28 +12,28 @@ import type { GroupRecord } from './group-records.ts'
 import type { GroupSettings } from './group-settings.ts'
 
 /**
- * The epoch of a consumer, share or streams group before its first change, as in Kafka 4.4. So its first member gets epoch 2. Kafka lets a
- * member wait in this epoch for its first assignment (KIP-1263), because epoch 0 means that a member joins.
+ * The initial epoch of a consumer, share or streams group, as in Kafka 4.4, so the first member receives epoch 2. Kafka lets a member wait
+ * in this epoch for its first assignment (KIP-1263), because epoch 0 means that a member is joining.
  */
 export const FIRST_EPOCH = 1
 
 /** The parts of a broker that a group machine uses. All functions are synchronous and have no side effects. */
 export interface MachineEnvironment {
-  /** The newest published image. */
+  /** The latest published metadata image. */
   image(): MetadataImage
-  /** The settings of the broker, changed by those of the group itself (ConfigResource GROUP). */
+  /** The broker's settings, with the group's own overrides applied (ConfigResource GROUP). */
   settings(groupId: string): GroupSettings
-  /** 36 characters, in Java's format. Member ids of both protocols use it. */
+  /** Returns a 36-character UUID in Java's format. Both protocols use it for member ids. */
   newUuid(): string
 }
 
-/** The parts that a group uses: those of its machine, and what the machine knows of the log. */
+/** A group's dependencies: those of its machine, plus the machine's view of the log. */
 export interface GroupEnvironment extends MachineEnvironment {
-  /** The high watermark at which the present members of the group are committed. 0 if they are committed already. */
+  /** The high watermark at which the group's current members are committed, or 0 if they already are. */
   requiredHighWatermark(groupId: string): number
 }
 
-/** A request with its sender, and the ticket by which the sender gets the reply. */
+/** A request, its sender, and the ticket through which the sender receives the response. */
 export interface Call<Request, Reply> {
   readonly request: Request
   readonly caller: Caller
@@ -43,16 +43,16 @@ export interface Call<Request, Reply> {
 /** The sender of a request. */
 export interface Caller {
   readonly clientId: string
-  /** As Kafka shows it: `/127.0.0.1`. */
+  /** In Kafka's format, for example `/127.0.0.1`. */
   readonly clientHost: string
   readonly apiVersion: number
-  /** The number of the connection that the request came by. The broker numbers its connections in rising order. */
+  /** The id of the connection on which the request arrived. The broker assigns connection ids in increasing order. */
   readonly connectionId: number
-  /** Whether the sender may see the topic (permission Describe on Topic). */
+  /** Whether the sender has the Describe permission on the topic. */
   mayDescribeTopic(name: string): boolean
 }
 
-/** A group as ListGroups shows it. */
+/** A group's entry in a ListGroups response. */
 export interface ListedGroup {
   readonly groupId: string
   readonly protocolType: string
@@ -77,24 +77,24 @@ export interface CommittedTopic {
 }
 
 export interface CommitCheck {
-  /** The error for all partitions. Null: the offsets may be committed. */
+  /** The error for all partitions, or null if the offsets may be committed. */
   readonly error: ErrorName | null
-  /** The errors of single partitions. Left out: each partition may be committed. */
+  /** Returns the error for a single partition. If omitted, every partition may be committed. */
   readonly partitionError?: (topic: CommittedTopic, partition: number) => ErrorName | null
   /** A commit may renew the session of its member. */
   readonly timers: readonly TimerStart[]
 }
 
 export interface FetchRequest {
-  /** Clients that are not members send null, and an epoch below 0. */
+  /** Clients that are not members send null, and a negative epoch. */
   readonly memberId: string | null
   readonly memberEpoch: number
 }
 
 /**
- * From when on committed offsets age if no live member subscribes to their topic. `kept`: they do not age. `from
- * commit`: each offset ages from its commit. `fromMs`: each offset ages from this time (wall clock), at which the group
- * became empty, or from its commit if that is later.
+ * When the retention period of committed offsets starts, if no live member subscribes to their topic. `kept`: the offsets never expire.
+ * `from commit`: the period starts at each offset's commit. `fromMs`: the period starts at this wall-clock time, when the group became
+ * empty, or at the offset's commit if that is later.
  */
 export type OffsetAging = 'kept' | 'from commit' | { readonly fromMs: number }
 
@@ -103,28 +103,25 @@ export interface Group {
   readonly kind: GroupKind
   /** Null or empty for a group that has only offsets. */
   readonly protocolType: string | null
-  /** Kafka's name of the state, as ListGroups and the describe APIs show it. */
+  /** Kafka's name for the state, as returned by ListGroups and the describe APIs. */
   state(): string
   memberCount(): number
   isEmpty(): boolean
   checkCommit(request: CommitRequest, nowMs: number): CommitCheck
-  /** An error for the whole group, or null. */
+  /** Returns an error for the whole group, or null if the fetch is allowed. */
   checkFetch(request: FetchRequest): ErrorName | null
-  /** The topics to which a live member subscribes. Null if they are not known. */
+  /** The topics that live members subscribe to, or null if unknown. */
   subscribedTopics(): ReadonlySet<string> | null
   offsetAging(): OffsetAging
-  /** Gets all records of this group's types, except the tombstone that removes the group itself from the machine. */
+  /** Receives all records of this group's types, except the tombstone that removes the group itself from the machine. */
   apply(record: GroupRecord, origin: RecordOrigin): void
   /** The records that remove the group from the log. They do not include its offsets. */
   tombstones(): CoordinatorRecord[]
-  /** The replay has ended. All sessions start anew. */
+  /** Called when replay has finished. Restarts all sessions. */
   loaded(nowMs: number): Step
-  /**
-   * This broker does not coordinate the group any more, or the group is replaced. The step answers all waiting
-   * requests.
-   */
+  /** Called when this broker stops coordinating the group, or the group is replaced. The step completes all pending requests. */
   unloaded(): Step
-  /** For tests and the simulator: asserts what must be true between two events. */
+  /** For tests and the simulator: asserts the invariants that hold between events. */
   verify(): void
 }
 

@@ -1,6 +1,6 @@
 /**
- * The groups of one machine, by id. Owns which groups exist and of which kind they are. `apply` alone creates and removes
- * them. A group that a request has created is kept when its first record is applied.
+ * The groups of one machine, keyed by id. Tracks which groups exist and their types. Only `apply` adds and removes groups: a group that a
+ * request creates is added when its first record is applied.
  */
 import type { RecordOrigin, StateRead } from '../runtime/state-machine.ts'
 import { Uncommitted } from '../runtime/uncommitted-changes.ts'
@@ -22,7 +22,7 @@ const GROUP_ENDS: ReadonlySet<GroupRecord['type']> = new Set([
   'streamsGroupMetadata',
 ])
 
-/** How ListGroups showed a group before uncommitted records changed it. Null: the group did not exist. */
+/** A group's ListGroups entry before uncommitted records changed it, or null if the group did not exist. */
 interface Before {
   readonly listed: ListedGroup | null
 }
@@ -32,12 +32,10 @@ export class Groups {
   readonly #initializeShares: ShareGroupParts['initialize']
   readonly #watch: TopicWatch
   readonly #byId = new Map<string, AnyGroup>()
-  /**
-   * Created by the present step. A step and its records are handled in one turn, so there is at most one such group.
-   */
+  /** The group created by the current step. A step and its records are handled in one event loop turn, so there is at most one. */
   #created: AnyGroup | null = null
   readonly #uncommitted = new Uncommitted<Before>()
-  /** By group id. `endOf` is the high watermark at which the present members are committed. Offsets do not count. */
+  /** Keyed by group id. `endOf` is the high watermark at which the current members are committed; offset records are not considered. */
   readonly uncommitted: Pick<Uncommitted<Before>, 'committed' | 'takeOver' | 'endOf'> = this.#uncommitted
 
   constructor(environment: GroupEnvironment, watch: TopicWatch, initializeShares: ShareGroupParts['initialize']) {
@@ -68,13 +66,16 @@ export class Groups {
     return { reply, requiredHighWatermark }
   }
 
-  /** A request has created the group. It is kept when its first record is applied: in this turn, or never if the log refuses it. */
+  /**
+   * Registers a group that a request has created. The group is added when its first record is applied: in this event loop turn, or never if
+   * the log rejects the record.
+   */
   keepOnceWritten<G extends AnyGroup>(group: G): G {
     this.#created = group
     return group
   }
 
-  /** What the constructor of a consumer group needs. */
+  /** Returns the constructor arguments of a consumer group. */
   partsOf(groupId: string): ConsumerGroupParts {
     return {
       groupId,
@@ -84,7 +85,7 @@ export class Groups {
     }
   }
 
-  /** A share group that is not in the log yet. */
+  /** Creates a share group that is not in the log yet. */
   newShareGroup(groupId: string): ShareGroup {
     return new ShareGroup({
       groupId,
@@ -94,7 +95,7 @@ export class Groups {
     })
   }
 
-  /** A streams group that is not in the log yet. */
+  /** Creates a streams group that is not in the log yet. */
   newStreamsGroup(groupId: string): StreamsGroup {
     return new StreamsGroup({ groupId, environment: this.#environment, watch: this.#watch })
   }
@@ -111,8 +112,7 @@ export class Groups {
     this.#changing(groupId, origin.endOffset)
     const kind = kindOf(record)
     const known = this.#byId.get(groupId)
-    // A tombstone of a group that was replaced by one of the other kind, or of which compaction has removed all other
-    // records.
+    // Ignore the tombstone of a group that was replaced by a group of another type, or whose other records were all compacted away.
     if (record.value === null && known?.kind !== kind) return
     const group = known?.kind === kind ? known : this.#begin(groupId, kind)
     if (record.value === null && GROUP_ENDS.has(record.type)) this.#byId.delete(groupId)

@@ -1,9 +1,9 @@
-/** The checks of a member's heartbeat that consumer, share and streams groups have in common. They throw ProtocolError. */
+/** Heartbeat validation that consumer, share and streams groups share. The checks throw ProtocolError. */
 import { ProtocolError } from '@ottla/protocol'
 import { answerError, type Step, step, type Ticket } from '../runtime/state-machine.ts'
 import type { Caller, GroupKind } from './group.ts'
 
-/** Members that have left and whose connections are still remembered. */
+/** The maximum number of departed members whose connections are still tracked. */
 const FORGOTTEN_MAX = 100
 
 interface Members<Member> {
@@ -38,16 +38,16 @@ export function knownStaticMember<Member extends { readonly memberId: string }>(
   throw new ProtocolError('FENCED_INSTANCE_ID', message)
 }
 
-/** The instance id belongs to a member that has not left. */
+/** The error for an instance id that belongs to a member that has not left. */
 export function instanceInUse(holder: { readonly memberId: string }, { memberId, instanceId }: Claim): ProtocolError {
   const message = `Static member ${memberId} with instance id ${instanceId} cannot join the group because the instance id is owned by ${holder.memberId} member.`
   return new ProtocolError('UNRELEASED_INSTANCE_ID', message)
 }
 
 /**
- * Accepts the previous epoch too, because the reply with the new epoch may have been lost. Kafka also requires that the
- * request names only partitions of the new assignment. Here it is not required: librdkafka does not always name any,
- * and nothing depends on the named partitions.
+ * Also accepts the previous epoch, because the response with the new epoch may have been lost. Kafka additionally requires that the request
+ * lists only partitions of the new assignment. Ottla does not, because librdkafka does not always list any, and nothing depends on the
+ * listed partitions.
  */
 export function checkEpoch(
   kind: GroupKind,
@@ -61,7 +61,7 @@ export function checkEpoch(
   throw new ProtocolError('FENCED_MEMBER_EPOCH', message)
 }
 
-/** A static member that comes back takes its own place, under a new id. */
+/** Whether a static member is rejoining. It then reuses its own slot under a new member id. */
 export function isReturning(
   { state }: StaticMembers<unknown>,
   memberEpoch: number,
@@ -80,7 +80,7 @@ export function checkCapacity(
   throw new ProtocolError('GROUP_MAX_SIZE_REACHED', message)
 }
 
-/** For APIs whose reply has fields for an error and a message. */
+/** Turns a thrown ProtocolError into an error response, for APIs whose response has error code and error message fields. */
 export function answeringErrors(ticket: Ticket<never>, act: () => Step): Step {
   try {
     return act()
@@ -90,14 +90,14 @@ export function answeringErrors(ticket: Ticket<never>, act: () => Step): Step {
   }
 }
 
-/** The newest connection of each member. It shows which heartbeats are late copies. It is not in the log. */
+/** Tracks the newest connection of each member, in order to detect stale heartbeats. This state is not in the log. */
 export class MemberConnections {
   readonly #newest = new Map<string, number>()
 
   /**
-   * Whether the request came on an older connection than another request of the member. A member uses one connection, and
-   * opens a new one only when the old one is broken. So a request on an older connection shows an earlier state: what it does not
-   * name was not assigned yet then, and the member has not revoked it. Kafka cannot tell such a request from a current one.
+   * Whether the request arrived on an older connection than another request from the member. A member uses one connection, and opens a new
+   * one only when the old one breaks, so a request on an older connection reflects an earlier state. A partition that the request omits had
+   * not been assigned yet; the member has not revoked it. Kafka cannot distinguish such a request from a current one.
    */
   isLateCopy(
     memberId: string,

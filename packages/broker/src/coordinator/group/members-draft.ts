@@ -1,7 +1,7 @@
 /**
- * The changes that one event makes to the members of a group to which the coordinator assigns: the records, and how the members
- * look when they are applied. Later decisions of the same event see these changes. The group's state itself does not change
- * before the log has the records.
+ * The changes that one event makes to the members of a group with server-side assignment: the records, and the members as they will be once
+ * the records are applied. Later decisions within the same event see these changes. The group's own state does not change until the records
+ * are appended.
  */
 import { assert } from '@ottla/base'
 import type { CoordinatorRecord } from '../runtime/state-machine.ts'
@@ -21,12 +21,15 @@ export interface MemberKey {
   readonly memberId: string
 }
 
-/** Builds the records of one kind of group. */
+/** Builds the records of one type of group. */
 export interface MemberRecords<Member, Target> {
   metadata(key: MemberKey, member: Member): CoordinatorRecord
   target(key: MemberKey, target: Target): CoordinatorRecord
   assignment(key: MemberKey, member: Member): CoordinatorRecord
-  /** They remove a member. Its metadata comes last, so that a reader of an incomplete log finds no assignment without its member. */
+  /**
+   * The tombstones that remove a member. The metadata tombstone comes last, so that a reader of an incomplete log never finds an assignment
+   * without its member.
+   */
   tombstones(key: MemberKey): CoordinatorRecord[]
   /** Marks the targets as complete for the epoch. */
   targetEpoch(groupId: string, assignmentEpoch: number): CoordinatorRecord
@@ -81,15 +84,15 @@ export class MembersDraft<Member extends AssignedMember, Target> {
 
   remove(member: Member): void {
     const { memberId } = member
-    assert(this.#state.members.has(memberId), `Member "${memberId}" is there to be removed`)
+    assert(this.#state.members.has(memberId), `Member "${memberId}" exists when it is removed`)
     this.#removed.set(memberId, member)
     this.#put.delete(memberId)
     this.records.push(...this.#forms.tombstones(this.#keyOf(memberId)))
   }
 
   /**
-   * A static member has come back with a new id. It gets the target and the assignment that it had before it left (KIP-345), and is
-   * told all of it in epoch 0.
+   * Handles a static member that rejoins with a new id. The member inherits the target and the assignment that it had before it left
+   * (KIP-345), and its epoch is set to 0 so that it is sent the full assignment.
    */
   replace(holder: Member, memberId: string): Member {
     const target = this.targetOf(holder.memberId)
@@ -101,7 +104,7 @@ export class MembersDraft<Member extends AssignedMember, Target> {
     return member
   }
 
-  /** The caller writes the record of the new epoch, which differs between the kinds of groups. */
+  /** The caller writes the record of the new epoch, because that record differs between group types. */
   protected raiseGroupEpoch(): number {
     this.#groupEpoch++
     return this.#groupEpoch
@@ -138,7 +141,7 @@ export class MembersDraft<Member extends AssignedMember, Target> {
     return this.#removed.has(memberId)
   }
 
-  /** Each changed member as it was and as it is now. */
+  /** Yields each changed member, before and after the change. */
   protected *changedMembers(): Generator<{ readonly before: Member | undefined; readonly now: Member | undefined }> {
     for (const id of new Set([...this.#removed.keys(), ...this.#put.keys()])) {
       yield { before: this.#state.members.get(id), now: this.#put.get(id) }

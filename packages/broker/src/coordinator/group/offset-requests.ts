@@ -1,4 +1,7 @@
-/** OffsetCommit, OffsetFetch and OffsetDelete. Checks whether the caller may do it; `offsets-of-groups.ts` does the rest. */
+/**
+ * Handles OffsetCommit, OffsetFetch and OffsetDelete. This file validates the caller against the group; `offsets-of-groups.ts` does the
+ * rest.
+ */
 
 import { type Uuid, ZERO_UUID } from '@ottla/metadata'
 import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -31,7 +34,7 @@ export interface FetchGroupRequest {
   readonly groupId: string
   readonly memberId: string | null
   readonly memberEpoch: number
-  /** Null: all offsets of the group. */
+  /** Null to fetch all offsets of the group. */
   readonly topics: FetchTopics | null
   readonly requireStable: boolean
 }
@@ -51,20 +54,20 @@ interface OffsetOwner {
   readonly lateCopies: LateCopies
 }
 
-/** Every topic of the request has its name, also when the client has sent ids. */
+/** Every topic in the request has a name, even if the client sent topic ids. */
 export type CommitCall = Call<OffsetCommitRequest, CommitReply>
 
 type OffsetCommitRequest = Omit<RequestOf<typeof OffsetCommit>, 'unlessSubscribed'> & {
   readonly unlessSubscribed?: boolean
 }
 
-/** Every topic of the request has its name and its id, whichever the client has sent. */
+/** Every topic in the request has both a name and an id, whichever the client sent. */
 export type TransactionalCommitCall = Call<
   RequestOf<typeof TxnOffsetCommit> & { readonly guard: StepTransaction['guard'] },
   CommitReply
 >
 
-/** From these versions on OffsetCommit and TxnOffsetCommit answer GROUP_ID_NOT_FOUND for a missing group. */
+/** The first versions of OffsetCommit and TxnOffsetCommit that return GROUP_ID_NOT_FOUND for a missing group. */
 const GROUP_ID_NOT_FOUND_FROM = 9
 const TRANSACTIONAL_GROUP_ID_NOT_FOUND_FROM = 6
 
@@ -87,14 +90,14 @@ export function commitOffsets(owner: OffsetOwner, { request, caller, ticket }: C
 interface Sent {
   readonly groupId: string
   readonly topics: CommitTopics
-  /** Names the sender within the group. */
+  /** Identifies the sender within the group. */
   readonly by: readonly (string | number)[]
   readonly caller: Caller
-  /** Of the transaction to which the commit belongs. */
+  /** The producer of the transaction that the commit belongs to. */
   readonly producerId?: number
 }
 
-/** A late copy would move the group back. Clients repeat a commit that gets this error. */
+/** Rejects a stale duplicate of a commit, which would rewind the group's offsets. Clients retry a commit that fails with this error. */
 function lateness({ lateCopies, offsets }: OffsetOwner, sent: Sent): ErrorName | null {
   const { groupId, topics, by, caller, producerId } = sent
   const wouldGoBack = offsets.wouldGoBack(groupId, topics, producerId)
@@ -102,7 +105,7 @@ function lateness({ lateCopies, offsets }: OffsetOwner, sent: Sent): ErrorName |
   return isRefused ? 'COORDINATOR_LOAD_IN_PROGRESS' : null
 }
 
-/** TxnOffsetCommit: the offsets count once the producer's transaction is committed. */
+/** Handles TxnOffsetCommit. The offsets take effect when the producer's transaction commits. */
 export function commitInTransaction(
   owner: OffsetOwner,
   { request, caller, ticket }: TransactionalCommitCall,
@@ -123,7 +126,7 @@ export function commitInTransaction(
   return step({ records, transaction, timers, answers, refused: refusedAlive({ answers }, timers) })
 }
 
-/** A reply with the same error for all partitions. */
+/** Returns a response with the same error for all partitions. */
 function refusedCommit({ topics }: OffsetCommitRequest, error: ErrorName): CommitReply {
   return {
     topics: topics.map(({ name, topicId, partitions }) => ({
@@ -139,7 +142,7 @@ function commitRequest(request: OffsetCommitRequest, { apiVersion }: Caller): Co
   return { memberId, groupInstanceId, generationOrEpoch, apiVersion, isTransactional: false }
 }
 
-/** A client that names no generation may commit offsets of a missing group. The commit creates the group. */
+/** A client that sends no generation may commit offsets for a missing group. The commit creates the group. */
 function checkCommit(group: Group | undefined, request: CommitRequest, nowMs: number): CommitCheck {
   if (group !== undefined) return group.checkCommit(request, nowMs)
   if (request.generationOrEpoch < 0) return { error: null, timers: [] }
@@ -148,7 +151,7 @@ function checkCommit(group: Group | undefined, request: CommitRequest, nowMs: nu
   return { error, timers: [] }
 }
 
-/** A link may commit offsets under the rule of OffsetDelete: while no member subscribes to their topics. */
+/** A cluster link may commit offsets under the same rule as OffsetDelete: only while no member subscribes to their topics. */
 function checkUnsubscribed(group: Group | undefined, topics: CommitTopics): CommitCheck {
   if (group === undefined) return { error: null, timers: [] }
   const isConsumed = topics.some(({ name }) => isSubscribed(group, name))
@@ -197,7 +200,7 @@ export function deleteOffsets(
     const code = errorCode(isKept ? 'GROUP_SUBSCRIBED_TO_TOPIC' : 'NONE')
     return { name, partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: code })) }
   })
-  // An offset that is not there may have been deleted by a record that is not committed yet.
+  // A missing offset may have been deleted by a record that is not committed yet.
   const requiredHighWatermark = Math.max(
     environment.requiredHighWatermark(groupId),
     offsets.reading(groupId, true).requiredHighWatermark,
@@ -206,7 +209,7 @@ export function deleteOffsets(
   return step({ records, answers, requiredHighWatermark })
 }
 
-/** If the members are not consumers, the topics that they read are not known, so nothing may be deleted. */
+/** If the members are not consumers, their topics are unknown, so no offset may be deleted. */
 function deletionError(group: Group | undefined): ErrorName | null {
   if (group === undefined || group.kind === 'share') return 'GROUP_ID_NOT_FOUND'
   const areTopicsKnown = group.protocolType === 'consumer' || group.kind === 'streams'

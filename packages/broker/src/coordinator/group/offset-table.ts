@@ -1,6 +1,6 @@
 /**
- * Committed offsets by group, topic and partition. To save memory a topic's name is kept once for all groups, and a
- * topic's id once for all partitions of a group. Does not decide when an offset is added or removed.
+ * Committed offsets by group, topic and partition. To save memory, a topic name is stored once for all groups, and a topic id once for all
+ * partitions of a group. The callers decide when an offset is added or removed.
  */
 import { assert } from '@ottla/base'
 import type { Uuid } from '@ottla/metadata'
@@ -11,11 +11,11 @@ export interface CommittedOffset {
   readonly leaderEpoch: number
   readonly metadata: string
   readonly commitTimestampMs: number
-  /** For commits with a retention time of their own; otherwise -1. */
+  /** The expiry time of a commit that has its own retention time; otherwise -1. */
   readonly expireTimestampMs: number
   /** ZERO_UUID if the client sent the topic's name. */
   readonly topicId: Uuid
-  /** Rises with each commit in the log. Of two commits the one with the larger number is the later. */
+  /** Increases with each commit in the log, so the commit with the larger number is the later one. */
   readonly sequence: number
 }
 
@@ -35,7 +35,7 @@ export class OffsetTable {
     return this.#count
   }
 
-  /** Whether any group has offsets of the topic. */
+  /** Whether any group has offsets for the topic. */
   hasTopic(name: string): boolean {
     return this.#topics.has(name)
   }
@@ -91,7 +91,7 @@ export class OffsetTable {
 
   #release(name: string): void {
     const known = this.#topics.get(name)
-    assert(known !== undefined, `Topic "${name}" of a committed offset is counted`)
+    assert(known !== undefined, `Topic "${name}" of a committed offset has a reference count`)
     if (--known.groupCount === 0) this.#topics.delete(name)
   }
 }

@@ -1,10 +1,10 @@
 /**
- * The offsets of all groups of one machine: the committed ones, those of open transactions, and the records that change
- * them. Does not decide who may commit, or which groups exist.
+ * The offsets of all groups in one machine: committed offsets, pending transactional offsets, and the records that change them. This file
+ * does not decide who may commit, or which groups exist.
  *
- * The offsets of a transaction are kept apart, by producer id, until the transaction's marker arrives. If a partition
- * has one commit inside and one outside of a transaction, the later record in the log wins, whenever the marker
- * arrives. So a log gives the same result before and after compaction.
+ * The offsets of a transaction are held separately, by producer id, until the transaction marker arrives. If a partition has both a
+ * transactional and a non-transactional commit, the later record in the log wins, regardless of when the marker arrives. A log therefore
+ * yields the same state before and after compaction.
  */
 import { assert } from '@ottla/base'
 import { type Uuid, ZERO_UUID } from '@ottla/metadata'
@@ -28,11 +28,11 @@ type FetchedPartition = FetchedTopics[number]['partitions'][number]
 export interface Commit {
   readonly groupId: string
   readonly topics: CommitTopics
-  /** -1: the retention time of the broker. */
+  /** -1 to use the broker's retention time. */
   readonly retentionTimeMs: number
-  /** In UTF-16 units, although the name of the setting says bytes. */
+  /** Measured in UTF-16 code units, although the name of the setting says bytes. */
   readonly metadataLengthMax: number
-  /** Says which partitions the member may not commit. */
+  /** Identifies the partitions that the member may not commit. */
   readonly check?: Pick<CommitCheck, 'partitionError'>
 }
 
@@ -47,23 +47,23 @@ type OffsetsBefore = Map<string, Map<number, CommittedOffset | undefined>>
 
 /** How to read the offsets of a group. */
 export interface OffsetsReading {
-  /** Null: read the present values. */
+  /** Null to read the current values. */
   readonly before: OffsetsBefore | null
   readonly requiredHighWatermark: number
 }
 
 const NO_PRODUCER = -1
-/** For clients that ask for an endless retention: the sum must stay a safe integer. */
+/** Caps the expiry time for clients that request unlimited retention, so that the sum remains a safe integer. */
 const LATEST_MS = Number.MAX_SAFE_INTEGER
 
 export class GroupOffsets {
   readonly #committed = new OffsetTable()
-  /** By producer id. */
+  /** Keyed by producer id. */
   readonly #pending = new Map<number, OpenTransaction>()
-  /** By group id: the producer ids of the open transactions that have offsets of the group. */
+  /** For each group id, the producer ids of the open transactions that contain offsets of the group. */
   readonly #openTransactions = new Map<string, Set<number>>()
   #sequence = 0
-  /** By group id. */
+  /** Keyed by group id. */
   readonly #uncommitted = new Uncommitted<OffsetsBefore>()
   readonly uncommitted: Pick<Uncommitted<OffsetsBefore>, 'committed' | 'takeOver'> = this.#uncommitted
 
@@ -72,7 +72,7 @@ export class GroupOffsets {
     return this.#committed.count
   }
 
-  /** By topic and partition. */
+  /** The group's committed offsets, by topic and partition. */
   committedBy(groupId: string): ReadonlyMap<string, TopicOffsets> | undefined {
     return this.#committed.topicsOf(groupId)
   }
@@ -82,14 +82,14 @@ export class GroupOffsets {
     return this.#sequence
   }
 
-  /** Whether any group has offsets of the topic, committed or in an open transaction. */
+  /** Whether any group has offsets for the topic, either committed or in an open transaction. */
   hasTopic(name: string): boolean {
     return this.#committed.hasTopic(name) || this.#pending.values().some(({ offsets }) => offsets.hasTopic(name))
   }
 
   /**
-   * With `requireStable` the reader gets the present values and waits until they are committed. A consumer that takes
-   * over a partition asks for that. Otherwise the reader gets the committed values.
+   * With `requireStable`, which a consumer sets when it takes over a partition, the reader receives the current values and waits until they
+   * are committed. Otherwise the reader receives the committed values.
    */
   reading(groupId: string, requireStable: boolean): OffsetsReading {
     if (requireStable) return { before: null, requiredHighWatermark: this.#uncommitted.endOf(groupId) }
@@ -124,13 +124,13 @@ export class GroupOffsets {
     this.#pending.delete(producerId)
     for (const groupId of pending.groupIds) {
       const producerIds = this.#openTransactions.get(groupId)
-      assert(producerIds?.delete(producerId) === true, `Group "${groupId}" knows of its open transaction`)
+      assert(producerIds?.delete(producerId) === true, `The open transaction is indexed under group "${groupId}"`)
       if (producerIds.size === 0) this.#openTransactions.delete(groupId)
     }
     if (outcome === 'commit') this.#materialize(pending.offsets, endOffset)
   }
 
-  /** The reply names all partitions. A partition with an error has no record. */
+  /** The response lists all partitions. No record is written for a partition with an error. */
   commit(commit: Commit, nowMs: number): { records: CoordinatorRecord[]; reply: CommitReply } {
     const errorOf = (topic: CommittedTopic, { partitionIndex, committedMetadata }: CommitPartition): ErrorName => {
       const error = commit.check?.partitionError?.(topic, partitionIndex) ?? null
@@ -153,7 +153,7 @@ export class GroupOffsets {
     return { records, reply: { topics } }
   }
 
-  /** Whether one of these offsets is lower than that which is committed for the same partition, or which the producer's open transaction has. */
+  /** Whether any of these offsets is lower than the partition's committed offset, or than its offset in the producer's open transaction. */
   wouldGoBack(groupId: string, topics: CommitTopics, producerId = NO_PRODUCER): boolean {
     const table = producerId === NO_PRODUCER ? this.#committed : this.#pending.get(producerId)?.offsets
     return topics.some(({ name, topicId, partitions }) =>
@@ -164,7 +164,7 @@ export class GroupOffsets {
     )
   }
 
-  /** With `requireStable`, offsets that an open transaction may change are answered with UNSTABLE_OFFSET_COMMIT. */
+  /** With `requireStable`, returns UNSTABLE_OFFSET_COMMIT for offsets that an open transaction may change. */
   fetch(groupId: string, topics: FetchTopics, requireStable: boolean): FetchedTopics {
     const reading = this.reading(groupId, requireStable)
     return topics.map(({ name, topicId, partitionIndexes }) => ({
@@ -181,8 +181,8 @@ export class GroupOffsets {
   }
 
   /**
-   * `topicIdOf` returns the id of the topic that has the name now, or ZERO_UUID if there is none. Offsets of an earlier
-   * topic with the same name are left out.
+   * `topicIdOf` returns the id of the topic that currently has the name, or ZERO_UUID if there is none. Offsets of an earlier topic with
+   * the same name are omitted.
    */
   fetchAll(groupId: string, topicIdOf: (name: string) => Uuid, requireStable: boolean): FetchedTopics {
     return [...this.#readAll(groupId, this.reading(groupId, requireStable))].flatMap(([name, partitions]) => {
@@ -211,14 +211,14 @@ export class GroupOffsets {
     return this.#openTransactions.has(groupId)
   }
 
-  /** The record that removes the offset, or nothing if there is no offset. */
+  /** Yields the tombstone of the offset, or nothing if there is no offset. */
   *tombstone(groupId: string, topic: string, partition: number): Generator<CoordinatorRecord> {
     if (this.has(groupId, topic, partition) || this.isUnstable(groupId, topic, partition)) {
       yield groupTombstone('offsetCommit', { group: groupId, topic, partition })
     }
   }
 
-  /** The records that remove all offsets of the group, one for each offset. */
+  /** Yields one tombstone for each offset of the group. */
   *tombstones(groupId: string): Generator<CoordinatorRecord> {
     for (const [topic, partition] of places(this.#committed, groupId)) {
       yield groupTombstone('offsetCommit', { group: groupId, topic, partition })
@@ -234,8 +234,8 @@ export class GroupOffsets {
   }
 
   /**
-   * The records that remove the offsets of deleted topics in all groups. `gone` has a sequence number for each name:
-   * later offsets stay.
+   * Yields tombstones for the offsets of deleted topics in all groups. `gone` maps each topic name to a sequence number; later offsets are
+   * retained.
    */
   *tombstonesOfTopics(gone: ReadonlyMap<string, number>): Generator<CoordinatorRecord> {
     const groupIds = new Set([...this.#committed.groupIds(), ...this.#openTransactions.keys()])
@@ -247,8 +247,8 @@ export class GroupOffsets {
   }
 
   /**
-   * The records that remove expired offsets. An offset does not expire while a live member subscribes to its topic, or
-   * while an open transaction may change it.
+   * Yields tombstones for expired offsets. An offset does not expire while a live member subscribes to its topic, or while an open
+   * transaction may change it.
    */
   *expired(group: Group, { nowMs, retentionMs }: { nowMs: number; retentionMs: number }): Generator<CoordinatorRecord> {
     const aging = group.offsetAging()
@@ -285,7 +285,7 @@ export class GroupOffsets {
     return partitions?.has(partition) ? partitions.get(partition) : this.#committed.get(groupId, topic, partition)
   }
 
-  /** All topics of which the group has or had offsets. */
+  /** Yields all topics for which the group has or had offsets. */
   *#readAll(
     groupId: string,
     reading: OffsetsReading,
@@ -338,10 +338,7 @@ export class GroupOffsets {
   }
 }
 
-/**
- * Whether a live member subscribes to the topic. If the subscriptions of a group of consumers are not known, the answer
- * is yes.
- */
+/** Whether a live member subscribes to the topic. Returns true if the members are consumers whose subscriptions are unknown. */
 export function isSubscribed(group: Group, topic: string): boolean {
   return group.subscribedTopics()?.has(topic) ?? group.protocolType === 'consumer'
 }
@@ -373,7 +370,7 @@ function commitRecord(
   )
 }
 
-/** Whether the offset belongs to a deleted topic whose name another topic has now. */
+/** Whether the offset belongs to a deleted topic whose name has been reused. */
 function isOfAnother({ topicId }: CommittedOffset, asked: Uuid): boolean {
   return topicId !== asked && topicId !== ZERO_UUID && asked !== ZERO_UUID
 }

@@ -1,27 +1,30 @@
 /**
- * Finds requests that come late: the client has taken the connection for broken and has asked again on a newer one, and what it sent
- * on the old one arrives after that. Owns which connection each client of a broker has used last. It is not in the log.
+ * Detects stale requests: the client considered its connection broken and retried on a newer one, and the original request arrives
+ * afterwards. Tracks the most recent connection of each client of a broker. This state is not in the log.
  *
- * A client may also have several connections. So a request on an older one is refused once: a client that still uses this
- * connection asks again there.
+ * A client may also use several connections at once, so a request on an older connection is rejected only once. A client that still uses
+ * that connection retries on it.
  */
 import type { Caller } from './group.ts'
 
-/** Only what was asked lately can be overtaken. */
+/** Only recent requests can be overtaken, so a bounded number of clients is tracked. */
 const CLIENTS_MAX = 10_000
 const REFUSED_CONNECTIONS_MAX = 8
 
 interface Client {
   readonly newest: number
-  /** Older connections on which a request was refused since the last request on the newest one. */
+  /** Older connections on which a request was rejected since the last request on the newest connection. */
   readonly refused: number[]
 }
 
 export class LateCopies {
-  /** In the order of their last requests. */
+  /** Ordered by the time of each client's last request. */
   readonly #clients = new Map<string, Client>()
 
-  /** Whether to refuse the request. `client` names the sender and what it asks for. `mayHarm`: a late copy would undo something. */
+  /**
+   * Whether to reject the request. `client` identifies the sender and the subject of its request. `mayHarm` is true if a stale duplicate
+   * would undo a change.
+   */
   isRefused(client: string, { connectionId }: Pick<Caller, 'connectionId'>, mayHarm: boolean): boolean {
     const known = this.#clients.get(client)
     if (known !== undefined && connectionId < known.newest) return mayHarm && refuseOnce(known.refused, connectionId)
@@ -32,7 +35,7 @@ export class LateCopies {
   }
 }
 
-/** Each connection has its own refusal, because late copies from several of them may arrive one after the other. */
+/** Each connection is rejected once, because stale duplicates from several connections may arrive in succession. */
 function refuseOnce(refused: number[], connectionId: number): boolean {
   const at = refused.indexOf(connectionId)
   if (at >= 0) refused.splice(at, 1)

@@ -98,7 +98,7 @@ test('a broker that was started again gets a new connection, also if the old one
   assert.equal(broker.count(ApiVersions), 2, 'the first request of each connection')
 })
 
-test('a coordinator that takes this broker for a client refuses no transaction: the broker connects anew', async () => {
+test('a coordinator that did not authenticate this connection refuses no transaction: the broker connects anew', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const broker = await FakeBroker.start(network.join('other'), 9092)
@@ -107,7 +107,10 @@ test('a coordinator that takes this broker for a client refuses no transaction: 
     return { errorCode: isKnown ? 0 : errorCode('CLUSTER_AUTHORIZATION_FAILED'), resultsByTransaction: [] }
   })
   await using lines = linesOf(time, network)
-  const first = assert.rejects(lines.ask(2, AddPartitionsToTxn, { transactions: [] }), /takes this broker for a client/)
+  const first = assert.rejects(
+    lines.ask(2, AddPartitionsToTxn, { transactions: [] }),
+    /did not authenticate this connection/,
+  )
   await time.settle()
   await first
   const second = lines.ask(2, AddPartitionsToTxn, { transactions: [] })

@@ -1,7 +1,7 @@
 /**
- * Connections to other brokers for short questions: one to each broker for each API, opened by the first question and given up
- * with the first failure. A broker answers the requests of one connection in their order, so questions of one API would
- * otherwise wait for the slowest replica that another API waits for. Owns neither retries nor what is asked.
+ * Connections to other brokers for short requests. There is one connection per broker and API, opened on the first request and closed on
+ * the first failure. A broker responds to the requests of a connection in order, so on a shared connection one API would wait for the
+ * slowest replica that another API waits for. The callers build the requests and handle retries.
  */
 
 import type { Network } from '@ottla/base/network'
@@ -15,20 +15,22 @@ export interface BrokerLinesOptions {
   readonly clock: Clock
   readonly timers: Timers
   readonly clientId: string
-  /** Undefined while the broker's address is not known. */
+  /** Returns undefined while the broker's address is unknown. */
   readonly addressOf: (brokerId: number) => Place | undefined
 }
 
 interface Place {
   readonly host: string
   readonly port: number
-  /** Of the process that listens there. Each wants a proof of its own that this side is a broker (peer-network.ts). */
+  /**
+   * Identifies the process that listens at this address. Each process requires its own proof that this side is a broker (peer-network.ts).
+   */
   readonly incarnation: string
 }
 
 /**
- * A leader answers after `MARKER_TIMEOUT_MS` at the latest, and a coordinator after the same time. The answer has to come in
- * before the timeout: a request that times out closes the connection, and all other requests of it lose their answers.
+ * A leader responds within `MARKER_TIMEOUT_MS`, and so does a coordinator. The response must arrive before this timeout, because a request
+ * that times out closes the connection, and all other requests in flight on it lose their responses.
  */
 const REQUEST_TIMEOUT_MS = MARKER_TIMEOUT_MS + 5_000
 
@@ -40,7 +42,7 @@ interface Line {
 
 export class BrokerLines implements AsyncDisposable {
   readonly #options: BrokerLinesOptions
-  /** By `lineKey`. */
+  /** Keyed by `lineKey`. */
   readonly #lines = new Map<string, Line>()
   #isDisposed = false
 
@@ -48,14 +50,15 @@ export class BrokerLines implements AsyncDisposable {
     this.#options = options
   }
 
-  /** Rejects if there is no answer in time. The broker may have carried out the request. */
+  /** Rejects if no response arrives in time. The broker may still have executed the request. */
   async ask<A extends AnyApi>(brokerId: number, api: A, request: RequestInputOf<A>): Promise<ResponseOf<A>> {
     const key = lineKey(brokerId, api)
     const line = this.#lineTo(brokerId, key)
     try {
       const connection = await line.opened
       const answer = await connection.request(api, request, { timeoutMs: REQUEST_TIMEOUT_MS })
-      if (isTakenForClient(answer)) throw new Error(`Broker ${brokerId} takes this broker for a client`)
+      if (isTakenForClient(answer))
+        throw new Error(`Broker ${brokerId} did not authenticate this connection as an inter-broker connection`)
       return answer
     } catch (error) {
       await this.#drop(key, line)
@@ -71,7 +74,7 @@ export class BrokerLines implements AsyncDisposable {
   #lineTo(brokerId: number, key: string): Line {
     const { addressOf, network, clock, timers, clientId } = this.#options
     const place = addressOf(brokerId)
-    if (place === undefined || this.#isDisposed) throw new Error(`Broker ${brokerId} cannot be reached now`)
+    if (place === undefined || this.#isDisposed) throw new Error(`Broker ${brokerId} is currently unreachable`)
     const address = `${place.host}:${place.port} ${place.incarnation}`
     const known = this.#lines.get(key)
     if (known?.address === address) return known
@@ -85,7 +88,7 @@ export class BrokerLines implements AsyncDisposable {
       timers,
       clientId,
       signal: end.signal,
-      // Up to transaction version 1 a marker that arrives late would end the next transaction of its producer.
+      // Up to transaction version 1, a delayed marker would end the producer's next transaction.
       resetsOnClose: true,
     })
     const line = { address, opened, end }
@@ -104,8 +107,8 @@ export class BrokerLines implements AsyncDisposable {
 }
 
 /**
- * The connection began before this broker knew that the other one controls access, so it brought no proof (peer-network.ts). A
- * producer that got this answer would give up its transaction.
+ * The connection was opened before this broker knew that the other broker enforces access control, so it presented no proof
+ * (peer-network.ts). A producer that received this response would abandon its transaction.
  */
 function isTakenForClient(answer: object): boolean {
   return 'errorCode' in answer && answer.errorCode === errorCode('CLUSTER_AUTHORIZATION_FAILED')

@@ -1,9 +1,9 @@
 /**
- * Sends the answers of one machine whose state is committed. Owns the last doubt: whether this broker still was the coordinator when
- * it decided them. Without a session in the metadata store, another broker may have taken its place, with members and
- * offsets that this one does not know. A replica that received a response of this broker after the decision, and then fetched
- * again, did not lead at the time of the decision. So the answers wait for such a fetch from each replica that could be elected.
- * If they do not come, the clients look for the coordinator again.
+ * Sends a machine's responses once their state is committed, after one last check: that this broker was still the coordinator when it
+ * decided them. If this broker has no session in the metadata store, another broker may have taken over, with members and offsets that this
+ * one does not know. A replica that received a fetch response from this broker after the decision, and then fetched again, was not the
+ * leader at the time of the decision. The responses therefore wait for such a fetch from every replica that could be elected. If these
+ * fetches do not arrive, the clients rediscover the coordinator.
  */
 import { type Clock, PerTurnQueue, type Timer, type Timers } from '@ottla/base/time'
 import { SILENT_FOLLOWER_MS } from '../../partition/leader/leader-epoch-state.ts'
@@ -11,9 +11,9 @@ import type { Partition } from '../../partition/partition.ts'
 import { PARKED_STEPS_MAX, rejectAnswers } from './parked-answers.ts'
 import type { Answer } from './state-machine.ts'
 
-/** Answers that one step, or one fetch of a follower, sends in one turn of the event loop. */
+/** The maximum number of responses that one step, or one follower fetch, sends in one event loop turn. */
 export const GIVEN_AT_ONCE_MAX = 200
-/** Fetches of followers are looked for this often, while answers wait for them. */
+/** The interval at which follower fetches are checked while responses wait for them. */
 const LOOK_MS = 20
 
 export interface CommittedAnswersOptions {
@@ -24,13 +24,13 @@ export interface CommittedAnswersOptions {
 
 interface Doubtful {
   readonly answers: readonly Answer[]
-  /** By the monotonic clock. */
+  /** Monotonic time. */
   readonly decidedMs: number
 }
 
 export class CommittedAnswers {
   readonly #options: CommittedAnswersOptions
-  /** Answers that wait for a later turn. They are sent even if the machine is unloaded. */
+  /** Responses deferred to a later event loop turn. They are sent even if the machine is unloaded. */
   readonly #later: PerTurnQueue
   #doubtful: Doubtful[] = []
   #timer: Timer | null = null
@@ -47,7 +47,7 @@ export class CommittedAnswers {
     this.#timer ??= this.#options.timers.after(LOOK_MS, this.#look)
   }
 
-  /** Whether an answer that is decided now would be sent at once. */
+  /** Whether a response decided now would be sent immediately. */
   get isSure(): boolean {
     return this.#wasLeaderAt(this.#options.clock.monotonicMs())
   }
@@ -80,8 +80,8 @@ export class CommittedAnswers {
   }
 
   /**
-   * There may be an answer for each of many members. Each is a reply to encode and a socket to write to, so only some of them are
-   * sent in each turn.
+   * A large group may have a response for each member. Each must be encoded and written to a socket, so only a limited number are sent per
+   * event loop turn.
    */
   #give(answers: readonly Answer[]): void {
     for (const [index, answer] of answers.entries()) {

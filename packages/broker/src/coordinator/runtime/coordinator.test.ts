@@ -416,7 +416,7 @@ test('an error in a machine fails one request, and the machine is loaded again f
     ['UNKNOWN_SERVER_ERROR', 'NOT_COORDINATOR', 'COORDINATOR_LOAD_IN_PROGRESS'],
   )
   assert.deepEqual(fixture.errors(), [
-    'Error in a coordinator partition: it is loaded again, unless it fails at once. Please report this error',
+    'Unexpected error in a coordinator partition; it is reloaded unless it failed right after loading. Please report this error',
   ])
   await fixture.time.run(1000)
   await fixture.loaded()
@@ -462,8 +462,8 @@ test('a record that cannot be applied is not acknowledged, and the partition is 
   await fixture.settle()
   assert.equal(later.outcome, 'NOT_COORDINATOR')
   assert.deepEqual(fixture.errors(), [
-    'Error in a coordinator partition: it is loaded again, unless it fails at once. Please report this error',
-    'Cannot load a coordinator partition, so its groups or transactions stand still: look at the disk, or let another replica lead it',
+    'Unexpected error in a coordinator partition; it is reloaded unless it failed right after loading. Please report this error',
+    'Failed to load a coordinator partition; its groups or transactions are unavailable. Check the disk, or move leadership to another replica',
   ])
   await fixture.time.run(60_000)
   assert.equal(fixture.machines.length, 2, 'what fails in replay would fail again')
@@ -502,7 +502,7 @@ test('an error during unloading does not affect other waiting requests', async (
   await fixture.settle()
   assert.equal(written.outcome, 'NOT_COORDINATOR')
   assert.deepEqual(fixture.errors(), [
-    'Error while a coordinator partition was unloaded: its clients ask again. Please report this error',
+    'Unexpected error while unloading a coordinator partition; its clients will retry. Please report this error',
   ])
 })
 

@@ -1,18 +1,16 @@
 /**
- * What all coordinators share. Each kind of them has an internal topic, and a state machine for each partition of the topic
- * that this broker leads. Callers name a key, for example a group id; `internal-topic.ts` knows its partition. Owns which
- * partitions are loaded, and since which leader epoch. `machine-runner.ts` runs a loaded machine, `replay.ts` loads one.
+ * The base of all coordinators. Each type of coordinator has an internal topic, and a state machine for each partition of that topic that
+ * this broker leads. Callers pass a key, such as a group id, and `internal-topic.ts` maps it to a partition. This file tracks which
+ * partitions are loaded, and since which leader epoch. `replay.ts` loads a machine, and `machine-runner.ts` runs it.
  *
- * A tenure is the time in which this broker leads a partition without a break. It ends when another broker may have led
- * the partition, or when the topic is deleted. Its state is dropped then, and read again from the log in the next
- * tenure. Within a tenure a partition is loaded again only in three cases: after a bug of its machine, after a failed
- * read of its log, and when a failed log was opened again.
+ * A tenure is a period in which this broker leads a partition without interruption. It ends when another broker may have led the partition,
+ * or when the topic is deleted. The state is then discarded, and reloaded from the log in the next tenure. Within a tenure, a partition is
+ * reloaded in only three cases: after a bug in its machine, after a failed read of its log, and after a failed log is reopened.
  *
- * A tenure survives a new leader epoch if this broker is the leader in that epoch too, for example because another
- * replica was removed. Every election raises the epoch by one, so no other broker has led in between. The log is the
- * one that this broker wrote, and a leader's log is never truncated. So the machine's state still matches the log.
- * Parked answers may be sent in the new epoch: its high watermark passes a record only when all in-sync replicas have
- * this log up to that record.
+ * A tenure survives a leader epoch bump if this broker is also the leader in the new epoch, for example when another replica was removed.
+ * Every election increments the epoch by one, so no other broker has led in between. The log is the one that this broker wrote, and a
+ * leader's log is never truncated, so the machine's state still matches the log. Parked responses may be sent in the new epoch, because its
+ * high watermark passes a record only when all in-sync replicas have this log up to that record.
  */
 
 import { Semaphore } from '@ottla/base'
@@ -32,14 +30,14 @@ import { answer, type Machine, type Operation, type StateRead, type Step, step }
 
 /** A load that takes longer is logged, because clients had to wait for it. */
 const SLOW_LOAD_MS = 1000
-/** The pause before a machine is loaded again after a bug. The same bug may occur again at once. */
+/** The delay before a machine is reloaded after a bug, because the same bug may recur immediately. */
 const RELOAD_DELAY_MS = 1000
-/** The pause before a log that could not be read is read again. Each attempt begins at the start of the log. */
+/** The backoff before retrying a log that could not be read. Each attempt begins at the start of the log. */
 const READ_AGAIN_MS = 5000
-/** Each load holds a block of its log in memory. More loads at a time would not decode faster. */
+/** The maximum number of concurrent loads. Each holds a block of its log in memory, and more would not decode faster. */
 const LOADS_MAX = 4
 
-/** What a coordinator needs of its broker. */
+/** The parts of the broker that a coordinator depends on. */
 export interface CoordinatorParts extends WithProbes, Omit<InternalTopicOptions, 'topicName'> {
   readonly clock: Clock
   readonly timers: Timers
@@ -48,28 +46,28 @@ export interface CoordinatorParts extends WithProbes, Omit<InternalTopicOptions,
 export interface CoordinatorOptions<M extends Machine> extends CoordinatorParts {
   readonly topicName: string
   readonly makeMachine: (partitionIndex: number) => M
-  /** Called for each use, because settings change while a broker runs. */
+  /** Called on each use, because settings can change at runtime. */
   readonly settings: () => CoordinatorSettings
 }
 
 export interface CoordinatorSettings {
-  /** `offsets.commit.timeout.ms` and its like: how long an answer waits until the state that it shows is committed. */
+  /** How long a response waits for the state that it reflects to be committed: `offsets.commit.timeout.ms` or its equivalent. */
   readonly commitTimeoutMs: number
-  /** `offsets.topic.compression.codec` and its like. */
+  /** `offsets.topic.compression.codec` or its equivalent. */
   readonly codec: Codec
-  /** Whether records are appended while too few replicas are in sync: see machine-runner.ts. */
+  /** Whether records are appended while the partition is under min ISR: see machine-runner.ts. */
   readonly appendsUnderMinIsr: boolean
 }
 
 interface Tenure<M extends Machine> {
   readonly index: number
   readonly topicId: Uuid
-  /** The newest leader epoch of the tenure. */
+  /** The latest leader epoch of the tenure. */
   leaderEpoch: number
   readonly ended: AbortController
   /**
-   * `opening`: the log is not open yet. `failed`: requests are refused. The partition is loaded again when its log is
-   * opened again, or when the disk lets it be read.
+   * `opening`: the log is not open yet. `failed`: requests are rejected. The partition is reloaded when its log is reopened, or when the
+   * disk becomes readable again.
    */
   state: 'opening' | 'loading' | 'active' | 'failed'
   runner: MachineRunner<M> | null
@@ -94,10 +92,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     this.#jobs = new SlicedJobs(options)
   }
 
-  /**
-   * Takes over a new image, after the partitions have done so. Ends lost tenures, tells the machines and begins loads.
-   * Synchronous.
-   */
+  /** Applies a new image, after the partitions have applied it. Synchronously ends lost tenures, notifies the machines and starts loads. */
   publish(image: MetadataImage): void {
     if (this.#isDisposed) return
     const before = this.#image
@@ -112,21 +107,21 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   }
 
   /**
-   * Must be called for every partition of the broker whose log was opened (`onOpened` of Partitions), after the image
-   * that names it was published.
+   * Must be called for every partition of the broker whose log was opened (`onOpened` of Partitions), after the image that contains the
+   * partition was published.
    */
   opened(partition: Partition): void {
     const tenure = this.#tenures.get(partition.index)
     if (tenure?.topicId !== partition.topicId || !partition.isLeader) return
-    // If the state is `loading`, the old, failed log is still being read; `#loadFailed` then goes on with the new one.
+    // If the state is `loading`, the old, failed log is still being read; `#loadFailed` then continues with the new log.
     if (tenure.state === 'opening' || tenure.state === 'failed') this.#load(tenure, partition)
   }
 
   /**
-   * Hands a request to the machine that has the key, in this turn. Resolves with the reply when everything that it shows is
-   * committed. Rejects with the ProtocolError that the machine answers, and with COORDINATOR_NOT_AVAILABLE (the broker
-   * stops, has too many parked answers, or could not commit in time; the records may still be committed later),
-   * NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS and UNKNOWN_SERVER_ERROR.
+   * Passes a request to the machine that owns the key, in this event loop turn. Resolves with the response once all state that it reflects
+   * is committed. Rejects with the machine's ProtocolError, or with COORDINATOR_NOT_AVAILABLE (the broker is shutting down, has too many
+   * parked responses, or could not commit in time; the records may still be committed later), NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS
+   * or UNKNOWN_SERVER_ERROR.
    */
   ask<Reply>(key: string, operation: Operation<M, Reply>): Promise<Reply> {
     const runner = this.#options.probes?.buggify('coordinator.not-coordinator')
@@ -135,14 +130,14 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     return typeof runner === 'string' ? refused(runner) : runner.ask(operation, key)
   }
 
-  /** As `ask`, for a request that only reads. */
+  /** Like `ask`, for a read-only request. */
   read<Reply>(key: string, look: (machine: M) => StateRead<Reply>): Promise<Reply> {
     return this.ask(key, reading(look))
   }
 
   /**
-   * Reads in all partitions that this broker leads. A partition that moves away during the call is skipped: its new leader
-   * is asked too. So is one whose log is offline, as it must not hide the others.
+   * Reads from all partitions that this broker leads. A partition whose leadership moves during the call is skipped, because the client
+   * also queries the new leader. A partition whose log is offline is skipped too, so that it does not hide the others.
    */
   async readAll<Reply>(look: (machine: M) => StateRead<readonly Reply[]>): Promise<Reply[]> {
     const topicId = this.topic.image?.id
@@ -161,8 +156,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   }
 
   /**
-   * Writes the marker that ends a producer's transaction into a partition of the topic, and resolves once it is committed.
-   * Rejects as `ask`.
+   * Writes the marker that ends a producer's transaction to a partition of the topic, and resolves once the marker is committed. Rejects
+   * with the same errors as `ask`.
    */
   endTransaction(partitionIndex: number, marker: TransactionMarker): Promise<null> {
     const runner = this.#runnerAt(partitionIndex)
@@ -170,31 +165,31 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   }
 
   /**
-   * Passes one of the broker's own events to the machine that has the key, also while the partition rejects requests. If no machine is
-   * loaded, the state that the event is about is gone, and the next one starts from the log.
+   * Passes an internal event of the broker to the machine that owns the key, even while the partition rejects requests. If no machine is
+   * loaded, the state that the event concerns is gone, and the next machine starts from the log.
    */
   notify(key: string, event: (machine: M, nowMs: number) => Step): void {
     const partition = this.topic.partitionOf(key)
     if (partition !== undefined) this.#tenures.get(partition.index)?.runner?.notify(event)
   }
 
-  /** The machine for a read that cannot wait; null where `read` would wait or reject. */
+  /** Returns the machine for a read that cannot wait, or null if `read` would wait or reject. */
   committedMachine(key: string): M | null {
     const runner = this.#runnerOf(key)
     return typeof runner !== 'string' && runner.isCommitted ? runner.machine : null
   }
 
-  /** The loaded machines. Their state may show records that are not committed. */
+  /** The loaded machines. Their state may include uncommitted records. */
   *machines(): Generator<M> {
     for (const { runner } of this.#tenures.values()) if (runner) yield runner.machine
   }
 
-  /** For tests and the simulator: asserts what must be true between two turns of the event loop. */
+  /** For tests and the simulator: asserts the invariants that hold between event loop turns. */
   verify(): void {
     for (const { runner } of this.#tenures.values()) runner?.verify()
   }
 
-  /** The partitions that this broker leads, loaded or not, in no order. */
+  /** The partitions that this broker leads, whether loaded or not, in no particular order. */
   ledPartitions(): number[] {
     return [...this.#tenures.keys()]
   }
@@ -204,7 +199,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     return state === 'opening' || state === 'loading'
   }
 
-  /** Answers all waiting requests with NOT_COORDINATOR. Nothing is appended afterwards. Idempotent. */
+  /** Fails all pending requests with NOT_COORDINATOR. Nothing is appended afterwards. Idempotent. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isDisposed = true
     for (const tenure of [...this.#tenures.values()]) this.#end(tenure)
@@ -213,7 +208,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
 
   #runnerOf(key: string): MachineRunner<M> | ErrorName {
     const partition = this.topic.partitionOf(key)
-    // The topic does not exist, so the client has not asked for the coordinator.
+    // If the topic does not exist, the client has not sent FindCoordinator.
     return partition === undefined ? 'NOT_COORDINATOR' : this.#runnerAt(partition.index)
   }
 
@@ -221,12 +216,12 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     if (this.#isDisposed) return 'COORDINATOR_NOT_AVAILABLE'
     const tenure = this.#tenures.get(index)
     if (tenure === undefined || tenure.state === 'failed') return 'NOT_COORDINATOR'
-    // A new coordinator may know members and offsets that this state lacks: "unknown member" would be a wrong answer.
+    // A new coordinator may have members and offsets that this state lacks, so an "unknown member" error could be wrong.
     if (tenure.partition?.leaderRole?.isAbandoned === true) return 'NOT_COORDINATOR'
     return tenure.runner ?? 'COORDINATOR_LOAD_IN_PROGRESS'
   }
 
-  /** Whether the tenure goes on in the new image, perhaps in the next leader epoch. */
+  /** Whether the tenure continues in the new image, possibly in the next leader epoch. */
   #goesOn(tenure: Tenure<M>): boolean {
     const { index, topicId, leaderEpoch } = tenure
     const topic = this.#image.topicsByName.get(this.#options.topicName)
@@ -238,7 +233,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     return true
   }
 
-  /** Whether this broker still leads with the log that was loaded or is being loaded. */
+  /** Whether this broker is still the leader, with the same log that was loaded or is being loaded. */
   #hasItsLog({ index, topicId, state, partition }: Tenure<M>): boolean {
     if (partition === null || (state !== 'active' && state !== 'loading')) return false
     return partition.isLeader && !partition.isOffline && this.#options.partitions.find(topicId, index) === partition
@@ -276,14 +271,14 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   #loadFailed(tenure: Tenure<M>, partition: Partition, error: unknown): void {
     tenure.state = 'failed'
     const newest = this.#options.partitions.find(tenure.topicId, tenure.index)
-    // The log failed and was opened again while it was being read.
+    // The log failed and was reopened while it was being read.
     if (newest !== undefined && newest !== partition) return this.#load(tenure, newest)
     this.#loggerOf(tenure).error(
-      'Cannot load a coordinator partition, so its groups or transactions stand still: look at the disk, or let another replica lead it',
-      { ...taskFields('coordinator-load'), error },
+      'Failed to load a coordinator partition; its groups or transactions are unavailable. Check the disk, or move leadership to another replica',
+      { event: 'coordinator.load-failed', ...taskFields('coordinator-load'), error },
     )
-    // Some disk errors pass, for example too many open files. Until the next election no other broker could serve the
-    // groups.
+    // Some disk errors are transient, such as too many open files. Retry, because no other broker can serve the groups until the next
+    // election.
     if (error instanceof DiskError && !partition.isOffline) this.#loadLater(tenure, partition, READ_AGAIN_MS)
   }
 
@@ -298,10 +293,15 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     const shared = { jobs: this.#jobs, semaphore: this.#loadSemaphore }
     const replayed = await replay({ partition, machine, ...shared, signal })
     if (signal.aborted) return
-    // The runner would not be told: the partition failed before the runner could listen to it.
-    if (partition.isOffline) throw new Error('The log failed while it was read')
+    // The runner would not be notified, because the partition failed before the runner could subscribe to it.
+    if (partition.isOffline) throw new Error('The log went offline while it was being read')
     const tookMs = Math.round(this.#options.clock.monotonicMs() - beganMs)
-    if (tookMs > SLOW_LOAD_MS) this.#loggerOf(tenure).info('Loaded a coordinator partition', { ...replayed, tookMs })
+    if (tookMs > SLOW_LOAD_MS)
+      this.#loggerOf(tenure).info('Loaded a coordinator partition', {
+        event: 'coordinator.loaded',
+        ...replayed,
+        tookMs,
+      })
     this.#activate(tenure, partition, machine)
   }
 
@@ -317,7 +317,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     tenure.runner = runner
     this.#options.probes?.reach('coordinator.loaded')
     runner.begin()
-    // The first step of the runner may have ended it.
+    // The runner's first step may already have ended the runner.
     if (tenure.runner === runner) tenure.state = 'active'
   }
 

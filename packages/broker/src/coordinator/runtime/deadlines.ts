@@ -1,14 +1,14 @@
 /**
- * The timers of one machine: deadlines by key, in a heap, with one real timer for all of them.
+ * The timers of one machine: a heap of keyed deadlines that share one real timer.
  *
- * Each heartbeat of a member moves the deadline of its session, and nearly no deadline is ever reached. So a move to a
- * later time does not touch the heap. The entry keeps its old position, and gets the new one when the old time is
- * reached. The real timer is not moved either. It fires early, finds that nothing is due, and is set again.
+ * Each heartbeat postpones the member's session deadline, and almost no deadline is ever reached. Postponing a deadline therefore does not
+ * touch the heap: the entry keeps its position, and is repositioned when its old time is reached. The real timer is not rescheduled either.
+ * It fires early, finds that nothing is due, and is set again.
  *
- * After a pause of the process (SIGSTOP, a closed laptop, a blocked event loop) many deadlines have passed, but the
- * heartbeats that would have moved them still wait in the sockets. So no deadline fires before the input of the turn
- * was read. If the real timer fires much too late, no deadline fires for another `GRACE_MS`. In this time clients can
- * come back that were paused too, or whose connections broke.
+ * After a process pause (SIGSTOP, a suspended laptop, a blocked event loop), many deadlines have passed, but the heartbeats that would have
+ * postponed them are still in the socket buffers. No deadline therefore fires before the input of the event loop turn has been read. If the
+ * real timer fires much too late, no deadline fires for another `GRACE_MS`, so that clients that were also paused, or whose connections
+ * broke, can reconnect.
  */
 import { assert } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -18,8 +18,7 @@ import type { TimerStart } from './state-machine.ts'
 const STALL_MS = 1000
 const GRACE_MS = 2000
 /**
- * No deadline fires later than this in a turn, so that a thousand sessions that expire together do not block other
- * work.
+ * The time budget for firing deadlines in one event loop turn, so that a thousand sessions that expire together do not block other work.
  */
 const TURN_MS_MAX = 4
 
@@ -33,14 +32,14 @@ export interface DeadlinesOptions {
 interface Deadline {
   timer: TimerStart
   dueMs: number
-  /** Determines the position in the heap: `dueMs`, or an earlier time from before the deadline was moved. */
+  /** The sort key in the heap: `dueMs`, or an earlier time if the deadline was postponed. */
   orderMs: number
   slot: number
 }
 
 export class Deadlines {
   readonly #options: DeadlinesOptions
-  /** Bounded by the keys of the machine, that is by its members and groups. */
+  /** Bounded by the machine's timer keys, and thus by its members and groups. */
   readonly #byKey = new Map<string, Deadline>()
   readonly #heap: Deadline[] = []
   #real: Timer | null = null
@@ -85,9 +84,9 @@ export class Deadlines {
   verify(): void {
     assert(this.#heap.length === this.#byKey.size, 'Every deadline is in the heap once')
     for (const [slot, deadline] of this.#heap.entries()) {
-      assert(deadline.slot === slot && deadline.orderMs <= deadline.dueMs, 'A deadline knows its place')
+      assert(deadline.slot === slot && deadline.orderMs <= deadline.dueMs, 'A deadline matches its heap slot')
       const parent = this.#heap[(slot - 1) >> 1]
-      assert(slot === 0 || parent!.orderMs <= deadline.orderMs, 'The heap is in order')
+      assert(slot === 0 || parent!.orderMs <= deadline.orderMs, 'The heap property holds')
     }
   }
 
@@ -140,7 +139,7 @@ export class Deadlines {
     }
   }
 
-  /** Moves the first entry of the heap to the position of its new time. */
+  /** Moves the first entry of the heap to the position for its new time. */
   #settle(deadline: Deadline): void {
     deadline.orderMs = deadline.dueMs
     this.#down(deadline)

@@ -49,7 +49,10 @@ test('a configured replication factor is not lowered: the creation fails, and th
   assert.equal(await topic.createdPartitionOf('g'), undefined)
   assert.equal(await topic.createdPartitionOf('g'), undefined)
   assert.equal(commands.length, 2)
-  assert.match(logger.lines.map(({ message }) => message).join('\n'), /Cannot create __consumer_offsets/)
+  assert.match(
+    logger.lines.map(({ message }) => message).join('\n'),
+    /Failed to create internal topic __consumer_offsets/,
+  )
 })
 
 test('a topic that another broker has created meanwhile is used', async () => {

@@ -1,6 +1,6 @@
 /**
- * The internal topic of a coordinator, and which of its partitions has a key: a group id or a transactional id. The topic
- * is created when it is first needed; all callers that need it in the meantime share one attempt.
+ * The internal topic of a coordinator, and the mapping from a key (a group id or a transactional id) to its partition. The topic is created
+ * on first use; concurrent callers share one attempt.
  */
 
 import { type Logger, taskFields } from '@ottla/base/logging'
@@ -21,7 +21,7 @@ export interface InternalTopicOptions {
     isOffline(topicId: Uuid, index: number): boolean
   }
   readonly controller: ControllerClient
-  /** `config` and `image` return the newest version. */
+  /** `config` and `image` return the latest version. */
   readonly config: () => BrokerConfig
   readonly image: () => MetadataImage
   readonly logger: Logger
@@ -39,13 +39,13 @@ export class InternalTopic {
     return this.#options.image().topicsByName.get(this.#options.topicName)
   }
 
-  /** The partition that has the key. Undefined if the topic does not exist. */
+  /** The partition that owns the key, or undefined if the topic does not exist. */
   partitionOf(key: string): PartitionImage | undefined {
     const partitions = this.image?.partitions
     return partitions?.[partitionOfKey(key, partitions.length)]
   }
 
-  /** The partition that has the key, where this broker leads it. */
+  /** The partition that owns the key, if this broker leads it. */
   ledPartitionOf(key: string): Partition | undefined {
     const image = this.partitionOf(key)
     const partition = image && this.#options.partitions.find(this.image!.id, image.index)
@@ -53,8 +53,8 @@ export class InternalTopic {
   }
 
   /**
-   * As `partitionOf`, but creates the topic if it is missing. Undefined if it cannot be created now: the client asks again,
-   * and the log names the reason.
+   * Like `partitionOf`, but creates the topic if it is missing. Returns undefined if the topic cannot be created now; the reason is logged,
+   * and the client retries.
    */
   async createdPartitionOf(key: string): Promise<PartitionImage | undefined> {
     if (this.image === undefined) {
@@ -66,7 +66,7 @@ export class InternalTopic {
     return this.partitionOf(key)
   }
 
-  /** The partition whose leader coordinates the key. Undefined if the coordinator is not known now. */
+  /** The partition whose leader coordinates the key, or undefined if the coordinator is currently unknown. */
   async coordinatingPartitionOf(key: string): Promise<PartitionImage | undefined> {
     const partition = await this.createdPartitionOf(key)
     const { brokerId, partitions } = this.#options
@@ -82,7 +82,8 @@ export class InternalTopic {
       validateOnly: false,
     })
     if (!(outcome instanceof ProtocolError) || outcome.error === 'TOPIC_ALREADY_EXISTS') return
-    logger.warn(`Cannot create ${name}, so clients that need it wait: ${outcome.message}`, {
+    logger.warn(`Failed to create internal topic ${name}; clients that need it must wait: ${outcome.message}`, {
+      event: 'internal-topic.creation-failed',
       ...taskFields('internal-topics', name),
       error: outcome,
     })

@@ -1,4 +1,4 @@
-/** Finds where partitions begin or end, by asking their leaders. */
+/** Fetches the start or end offsets of partitions from their leaders. */
 
 import { type MetadataImage, NO_LEADER, type Uuid } from '@ottla/metadata'
 import { type ErrorName, errorName } from '@ottla/protocol'
@@ -13,13 +13,13 @@ export interface LeaderOffsetsOptions {
   readonly image: () => MetadataImage
 }
 
-/** The offset, or why it is not known. */
+/** The offset, or the error that explains why it is unknown. */
 export type LeaderOffset = number | ErrorName
 
 interface Question {
   /** One of the special timestamps of ListOffsets. */
   readonly timestamp: number
-  /** Whether all records matter, and not only those that consumers may see. */
+  /** Whether to include all records, not only those visible to consumers. */
   readonly isReplica: boolean
   readonly own: (partition: Partition) => number
 }
@@ -37,7 +37,7 @@ export class LeaderOffsets {
     this.#options = options
   }
 
-  /** By topic id and partition. */
+  /** Returns the offsets by topic id and partition. */
   async of(
     places: ReadonlyMap<Uuid, Iterable<number>>,
     which: keyof typeof QUESTIONS,
@@ -74,7 +74,7 @@ export class LeaderOffsets {
     const topics = Array.from(byTopic, ([topicId, places]) => ({
       name: topicsById.get(topicId)?.name ?? '',
       partitions: places.map(({ index }) => {
-        // A broker that does not know yet that it leads anew would answer for its earlier term, in which its log was shorter.
+        // A broker that has not yet learned of its re-election would respond for its earlier leader epoch, in which its log was shorter.
         const epoch = isReplica ? topicsById.get(topicId)?.partitions[index]?.leaderEpoch : undefined
         return { partitionIndex: index, timestamp, currentLeaderEpoch: epoch ?? -1 }
       }),

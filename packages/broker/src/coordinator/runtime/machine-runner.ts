@@ -1,24 +1,23 @@
 /**
- * Runs one loaded machine on the partition that keeps its state: executes the steps that the machine returns. Owns the
- * order append, apply, answer, and everything that waits: answers, timers and background work.
+ * Runs one loaded machine on the partition that stores its state, by executing the steps that the machine returns. It enforces the order
+ * append, apply, respond, and owns everything that is pending: responses, timers and background work.
  *
- * Answers and the high watermark. The state of a machine shows every record that was appended, committed or not. So
- * each answer, also to a request that only reads, waits until the high watermark has reached the end of its own
- * records, or the offset that its step names. An answer that has to wait is parked until everything is committed that
- * had been appended when it was decided.
+ * Responses and the high watermark. A machine's state reflects every appended record, committed or not. Each response, even to a read-only
+ * request, therefore waits until the high watermark has reached the end of its own records, or the offset that its step specifies. A
+ * response that has to wait is parked until everything that had been appended when it was decided is committed.
  *
- * `committed-answers.ts` sends the answers, once it is sure that this broker was the coordinator when it decided them.
+ * `committed-answers.ts` sends the responses once it has confirmed that this broker was the coordinator when it decided them.
  *
- * After `commitTimeoutMs` a parked answer is rejected with COORDINATOR_NOT_AVAILABLE. The state stays as it is. Either
- * the records are committed later, or the log fails or this broker loses the lead. In the last two cases the machine is
- * unloaded, and the next coordinator knows only what its log has.
+ * After `commitTimeoutMs`, a parked request fails with COORDINATOR_NOT_AVAILABLE. The state is not rolled back. Either the records are
+ * committed later, or the log fails, or this broker loses leadership. In the last two cases the machine is unloaded, and the next
+ * coordinator knows only what its own log contains.
  *
- * While too few replicas are in sync nothing is committed. What happens to new records then is a setting, as the two
- * coordinators of Kafka differ:
- * - Groups: the records are appended, and no client is told of them. So sessions go on, and offsets that were committed by
- *   clients in such a time count when the replicas are back.
- * - Transactions: the records are refused, and so is every answer that would have to wait. The producer hears at once why it
- *   cannot go on, and not after its own time limit that nobody has answered.
+ * While the partition is under min ISR, nothing is committed. A setting determines what happens to new records then, because Kafka's two
+ * coordinators differ:
+ * - Groups: the records are appended, but not exposed to any client. Sessions therefore continue, and offsets that clients commit during
+ *   this time take effect once the replicas are back in sync.
+ * - Transactions: the records are rejected, and so is every request whose response would have to wait. The producer learns the cause
+ *   immediately, instead of running into its own timeout.
  */
 import { assert, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -48,17 +47,18 @@ import {
 } from './state-machine.ts'
 
 /**
- * The step that a machine makes of a refusal may have records that are refused too. More refusals in a row are a bug.
+ * The step that a machine returns after a rejection may contain records that are rejected too. More consecutive rejections than this
+ * indicate a bug.
  */
 const REFUSALS_MAX = 3
-/** For records that are too large without it. Those of a group's members are much alike, so groups with thousands of members fit. */
+/** The codec for batches that are too large uncompressed. Member records compress well, so groups with thousands of members fit. */
 const CODEC_OF_LARGE: Codec = 'zstd'
-/** Kafka's pause before the coordinator repeats a write of its own. */
+/** Kafka's backoff before the coordinator retries one of its own writes. */
 const DUE_AGAIN_MS = 500
 
-/** Larger than any sensible `max.message.bytes`. The log refuses batches above the limit of its topic. */
+/** Larger than any sensible `max.message.bytes`. The log rejects batches above the limit of its topic. */
 const BATCH_BYTES_MAX = 64 * 1024 * 1024
-/** Memory that is kept between batches. Larger batches are rare, so their memory is freed. */
+/** The maximum buffer size that is retained between batches. Larger batches are rare, so their memory is freed. */
 const KEPT_BUILDER_BYTES_MAX = 64 * 1024
 
 /**
@@ -129,9 +129,9 @@ export class MachineRunner<M extends Machine> {
   }
 
   /**
-   * Lets the machine handle a request, and carries out the step that it returns. The promise resolves when a step, this one or
-   * a later one, has an answer to the ticket, and everything that the answer shows is committed. `key` names what the reply
-   * is about; without it, it may be about the whole state.
+   * Passes a request to the machine, and executes the step that it returns. The promise resolves when this step or a later one responds to
+   * the ticket, and all state that the response reflects is committed. `key` identifies what the response concerns; without a key, it may
+   * concern the whole state.
    */
   ask<Reply>(operation: Operation<M, Reply>, key?: string): Promise<Reply> {
     const { promise, resolve, reject } = deferred<Reply>()
@@ -139,7 +139,7 @@ export class MachineRunner<M extends Machine> {
     const handle = (): Step => {
       const decided = operation(this.machine, ticket, this.#nowMs())
       if (decided.records.length > 0) {
-        // While nothing is committed, parked answers add up. The members of refused requests still count as alive.
+        // While nothing is committed, parked responses accumulate. Members whose requests are rejected are still treated as alive.
         return this.#parked.isFull ? refusalOf(decided, 'COORDINATOR_NOT_AVAILABLE') : decided
       }
       if (key === undefined || decided.requiredHighWatermark !== null) return decided
@@ -149,7 +149,7 @@ export class MachineRunner<M extends Machine> {
     return promise
   }
 
-  /** The marker ends a transaction: the records that came in it count, or never will. Resolves once it is committed. */
+  /** Appends the marker that commits or aborts a transaction's records. Resolves once the marker is committed. */
   endTransaction(marker: TransactionMarker): Promise<null> {
     const { promise, resolve, reject } = deferred<null>()
     const ticket: Ticket<null> = { resolve, reject }
@@ -171,30 +171,33 @@ export class MachineRunner<M extends Machine> {
     return null
   }
 
-  /** An error that the machine throws is a bug. The machine is unloaded then, because its state may be incomplete. */
-  #handle(event: string, handle: () => Step, ticket: Pick<Ticket<never>, 'reject'> | null = null): void {
+  /** An error thrown by the machine is a bug. The machine is then unloaded, because its state may be incomplete. */
+  #handle(trigger: string, handle: () => Step, ticket: Pick<Ticket<never>, 'reject'> | null = null): void {
     if (this.#hasEnded) return
     try {
       this.machine.highWatermarkMoved(this.#partition.highWatermark)
       this.#execute(handle())
     } catch (error) {
       this.#options.logger.error(
-        'Error in a coordinator partition: it is loaded again, unless it fails at once. Please report this error',
-        { event, error },
+        'Unexpected error in a coordinator partition; it is reloaded unless it failed right after loading. Please report this error',
+        { event: 'coordinator.step-failed', trigger, error },
       )
       ticket?.reject(new ProtocolError('UNKNOWN_SERVER_ERROR', undefined, { cause: error }))
       this.end('broken')
     }
   }
 
-  /** Writes the records of the step, or of the steps that the machine makes of refusals. Then starts timers and answers. */
+  /**
+   * Appends the records of the step, or of the fallback steps that the machine returns on rejection. Then starts timers and sends
+   * responses.
+   */
   #execute(first: Step): void {
     let next = first
     for (let refusals = 0; next.records.length > 0; refusals++) {
       const error = this.#writeOrReject(next)
       if (error === null) break
       if (isLoss(error)) return this.#lose(next)
-      assert(refusals < REFUSALS_MAX, 'A machine may answer a refusal with records only a few times')
+      assert(refusals < REFUSALS_MAX, 'A machine writes new records after a rejection only a few times in a row')
       next = refusalOf(next, mappedWriteError(error))
     }
     for (const key of next.cancelled) this.#cancelTimer(key)
@@ -224,7 +227,7 @@ export class MachineRunner<M extends Machine> {
     if (refusal !== null) return refusal
     const place = { buffer: batch, at: 0, end: batch.length }
     const guard = transaction?.guard === undefined ? {} : { guard: transaction.guard }
-    // `internal` asks for a sync as `acks=all` does, and returns no promise: `wake` is called when the records are committed.
+    // `internal` requests an fsync as `acks=all` does, but returns no promise: `wake` is called when the records are committed.
     const acks = areRecordsRepeatable ? 0 : 'internal'
     const result = this.#partition.append({ ...place, acks, timeoutMs: Infinity, ...guard })
     if (result.kind === 'refused') {
@@ -246,17 +249,17 @@ export class MachineRunner<M extends Machine> {
   }
 
   #appended(endOffset: number): void {
-    assert(endOffset > this.#stateEndOffset, 'The log has grown by what the coordinator has appended')
+    assert(endOffset > this.#stateEndOffset, 'An append by the coordinator advances the end offset')
     this.#stateEndOffset = endOffset
     this.#options.probes?.reach('coordinator.appended')
   }
 
   /**
-   * The log refused the records for good. The tickets of this step are rejected here; the machine answers its other
+   * Called when the log has rejected the records permanently. This step's tickets are rejected here; the machine completes its other
    * tickets when it is unloaded.
    */
   #lose(refused: Step): void {
-    // A log that fails during the append has ended this runner already. An unloaded machine must not decide anything.
+    // If the log failed during the append, it has already ended this runner. An unloaded machine must not decide anything.
     const last = (this.#hasEnded ? null : refused.refused?.('NOT_COORDINATOR')) ?? step()
     for (const { ticket } of [...refused.answers, ...last.answers]) ticket.reject(new ProtocolError('NOT_COORDINATOR'))
     this.end('lost')
@@ -282,7 +285,7 @@ export class MachineRunner<M extends Machine> {
     else this.#parked.park(answers, this.#stateEndOffset, this.#options.settings().commitTimeoutMs)
   }
 
-  /** Whether everything that the answers of the step show is committed. */
+  /** Whether all state that the step's responses reflect is committed. */
   #mayBeTold({ records, requiredHighWatermark }: Step): boolean {
     const neededOffset =
       records.length > 0 || requiredHighWatermark === null ? this.#stateEndOffset : requiredHighWatermark
@@ -304,9 +307,7 @@ export class MachineRunner<M extends Machine> {
     this.#work.set(key, job)
   }
 
-  /**
-   * Called by the partition when its high watermark has moved or when it has ended, perhaps in the middle of an append.
-   */
+  /** Called by the partition when its high watermark has advanced or when it has stopped, possibly in the middle of an append. */
   wake(): void {
     const { isLeader, isOffline, highWatermark } = this.#partition
     if (!isLeader || isOffline) return this.end('lost')
@@ -314,24 +315,27 @@ export class MachineRunner<M extends Machine> {
     this.#parked.passed(highWatermark)
   }
 
-  /** Whether everything that the machine shows is committed, and no other broker can know more. */
+  /** Whether the machine's whole state is committed, and no other broker can have newer state. */
   get isCommitted(): boolean {
     return this.#partition.highWatermark >= this.#stateEndOffset && this.#committed.isSure
   }
 
-  /** Whether nothing can be committed now, and clients are told so instead of waiting. */
+  /** Whether nothing can be committed now, and requests fail immediately instead of waiting. */
   get #refusesWaiting(): boolean {
     return this.#partition.leaderRole?.isUnderMinIsr === true && !this.#options.settings().appendsUnderMinIsr
   }
 
-  /** For tests and the simulator. */
+  /** For tests and the simulator: asserts the invariants of the machine and its timers. */
   verify(): void {
     this.machine.verify()
     this.#deadlines.verify()
-    assert(this.#stateEndOffset <= this.#partition.logEndOffset, 'The machine knows only what is in the log')
+    assert(
+      this.#stateEndOffset <= this.#partition.logEndOffset,
+      'The machine has applied only records that are in the log',
+    )
   }
 
-  /** Answers all waiting requests with NOT_COORDINATOR. Idempotent. */
+  /** Fails all pending requests with NOT_COORDINATOR. Idempotent. */
   end(end: RunnerEnd): void {
     if (this.#hasEnded) return
     this.#hasEnded = true
@@ -350,8 +354,8 @@ export class MachineRunner<M extends Machine> {
       for (const answer of this.machine.unloaded().answers) answer.give()
     } catch (error) {
       this.#options.logger.error(
-        'Error while a coordinator partition was unloaded: its clients ask again. Please report this error',
-        { error },
+        'Unexpected error while unloading a coordinator partition; its clients will retry. Please report this error',
+        { event: 'coordinator.unload-failed', error },
       )
     }
   }
@@ -363,8 +367,8 @@ export class MachineRunner<M extends Machine> {
 }
 
 /**
- * Repeats a timer's event until the log takes its records, because no request would repeat it. Otherwise a member whose
- * session ends while too few replicas are in sync would keep its partitions for ever.
+ * Retries a timer's event until the log accepts its records, because no client would retry it. Otherwise, a member whose session expires
+ * while the partition is under min ISR would keep its partitions indefinitely.
  */
 export function dueAgain(due: Step, timer: TimerStart): Step {
   if (due.records.length === 0 || due.refused !== null) return due
@@ -377,14 +381,14 @@ export function dueAgain(due: Step, timer: TimerStart): Step {
   }
 }
 
-/** The step to execute after the log refused the records of a step. */
+/** Returns the step to execute after the log has rejected the records of a step. */
 function refusalOf({ refused, answers }: Step, error: ErrorName): Step {
   if (refused !== null) return refused(error)
   for (const { ticket } of answers) ticket.reject(new ProtocolError(error))
   return step()
 }
 
-/** The error that a client of a coordinator gets when its partition refuses records. */
+/** Maps the error with which the partition rejected records to the error that the coordinator's client receives. */
 export function mappedWriteError(error: ErrorName): ErrorName {
   switch (error) {
     case 'UNKNOWN_TOPIC_OR_PARTITION':
@@ -395,18 +399,17 @@ export function mappedWriteError(error: ErrorName): ErrorName {
     case 'NOT_LEADER_OR_FOLLOWER':
     case 'KAFKA_STORAGE_ERROR':
       return 'NOT_COORDINATOR'
-    // The transaction that the records belong to has ended, or its producer was replaced.
+    // The transaction that the records belong to has ended, or its producer was fenced.
     case 'INVALID_TXN_STATE':
     case 'INVALID_PRODUCER_EPOCH':
       return error
     default:
-      // The coordinator made these records itself. The client cannot do anything about the error and should not try
-      // again.
+      // The coordinator built these records itself. The client cannot fix the error and should not retry.
       return 'UNKNOWN_SERVER_ERROR'
   }
 }
 
-/** Whether the partition refuses all further records of this tenure. */
+/** Whether the partition rejects all further records in this tenure. */
 export function isLoss(error: ErrorName): boolean {
   return mappedWriteError(error) === 'NOT_COORDINATOR'
 }
@@ -417,12 +420,12 @@ interface BatchOptions {
   readonly transaction: StepTransaction | null
 }
 
-/** Builds the record batches of a machine, one at a time, in memory that it uses again. */
+/** Builds the record batches of a machine, one at a time, in a reusable buffer. */
 class ReusableBatchBuilder {
   #builder: BatchBuilder | null = null
   #codec: Codec = 'none'
 
-  /** One batch of all records. The buffer is valid until the next call. Null if the records do not fit into a batch. */
+  /** Builds one batch from all records. The buffer is valid until the next call. Returns null if the records do not fit into one batch. */
   build(records: readonly CoordinatorRecord[], { timestampMs, codec, transaction }: BatchOptions): Buffer | null {
     const builder = this.#empty(codec)
     for (const { key, value } of records) if (!builder.append({ timestampMs, key, value })) return this.#tooLarge()

@@ -1,16 +1,15 @@
 /**
- * The answers of one machine that wait until the state that they show is committed. They are parked in rising order of
- * offsets and of deadlines. So the queue is sorted by both, and one timer for its first entry is enough. Committed answers go to
- * `send`.
+ * The responses of one machine that wait until the state that they reflect is committed. They are parked in increasing order of both offset
+ * and deadline, so the queue is sorted by both, and one timer for its head is enough. Committed responses are passed to `send`.
  */
 import { assert } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Answer } from './state-machine.ts'
 
-/** Steps whose answers may wait on one partition. One step has at most an answer for each member of a group. */
+/** The maximum number of steps with parked responses per partition. A step has at most one response for each member of a group. */
 export const PARKED_STEPS_MAX = 50_000
-/** The queue is cut when this many entries were taken from its front. */
+/** The queue's array is compacted after this many entries have been dequeued. */
 const TAKEN_MAX = 1024
 
 interface Parked {
@@ -23,7 +22,7 @@ interface Parked {
 export interface ParkedAnswersOptions {
   readonly clock: Clock
   readonly timers: Timers
-  /** Takes the answers of a step whose state is committed, with the time of `park`. */
+  /** Receives the responses of a step whose state is committed, and the time at which they were parked. */
   readonly send: (answers: readonly Answer[], decidedMs: number) => void
 }
 
@@ -46,13 +45,13 @@ export class ParkedAnswers {
   }
 
   /**
-   * The answers are sent when `passed` gets an offset of at least `endOffset`, and rejected after `timeoutMs`. They are
-   * rejected at once if too many steps wait.
+   * The responses are sent when `passed` is called with an offset of at least `endOffset`, or fail after `timeoutMs`. They fail immediately
+   * if too many steps are parked.
    */
   park(answers: readonly Answer[], endOffset: number, timeoutMs: number): void {
     if (this.isFull) return rejectAnswers(answers, 'COORDINATOR_NOT_AVAILABLE')
     const last = this.count > 0 ? this.#queue.at(-1)! : null
-    assert(last === null || last.endOffset <= endOffset, 'Answers are parked in rising order of offsets')
+    assert(last === null || last.endOffset <= endOffset, 'Responses are parked in increasing offset order')
     // The timeout setting may have been lowered, but a later entry must not expire before an earlier one.
     const decidedMs = this.#options.clock.monotonicMs()
     const deadlineMs = Math.max(last?.deadlineMs ?? 0, decidedMs + timeoutMs)
@@ -60,7 +59,7 @@ export class ParkedAnswers {
     this.#setTimer()
   }
 
-  /** Everything below `offset` is committed. */
+  /** Reports that everything below `offset` is committed. */
   passed(offset: number): void {
     while (this.count > 0 && this.#queue[this.#head]!.endOffset <= offset) {
       const { answers, decidedMs } = this.#take()
@@ -82,16 +81,13 @@ export class ParkedAnswers {
     return parked
   }
 
-  /**
-   * The timer is not moved when answers are sent. It may fire at the deadline of an entry that has gone, and is then
-   * set again.
-   */
+  /** The timer is not rescheduled when responses are sent. It may fire at the deadline of a removed entry, and is then set again. */
   #setTimer(): void {
     if (this.#timer !== null || this.count === 0) return
     const { clock, timers } = this.#options
     const afterMs = Math.ceil(this.#queue[this.#head]!.deadlineMs - clock.monotonicMs())
     this.#timer = timers.after(Math.max(0, afterMs), () => {
-      // After a pause of the process its timers fire first. At the end of the turn the finished syncs are known too.
+      // After a process pause, timers fire first. By the end of the event loop turn, completed fsyncs have been reported too.
       timers.endOfTurn(() => this.#expire())
     })
   }

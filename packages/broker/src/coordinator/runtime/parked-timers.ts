@@ -1,7 +1,6 @@
 /**
- * The timers of a machine that start when the answers of their step may be sent: a member must not lose time before it
- * can know what to do. Owns the timers that have not started. They are parked in rising order of offsets, like the
- * answers.
+ * Holds the timers of a machine that start only when the responses of their step may be sent, because a member's timeout must not run
+ * before the member can know what to do. Like the responses, the timers are parked in increasing offset order.
  */
 import type { TimerStart } from './state-machine.ts'
 
@@ -11,7 +10,7 @@ interface Parked {
 }
 
 export class ParkedTimers {
-  /** At most one timer for each key of the machine. The newest is the last. */
+  /** At most one timer per key, ordered from oldest to newest. */
   readonly #parked = new Map<string, Parked>()
 
   park(timer: TimerStart, endOffset: number): void {
@@ -23,7 +22,7 @@ export class ParkedTimers {
     this.#parked.delete(key)
   }
 
-  /** Everything below `offset` is committed. Returns the timers to start. */
+  /** Reports that everything below `offset` is committed. Returns the timers to start. */
   *passed(offset: number): Generator<TimerStart> {
     for (const [key, { timer, endOffset }] of this.#parked) {
       if (endOffset > offset) return

@@ -5,7 +5,7 @@ import { batchOf, CoordinatorFixture, put, recordOf, ToyMachine, textOf } from '
 
 const SEGMENT_PATH = '/data/__toy_state-0/00000000000000000000.log'
 const LOAD_FAILED =
-  'Cannot load a coordinator partition, so its groups or transactions stand still: look at the disk, or let another replica lead it'
+  'Failed to load a coordinator partition; its groups or transactions are unavailable. Check the disk, or move leadership to another replica'
 
 function transactionBatch(key: string, { producerId = 7, producerEpoch = 3, baseSequence = 0 } = {}): Buffer {
   return batchOf([recordOf(key, 'pending')], { producerId, producerEpoch, baseSequence, transactional: true })
@@ -101,7 +101,7 @@ test('a batch whose bytes have changed fails the load, and the error says where'
   await fixture.restart()
   assert.deepEqual(fixture.errors(), [LOAD_FAILED])
   const { fields } = fixture.logger.lines.find(({ message }) => message === LOAD_FAILED)!
-  assert.match(String(fields['error']), /batch at offset 1: its checksum is wrong/)
+  assert.match(String(fields['error']), /batch at offset 1: checksum mismatch/)
   assert.deepEqual([fields['topic'], fields['partition']], ['__toy_state', 0])
   const asked = fixture.read()
   await fixture.settle()

@@ -1,10 +1,10 @@
 /**
- * Loads a machine from its partition's log: reads everything that the log had at the election, in order, and applies
- * it. Decoding is done in slices, so that a long log does not block other clients.
+ * Loads a machine from its partition's log: reads and applies, in order, everything that the log contained at the election. Decoding is
+ * done in time slices, so that a long log does not block other clients.
  *
- * A load is complete or fails: at the first record that cannot be read the machine is dropped. Records above the high
- * watermark are loaded too. They can be lost only together with the lead, and no client is told of them before they are
- * committed. If this broker was elected while it truncated its log, the load waits for the end of the truncation.
+ * A load either completes or fails: the machine is discarded at the first unreadable record. Records above the high watermark are loaded
+ * too. They can be lost only if leadership is lost too, and they are not exposed to clients before they are committed. If this broker was
+ * elected while it was truncating its log, the load waits for the truncation to finish.
  */
 
 import { assert, deferred, type Semaphore } from '@ottla/base'
@@ -28,12 +28,12 @@ import type { PartitionListener } from '../../partition/leader/partition-request
 import type { Partition } from '../../partition/partition.ts'
 import type { Machine } from './state-machine.ts'
 
-/** With the bytes that an index lookup adds, a read still fits into one block of the log. */
+/** Small enough that a read still fits into one log block after an index lookup has added its bytes. */
 const READ_BYTES_MAX = 1000 * 1024
-/** Records of one slice of work; they take some tens of microseconds. */
+/** The number of records per time slice; applying them takes tens of microseconds. */
 const SLICE_RECORDS = 64
 
-/** The log has a record that the machine needs and that cannot be read. */
+/** Thrown if a record that the machine needs cannot be read from the log. */
 class ReplayError extends Error {
   override readonly name = 'ReplayError'
 }
@@ -42,7 +42,7 @@ export interface ReplayOptions {
   readonly partition: Partition
   readonly machine: Machine
   readonly jobs: SlicedJobs
-  /** Held while blocks of the log are in memory. */
+  /** Held while log blocks are in memory. */
   readonly semaphore: Semaphore
   readonly signal: AbortSignal
 }
@@ -59,7 +59,7 @@ export interface Replayed {
 export async function replay(options: ReplayOptions): Promise<Replayed> {
   const { partition, semaphore, signal } = options
   await usable(partition, signal)
-  // It does not move during the load: only the machine's runner appends to this partition.
+  // The end offset does not move during the load, because only the machine's runner appends to this partition.
   const endOffset = partition.logEndOffset
   await semaphore.acquire()
   try {
@@ -77,19 +77,19 @@ async function replayUpTo(endOffset: number, options: ReplayOptions): Promise<Re
     const lease = await partition.reads.read({ offset, maxBytes: READ_BYTES_MAX, minOneBatch: true }, 'follower')
     try {
       options.machine.highWatermarkMoved(partition.highWatermark)
-      if (lease.bytes === 0) throw new ReplayError(`Cannot load from offset ${offset}: nothing is there`)
+      if (lease.bytes === 0) throw new ReplayError(`Cannot load from offset ${offset}: the read returned no data`)
       offset = await options.jobs.finish(applyParts(lease.parts, { ...options, offset, replayed }))
       replayed.bytes += lease.bytes
     } finally {
       lease.release()
     }
-    // Retention may have moved the start of the log in the meantime.
+    // Retention may have advanced the log start offset in the meantime.
     offset = Math.max(offset, partition.logStartOffset)
   }
   return replayed
 }
 
-/** Resolves when the log can be appended to, or when it never will be: the read that follows then throws the reason. */
+/** Resolves when the log accepts appends, or when it is clear that it never will; in that case the next read throws the cause. */
 async function usable(partition: Partition, signal: AbortSignal): Promise<void> {
   const { promise, resolve } = deferred<void>()
   const look = (): void => {
@@ -112,7 +112,7 @@ interface Reading {
   readonly replayed: Replayed
 }
 
-/** Returns the offset behind the last batch. */
+/** Returns the offset after the last batch. */
 function* applyParts(parts: readonly Buffer[], reading: Reading): Generator<void, number> {
   let { offset } = reading
   for (const part of parts) {
@@ -120,7 +120,7 @@ function* applyParts(parts: readonly Buffer[], reading: Reading): Generator<void
     while (at < part.length) {
       if (reading.signal.aborted) return offset
       const end = nextBatchAt(part, at)
-      if (end < 0) throw new ReplayError(`Cannot load the batch behind offset ${offset - 1}: it is malformed`)
+      if (end < 0) throw new ReplayError(`Cannot load the batch after offset ${offset - 1}: the batch is malformed`)
       const batch = part.subarray(at, end)
       yield* applyBatch(batch, reading)
       offset = batchLastOffset(batch, 0) + 1
@@ -133,9 +133,9 @@ function* applyParts(parts: readonly Buffer[], reading: Reading): Generator<void
 function* applyBatch(batch: Buffer, reading: Reading): Generator<void, void> {
   const baseOffset = batchBaseOffset(batch, 0)
   const attributes = batchAttributes(batch, 0)
-  if (!checkCrc(batch, 0)) throw new ReplayError(`Cannot load the batch at offset ${baseOffset}: its checksum is wrong`)
+  if (!checkCrc(batch, 0)) throw new ReplayError(`Cannot load the batch at offset ${baseOffset}: checksum mismatch`)
   try {
-    // Compaction keeps an empty batch where it must keep the last sequence of a producer.
+    // Compaction retains an empty batch to preserve a producer's last sequence number.
     if (batchRecordCount(batch, 0) === 0) return
     if (isControl(attributes)) applyControl(batch, reading.machine)
     else yield* applyRecords(batch, reading)
@@ -173,7 +173,7 @@ function* applyRecords(batch: Buffer, { machine, offset, replayed, signal }: Rea
   }
 }
 
-/** Copies key and value, because the log uses its memory again and a machine may keep them. */
+/** Copies the key and value, because the log reuses its memory and a machine may retain them. */
 function ownedRecord({ offset, key, value }: LogRecord): { key: Buffer; value: Buffer | null } {
   assert(key !== null, `The record at offset ${offset} has a key`)
   return { key: Buffer.from(key), value: value && Buffer.from(value) }

@@ -1,41 +1,40 @@
 /**
- * The contract between a coordinator's runtime and the pure state machines that it runs (../group/README.md). An event
- * goes into a machine, and a Step comes out. A machine uses no clock, socket, disk or timer. This file owns the types
- * and the few functions that build their values.
+ * The contract between a coordinator's runtime and the pure state machines that it runs (../group/README.md). A machine takes an event and
+ * returns a Step. It uses no clock, socket, disk or timer. This file defines the types and the few functions that construct their values.
  *
- * The runtime appends the records of a step as one batch. Then it calls `apply` for each record; the same `apply`
- * replays the log after a fail-over. The answers of the step are sent when the batch is committed. A step without
- * records waits too: its answers may show records of earlier steps that are not committed yet. So a fail-over never
- * takes back what a client was told. The exception is a classic group in a rebalance: its members join again.
+ * The runtime appends the records of a step as one batch, and then calls `apply` for each record; the same `apply` replays the log after a
+ * failover. The step's responses are sent when the batch is committed. A step without records waits too, because its responses may reflect
+ * uncommitted records of earlier steps. A failover therefore never reverts state that a client has seen. The exception is a classic group
+ * in a rebalance, whose members rejoin.
  *
- * The log may refuse the records of a step. Then nothing is applied, and `refused` returns the step that is executed
- * instead. Example: the first member joins a new group, and the log refuses the first record of that group. `refused`
- * returns a step that answers the member with the error. The group was never applied, so it does not exist.
+ * The log may reject the records of a step. Then nothing is applied, and `refused` returns the step to execute instead. For example, the
+ * first member joins a new group, and the log rejects the group's first record. `refused` returns a step that sends the error to the
+ * member. The group was never applied, so it does not exist.
  *
- * Offsets are offsets of the partition. A batch is committed when the high watermark has reached its `endOffset`.
+ * All offsets here are offsets in the partition. A batch is committed when the high watermark has reached its `endOffset`.
  */
 
 import type { ImageChange } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { TransactionGuard } from '../../partition/leader/transaction-guards.ts'
 
-/** A record of an internal topic that has no offset yet. Key and value start with their int16 of type or version. */
+/** A record of an internal topic that has no offset yet. The key starts with an int16 type, and the value with an int16 version. */
 export interface CoordinatorRecord {
   readonly key: Buffer
   /** Null for a tombstone. */
   readonly value: Buffer | null
 }
 
-/** What a machine needs to know of the batch that holds a record. */
+/** Information about the batch that contains a record. */
 export interface RecordOrigin {
-  /** Wall clock, as stored in the record. */
+  /** Wall-clock time, as stored in the record. */
   readonly timestampMs: number
-  /** The producer of a transaction that is still open; -1 for a record outside of transactions. */
+  /** The producer of a transaction that is still open, or -1 for a non-transactional record. */
   readonly producerId: number
   readonly producerEpoch: number
   /** The offset of the first record of the batch. */
   readonly baseOffset: number
-  /** The offset behind the record's batch. */
+  /** The offset after the record's batch. */
   readonly endOffset: number
 }
 
@@ -46,13 +45,13 @@ export interface TransactionEnd {
   readonly endOffset: number
 }
 
-/** Resolves or rejects the promise of a caller that waits for a reply. A `Deferred` fits. */
+/** Resolves or rejects the promise of a caller that waits for a response. A `Deferred` satisfies this interface. */
 export interface Ticket<Reply> {
   readonly resolve: (reply: Reply) => void
   readonly reject: (error: ProtocolError) => void
 }
 
-/** A decided reply. It is sent when the state that it shows is committed. */
+/** A response that has been decided. It is sent when the state that it reflects is committed. */
 export interface Answer {
   readonly ticket: Ticket<never>
   readonly reply: unknown
@@ -60,19 +59,19 @@ export interface Answer {
 }
 
 export interface TimerStart {
-  /** Unique in the machine. Starting a timer again under the same key replaces it. */
+  /** Unique within the machine. Starting a timer replaces any timer with the same key. */
   readonly key: string
   readonly afterMs: number
   /**
-   * The time starts when the answers of the step may be sent. A member must not lose time before it can know what to
-   * do.
+   * If true, the timer starts when the step's responses may be sent, because a member's timeout must not run before the member can know
+   * what to do.
    */
   readonly startsOnceCommitted?: boolean
-  /** Called when the time is over. The runner carries out the step like that of a request. */
+  /** Called when the timer expires. The runner executes the returned step like that of a request. */
   readonly fire: (nowMs: number) => Step
 }
 
-/** Work that is too long for one turn of the event loop. It runs in slices, and its end is an event for the machine. */
+/** Work that is too long for one event loop turn. It runs in time slices, and its completion is an event for the machine. */
 export interface BackgroundWork {
   /** New work replaces older work with the same key. */
   readonly key: string
@@ -80,17 +79,17 @@ export interface BackgroundWork {
   readonly run: () => Generator<void, (nowMs: number) => Step>
 }
 
-/** The transaction that the records of a step belong to: they count once it is committed. */
+/** The transaction that the records of a step belong to. They take effect when it commits. */
 export interface StepTransaction {
   readonly producerId: number
   readonly epoch: number
-  /** By which the log takes its first records: see partition/leader/transaction-guards.ts. */
+  /** The guard with which the log accepts the transaction's first records: see partition/leader/transaction-guards.ts. */
   readonly guard: TransactionGuard | 'none needed' | undefined
 }
 
 export interface Step {
   readonly records: readonly CoordinatorRecord[]
-  /** The machine makes the same records again if a power failure takes them: no sync is started for them alone. */
+  /** If true, the machine regenerates the records if a power failure loses them, so they do not trigger an fsync of their own. */
   readonly areRecordsRepeatable: boolean
   readonly transaction: StepTransaction | null
   readonly answers: readonly Answer[]
@@ -99,54 +98,51 @@ export interface Step {
   readonly cancelled: readonly string[]
   readonly work: readonly BackgroundWork[]
   /**
-   * Called when the log refused the records. Nothing was applied, and the answers, timers and work of this step are
-   * dropped. Null: every ticket of `answers` is rejected with the error.
+   * Called if the log rejects the records. Nothing was applied, and the responses, timers and work of this step are discarded. If null,
+   * every ticket in `answers` is rejected with the error.
    */
   readonly refused: ((error: ErrorName) => Step) | null
   /**
-   * For a step without records: its answers, and its timers with `startsOnceCommitted`, wait for this high watermark.
-   * Null: they wait until everything that the machine has applied is committed.
+   * For a step without records, the high watermark that its responses and its `startsOnceCommitted` timers wait for. If null, they wait
+   * until everything that the machine has applied is committed.
    */
   readonly requiredHighWatermark: number | null
 }
 
 /**
- * The reply to a request that only reads. It is sent when the high watermark has reached `requiredHighWatermark`. Null: it
- * waits until everything that the machine has applied is committed.
+ * The response to a read-only request. It is sent when the high watermark has reached `requiredHighWatermark` or, if that is null, when
+ * everything that the machine has applied is committed.
  */
 export interface StateRead<Reply> {
   readonly reply: Reply
   readonly requiredHighWatermark: number | null
 }
 
-/** Handles one request in the machine. The reply is an answer to `ticket`, in the returned step or in a later one. */
+/** Handles one request in the machine. The machine responds through `ticket`, in the returned step or in a later one. */
 export type Operation<M, Reply> = (machine: M, ticket: Ticket<Reply>, nowMs: number) => Step
 
 /** A replicated state machine over one partition of an internal topic. */
 export interface Machine {
-  /**
-   * Called for every record: in the replay, and directly after the records of a step were appended. Ignores unknown
-   * types.
-   */
+  /** Called for every record, both during replay and right after the records of a step are appended. Ignores unknown record types. */
   apply(record: CoordinatorRecord, origin: RecordOrigin): void
   markerAppended(end: TransactionEnd): void
-  /** Tells the machine the high watermark. The runtime calls it before every event. */
+  /** Notifies the machine of the high watermark. The runtime calls this before every event. */
   highWatermarkMoved(offset: number): void
   /**
-   * The replay has ended, and this broker is the coordinator now. The step starts the timers of everything that was
-   * loaded; all sessions start anew.
+   * Called when replay has finished and this broker is the coordinator. The step starts the timers for all loaded state, so all sessions
+   * restart.
    */
   loaded(nowMs: number): Step
-  /** This broker is the coordinator no more. The step answers all waiting requests with NOT_COORDINATOR. */
+  /** Called when this broker is no longer the coordinator. The step fails all pending requests with NOT_COORDINATOR. */
   unloaded(): Step
-  /** The broker has a new metadata image. */
+  /** Called when the broker has a new metadata image. */
   imageChanged(change: ImageChange, nowMs: number): Step
   /**
-   * The high watermark at which everything is committed that replies about this key show. Replies whose steps have no records,
-   * and name no other offset, wait for it. A machine without this method lets them wait for its whole state.
+   * The high watermark at which all state that responses about this key reflect is committed. Responses wait for it if their step has no
+   * records and specifies no other offset. If a machine omits this method, they wait for its whole state to be committed.
    */
   requiredHighWatermark?(key: string): number
-  /** For tests and the simulator: asserts what must be true between two events. May look at the whole state. */
+  /** For tests and the simulator: asserts the invariants that hold between events. May scan the whole state. */
   verify(): void
 }
 
@@ -171,13 +167,13 @@ export function answer<Reply>(ticket: Ticket<Reply>, reply: Reply): Answer {
   return { ticket: ticket as Ticket<never>, reply, give: () => ticket.resolve(reply) }
 }
 
-/** An answer that fails the whole request with an error. The handler gives the error the form of its API. */
+/** A response that fails the whole request with an error. The request handler formats the error for its API. */
 export function answerError(ticket: Ticket<never>, error: ProtocolError): Answer {
   return { ticket, reply: error, give: () => ticket.reject(error) }
 }
 
 /**
- * A value for `refused`: the callers get the error, but the timers start, because the request proved that its member is
+ * A value for `refused` that sends the error to the callers but still starts the timers, because the request proved that its member is
  * alive.
  */
 export function refusedAlive({ answers }: Pick<Step, 'answers'>, timers: readonly TimerStart[]): Step['refused'] {
@@ -186,8 +182,8 @@ export function refusedAlive({ answers }: Pick<Step, 'answers'>, timers: readonl
 }
 
 /**
- * Joins several steps into one. If two steps use the same timer, the later step counts. `refused` is the first that is
- * set. The parameter is an array, because a machine may have more groups than a function call may have arguments.
+ * Merges several steps into one. If two steps use the same timer, the later step takes precedence. `refused` comes from the first step that
+ * sets it. The parameter is an array, because a machine may have more groups than a function call can take arguments.
  */
 export function together(steps: readonly Step[]): Step {
   if (steps.length === 1) return steps[0]!

@@ -1,16 +1,19 @@
-/** Gathers the records of a step up to a size that fits well into one batch. The rest is left for a further step, which follows at once. */
+/**
+ * Collects the records of a step, up to a size that fits comfortably into one batch. The rest are left for another step, which follows
+ * immediately.
+ */
 import type { CoordinatorRecord } from './state-machine.ts'
 
-/** A quarter of the default of `message.max.bytes`. */
+/** A quarter of the default `message.max.bytes`. */
 const STEP_BYTES_MAX = 262_144
 
 export class StepRecords {
   readonly taken: CoordinatorRecord[] = []
   #bytes = 0
-  /** The time until the next step; undefined: the usual time. */
+  /** The delay until the next step, or undefined for the regular interval. */
   nextMs: 0 | undefined
 
-  /** False: the record does not fit. The first record always fits. */
+  /** Returns false if the record does not fit. The first record always fits. */
   take(record: CoordinatorRecord): boolean {
     this.#bytes += record.key.length + (record.value?.length ?? 0)
     if (this.#bytes > STEP_BYTES_MAX && this.taken.length > 0) {

@@ -1,19 +1,19 @@
 /**
- * Remembers, by key, the values that records above the high watermark have changed. So a reader can get the committed
- * value, or wait for the records of this key alone. Owns only these earlier values: at most one entry for each key,
- * however long nothing is committed.
+ * Tracks, by key, the previous values of state that records above the high watermark have changed. A reader can then read the committed
+ * value, or wait only for the records of its key. Only these previous values are stored: at most one entry per key, however long the high
+ * watermark stalls.
  */
 import { assert } from '@ottla/base'
 
 interface Change<Before> {
-  /** The offsets behind the first and the last batch that have changed the key. */
+  /** The end offsets of the first and the last batch that changed the key. */
   firstEndOffset: number
   lastEndOffset: number
   readonly before: Before
 }
 
 /**
- * How to read a key: as it was `before`, or as it is now, when the high watermark has reached `requiredHighWatermark`.
+ * How to read a key: either use the value `before`, or use the current value once the high watermark has reached `requiredHighWatermark`.
  */
 export type Reading<Before> =
   | { readonly before: Before }
@@ -23,7 +23,7 @@ export type Reading<Before> =
 const COMMITTED = 0
 
 export class Uncommitted<Before extends object> {
-  /** The key that was changed last is the last. */
+  /** Ordered by last change, most recent last. */
   readonly #changes = new Map<string, Change<Before>>()
   #committedOffset = 0
 
@@ -31,7 +31,7 @@ export class Uncommitted<Before extends object> {
     return this.#changes.size
   }
 
-  /** Everything below `offset` is committed. */
+  /** Reports that everything below `offset` is committed. */
   committed(offset: number): void {
     this.#committedOffset = offset
     for (const [key, { lastEndOffset }] of this.#changes) {
@@ -41,17 +41,17 @@ export class Uncommitted<Before extends object> {
   }
 
   /**
-   * Must be called after the replay. The changes so far were read from the log. The last coordinator may have committed
-   * these records and told clients of them. So the values before them must not be read any more.
+   * Must be called after replay. The changes so far were read from the log. The previous coordinator may have committed these records and
+   * exposed them to clients, so the values before them must no longer be read.
    */
   takeOver(): void {
     for (const change of this.#changes.values()) change.firstEndOffset = COMMITTED
   }
 
   /**
-   * Must be called before a record changes the key; `endOffset` is the offset behind the record's batch. Returns the
-   * value from before the first uncommitted change, which `look` reads at that change. Returns null if the record is
-   * committed already, as most are in a replay.
+   * Must be called before a record changes the key; `endOffset` is the offset after the record's batch. Returns the value from before the
+   * first uncommitted change, which `look` captures at that change. Returns null if the record is already committed, as most are during
+   * replay.
    */
   changing(key: string, endOffset: number, look: () => Before): Before | null {
     if (endOffset <= this.#committedOffset) return null
@@ -64,10 +64,7 @@ export class Uncommitted<Before extends object> {
     return change.before
   }
 
-  /**
-   * If only some of the changes are committed, the value between them is not known: the reader has to wait for all of
-   * them.
-   */
+  /** If only some of the changes are committed, the intermediate value is unknown, so the reader has to wait for all of them. */
   read(key: string): Reading<Before> {
     const change = this.#changes.get(key)
     if (change === undefined) return { before: null, requiredHighWatermark: COMMITTED }
@@ -75,12 +72,12 @@ export class Uncommitted<Before extends object> {
     return { before: null, requiredHighWatermark: change.lastEndOffset }
   }
 
-  /** The high watermark at which the present value of the key is committed. */
+  /** The high watermark at which the key's current value is committed. */
   endOf(key: string): number {
     return this.#changes.get(key)?.lastEndOffset ?? COMMITTED
   }
 
-  /** The keys whose present values are not committed. */
+  /** The keys whose current values are not committed. */
   keys(): Iterable<string> {
     return this.#changes.keys()
   }

@@ -1,6 +1,6 @@
 /**
- * The share coordinator: keeps the state of share partitions in `__share_group_state`. Brokers reach it with ShareStates
- * (share-states.ts). Owns the deletion of records that the machines do not need any more.
+ * The share coordinator, which persists share-partition state in `__share_group_state`. Brokers reach it through ShareStates
+ * (share-states.ts). It also prunes the records that the machines no longer need.
  */
 
 import type { WithProbes } from '@ottla/base/probes'
@@ -40,7 +40,7 @@ export class ShareCoordinator extends Coordinator<ShareMachine> {
       settings: () => ({
         commitTimeoutMs: config().int('share.coordinator.write.timeout.ms'),
         codec: codecOf(config().int('share.coordinator.state.topic.compression.codec')) ?? 'none',
-        // A leader that is refused keeps the records locked, and its consumers acknowledge them again.
+        // If a leader's write is rejected, the leader keeps the records locked, and its consumers retry their acknowledgements.
         appendsUnderMinIsr: false,
       }),
     })
@@ -56,7 +56,11 @@ export class ShareCoordinator extends Coordinator<ShareMachine> {
       await partitions.deleteRecords(partition, neededOffset)
       probes?.reach('share.state-pruned')
     } catch (error) {
-      logger.debug('Cannot delete old records of share groups now. It is tried again', { partition: index, error })
+      logger.debug('Failed to prune old share group state records; will retry', {
+        event: 'share-coordinator.prune-failed',
+        partition: index,
+        error,
+      })
     }
   }
 }

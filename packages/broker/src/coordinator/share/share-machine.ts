@@ -1,13 +1,13 @@
 /**
- * The state machine of one partition of `__share_group_state`, with the share partitions that hash to it. Owns the rules for reads and
- * writes of their state.
+ * The state machine of one `__share_group_state` partition, with the share-partitions that hash to it. It defines the rules for reading and
+ * writing their state.
  *
- * Two epochs keep old writers out. A leader of the topic's partition names its leader epoch when it reads the state; from then on,
- * writes with a lower one are refused. The group coordinator raises the state epoch when it initializes the state again; then the leader
- * has to read it again before it can write.
+ * Two epochs fence stale writers. The leader of the topic partition sends its leader epoch when it reads the state; from then on, writes
+ * with a lower leader epoch are rejected. The group coordinator bumps the state epoch when it reinitializes the state; the leader must then
+ * read the state again before it can write.
  *
- * The topic is not compacted. Records in front of the oldest snapshot that is needed are deleted. So that a share partition without
- * writes does not keep the records of the others, its snapshot is written again when it is old.
+ * The topic is not compacted. Instead, records before the oldest required snapshot are deleted. Cold snapshots are rewritten, so that an
+ * idle share-partition does not prevent the deletion of other share-partitions' records.
  */
 import { assert } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
@@ -52,13 +52,13 @@ export interface ShareStateSettings {
 
 export interface ShareMachineOptions extends WithProbes {
   readonly settings: () => ShareStateSettings
-  /** The number of partitions of a topic in the newest image; undefined if it does not exist. */
+  /** The partition count of a topic in the latest image, or undefined if the topic does not exist. */
   readonly partitionCountOf: (topicId: string) => number | undefined
-  /** No record in front of this offset is needed any more. */
+  /** Called when the records before this offset are no longer needed. */
   readonly onOldRecords: (neededOffset: number) => void
 }
 
-/** As in the protocol, -1 for an epoch that is not checked. */
+/** As in the protocol, an epoch of -1 is not checked. */
 export interface WriteRequest extends Omit<StateUpdate, 'writerEpoch'> {
   readonly id: SharePartitionId
   readonly stateEpoch: number
@@ -67,27 +67,30 @@ export interface WriteRequest extends Omit<StateUpdate, 'writerEpoch'> {
 export interface InitializeRequest {
   readonly id: SharePartitionId
   readonly stateEpoch: number
-  /** UNKNOWN: the leader finds the start by the settings of the group. */
+  /** If UNKNOWN, the partition leader chooses the start offset from the group's settings. */
   readonly startOffset: number
 }
 
 interface Entry {
   readonly id: SharePartitionId
   state: SharePartitionState
-  /** The highest epochs that the log has. An initialization resets the leader epoch of the state, and not this one. */
+  /** The highest epochs in the log. An initialization resets the state's leader epoch, but not this field. */
   leaderEpoch: number
   stateEpoch: number
-  /** The updates since the last snapshot. */
+  /** The number of updates since the last snapshot. */
   updates: number
-  /** The state can be rebuilt from here: the last snapshot, or the first one of the last complete round of slices. */
+  /**
+   * The offset from which the state can be rebuilt: that of the last snapshot, or of the first snapshot in the last complete round of
+   * slices.
+   */
   snapshotOffset: number
-  /** Of the first snapshot of the current round of slices. */
+  /** The offset of the first snapshot in the current round of slices. */
   roundOffset: number
 }
 
 export class ShareMachine implements Machine {
   readonly #options: ShareMachineOptions
-  /** By `coordinatorKey`. */
+  /** Keyed by `coordinatorKey`. */
   readonly #entries = new Map<string, Entry>()
   #endOffset = 0
 
@@ -95,7 +98,7 @@ export class ShareMachine implements Machine {
     this.#options = options
   }
 
-  /** How many share partitions have a state. */
+  /** The number of share-partitions that have a state. */
   get size(): number {
     return this.#entries.size
   }
@@ -127,7 +130,7 @@ export class ShareMachine implements Machine {
         return
       }
       case 'update':
-        // The snapshot in front of it was deleted, because a later one follows.
+        // The snapshot before this update was deleted, because a later snapshot follows.
         if (known === undefined) return
         known.state = updated(known.state, decoded.update, this.#runsMax)
         known.leaderEpoch = Math.max(known.leaderEpoch, decoded.update.leaderEpoch)
@@ -135,7 +138,7 @@ export class ShareMachine implements Machine {
     }
   }
 
-  /** The records are not part of a transaction. */
+  /** The share coordinator's records are never transactional. */
   markerAppended(): void {}
 
   highWatermarkMoved(): void {}
@@ -155,8 +158,8 @@ export class ShareMachine implements Machine {
 
   verify(): void {
     for (const [key, { id, state, leaderEpoch, stateEpoch, snapshotOffset }] of this.#entries) {
-      assert(coordinatorKey(id) === key, `The state of ${key} is found by its key`)
-      assert(leaderEpoch >= state.leaderEpoch && stateEpoch >= state.stateEpoch, `The epochs of ${key} do not go back`)
+      assert(coordinatorKey(id) === key, `The state of ${key} is stored under its own key`)
+      assert(leaderEpoch >= state.leaderEpoch && stateEpoch >= state.stateEpoch, `The epochs of ${key} do not decrease`)
       assert(snapshotOffset < this.#endOffset, `The snapshot of ${key} is in the log`)
       const isInOrder = state.batches.every(
         (batch, i) => i === 0 || state.batches[i - 1]!.lastOffset < batch.firstOffset,
@@ -171,7 +174,7 @@ export class ShareMachine implements Machine {
     const known = this.#entries.get(coordinatorKey(id))
     if (known !== undefined && stateEpoch < known.stateEpoch) return refused(ticket, 'FENCED_STATE_EPOCH')
     if (!this.#exists(id)) return refused(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
-    // A late copy of the request that has made the state. A leader may have found the start since.
+    // Detect a duplicate of the request that created the state. A leader may have set the start offset since then.
     const isCopy = known !== undefined && stateEpoch === known.stateEpoch && startOffset === UNKNOWN
     if (isCopy) return step({ answers: [answer(ticket, null)] })
     const record = snapshotRecord(id, {
@@ -180,7 +183,7 @@ export class ShareMachine implements Machine {
       stateEpoch,
       leaderEpoch: 0,
       startOffset,
-      // Behind a known start nothing is finished yet.
+      // No record after a known start offset is finished yet.
       deliveryCompleteCount: startOffset === UNKNOWN ? UNKNOWN : 0,
       createdMs: nowMs,
       writtenMs: nowMs,
@@ -188,7 +191,7 @@ export class ShareMachine implements Machine {
     return step({ records: [record], answers: [answer(ticket, null)] })
   }
 
-  /** The caller leads the partition now, in this leader epoch. Earlier leaders cannot write any more. */
+  /** Reads the state for the partition's leader in this leader epoch, and fences the writes of earlier leaders. */
   read(
     { id, leaderEpoch }: { readonly id: SharePartitionId; readonly leaderEpoch: number },
     ticket: Ticket<SharePartitionState>,
@@ -218,7 +221,12 @@ export class ShareMachine implements Machine {
     if (stateEpoch < known.stateEpoch) return refused(ticket, 'FENCED_STATE_EPOCH')
     if (!this.#exists(id)) return refused(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
     const isValid = batches.every(({ firstOffset, lastOffset }) => firstOffset >= 0 && firstOffset <= lastOffset)
-    if (!isValid) return refused(ticket, 'INVALID_REQUEST', 'A batch of records ends before it begins.')
+    if (!isValid)
+      return refused(
+        ticket,
+        'INVALID_REQUEST',
+        'A state batch has a negative first offset, or ends before its first offset.',
+      )
     const update = {
       leaderEpoch: known.state.leaderEpoch,
       startOffset,
@@ -230,7 +238,7 @@ export class ShareMachine implements Machine {
     return step({ records: this.#records(known, update, nowMs), answers: [answer(ticket, null)] })
   }
 
-  /** NO_STATE if there is none. */
+  /** Responds with NO_STATE if the share-partition has no state. */
   summary(id: SharePartitionId, ticket: Ticket<SharePartitionState>): Step {
     const negative = negativeNumber(id)
     if (negative !== null) return refused(ticket, 'INVALID_REQUEST', negative)
@@ -250,7 +258,7 @@ export class ShareMachine implements Machine {
     return partition < (this.#options.partitionCountOf(topicId) ?? 0)
   }
 
-  /** A snapshot replaces the update, unless it has only a slice: the update may finish records of other slices. */
+  /** A snapshot replaces the update, unless the snapshot contains only a slice, because the update may finish records in other slices. */
   #records({ id, state, updates }: Entry, update: StateUpdate, nowMs: number): CoordinatorRecord[] {
     if (updates < this.#options.settings().updatesPerSnapshot) return [updateRecord(id, state.snapshotEpoch, update)]
     const snapshotEpoch = state.snapshotEpoch + 1
@@ -281,7 +289,7 @@ export class ShareMachine implements Machine {
     return { key: 'cold snapshots', afterMs, fire: (nowMs) => this.#writeColdSnapshots(nowMs) }
   }
 
-  /** Writes old snapshots again, if the log has more records that are not needed than others. */
+  /** Rewrites cold snapshots if the log contains more obsolete records than required ones. */
   #writeColdSnapshots(nowMs: number): Step {
     const records = new StepRecords()
     const hasMuchToDelete = this.#endOffset - this.#neededOffset >= 2 * this.#entries.size
@@ -298,7 +306,7 @@ export class ShareMachine implements Machine {
     })
   }
 
-  /** No record in front of it is needed any more. */
+  /** The records before this offset are no longer needed. */
   get #neededOffset(): number {
     const snapshots = this.#entries.values()
     return snapshots.reduce((lowest, { snapshotOffset }) => Math.min(lowest, snapshotOffset), this.#endOffset)
@@ -307,7 +315,7 @@ export class ShareMachine implements Machine {
   #nextDeletion(): TimerStart {
     const fire = (): Step => {
       const neededOffset = this.#neededOffset
-      // As an answer, because answers are given once the snapshots that make the records needless are replicated.
+      // Modelled as a response, because responses are sent only once the snapshots that supersede the records are replicated.
       const tell = { resolve: () => this.#options.onOldRecords(neededOffset), reject: () => undefined }
       return step({ answers: [answer(tell, null)], timers: [this.#nextDeletion()] })
     }
@@ -317,7 +325,7 @@ export class ShareMachine implements Machine {
 
 const NOT_INITIALIZED = 'The share partition is not initialized.'
 
-/** The message for the first number that must not be negative; null if there is none. */
+/** Returns the error message for the first field that must not be negative but is, or null if there is none. */
 function negativeNumber(
   { partition }: SharePartitionId,
   { leaderEpoch = 0, stateEpoch = 0 }: { readonly leaderEpoch?: number; readonly stateEpoch?: number } = {},

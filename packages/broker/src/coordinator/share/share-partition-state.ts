@@ -1,10 +1,10 @@
 /**
- * The stored state of a share partition, which is a partition of a topic as one share group sees it; and its records in
- * `__share_group_state`, in Kafka's formats. A snapshot has the whole state, an update what has changed since the last snapshot. A
- * tombstone of the snapshot deletes the state. Pure.
+ * The persistent state of a share-partition (one share group's view of a topic partition), and its records in `__share_group_state`, in
+ * Kafka's formats. A snapshot contains the whole state, and an update contains changes since the last snapshot. A snapshot tombstone
+ * deletes the state. All functions are pure.
  *
- * If the finished records do not fit into one snapshot, each snapshot has the next slice of them. Finished records stay finished, so the
- * state is the union of one round of slices and the updates since its first one.
+ * If the finished records do not fit into one snapshot, each snapshot contains the next slice of them. Finished records stay finished, so
+ * the state is the union of one round of slices and the updates since the first slice of that round.
  */
 import { OffsetSet } from '@ottla/base'
 import { decodeKey, decodeVersioned, encodeKey, encodeVersioned, keyTypeOf } from '@ottla/protocol'
@@ -24,45 +24,45 @@ export interface SharePartitionId {
   readonly partition: number
 }
 
-/** The text by which Kafka finds the coordinator of a share partition. */
+/** The key with which Kafka finds the coordinator of a share-partition. */
 export function coordinatorKey({ groupId, topicId, partition }: SharePartitionId): string {
   return `${groupId}:${topicId}:${partition}`
 }
 
-/** An offset or a count that is not known. */
+/** An unknown offset or count. */
 export const UNKNOWN = -1
-/** So many runs of finished records take 570 KB as batches. With the other fields that fits into a record of 1 MB. */
+/** This many runs of finished records take 570 KB as state batches, which fits into a 1 MB record together with the other fields. */
 export const PLAIN_RUNS_MAX = 30_000
-/** A slice may have this many bytes for each run that a plain snapshot may have. */
+/** The size limit of a slice, in bytes per run that a plain snapshot may contain. */
 const SLICE_BYTES_PER_RUN = 8
 
 export interface SharePartitionState extends StoredRecords {
-  /** Counts the snapshots. */
+  /** Incremented with each snapshot. */
   readonly snapshotEpoch: number
-  /** Raised by the group coordinator when it initializes the state again, for example with another start. */
+  /** Bumped by the group coordinator when it reinitializes the state, for example with a different start offset. */
   readonly stateEpoch: number
-  /** Of the leader that read the state last. */
+  /** The epoch of the leader that last read the state. */
   readonly leaderEpoch: number
-  /** The first record that is not finished; UNKNOWN until a leader has found where the group starts. */
+  /** The offset of the first unfinished record; UNKNOWN until a leader has initialized the share-partition start offset. */
   readonly startOffset: number
-  /** The finished records behind the start. UNKNOWN if the writer did not say. */
+  /** The number of finished records after the start offset, or UNKNOWN if the writer did not provide it. */
   readonly deliveryCompleteCount: number
   /**
-   * The epoch of the leader that has written the start. UNKNOWN if none has since the state was initialized, or in records of earlier
-   * versions. By it a later leader finds out whether its log still has what that one knew.
+   * The epoch of the leader that wrote the start offset. UNKNOWN if no leader has written it since the state was initialized, or in records
+   * of earlier versions. A later leader uses it to check whether its log still contains the records that the earlier leader saw.
    */
   readonly writerEpoch: number
   /** The leader's index of delayed records. */
   readonly dueIndex: Buffer | null
-  /** Where the slice of the next snapshot begins. UNKNOWN: a new round begins. */
+  /** The offset at which the slice of the next snapshot begins, or UNKNOWN if a new round begins. */
   readonly nextSliceOffset: number
-  /** Wall time of the snapshot that a write, or an initialization, has made. */
+  /** Wall-clock time of the last snapshot that a write or an initialization created. */
   readonly createdMs: number
-  /** Wall time of the last snapshot. */
+  /** Wall-clock time of the last snapshot. */
   readonly writtenMs: number
 }
 
-/** The answer for a state that does not exist. */
+/** The response for a state that does not exist. */
 export const NO_STATE: SharePartitionState = {
   snapshotEpoch: 0,
   stateEpoch: 0,
@@ -77,19 +77,19 @@ export const NO_STATE: SharePartitionState = {
   writtenMs: 0,
 }
 
-/** What a leader writes. */
+/** The state change that a leader writes. */
 export interface StateUpdate {
   readonly leaderEpoch: number
-  /** UNKNOWN keeps the start, as a lower one does. */
+  /** UNKNOWN, or an offset below the stored one, leaves the start offset unchanged. */
   readonly startOffset: number
   readonly deliveryCompleteCount: number
   readonly writerEpoch: number
   readonly batches: readonly StateBatch[]
-  /** Null or left out: the stored one stays. */
+  /** If null or omitted, the stored index is unchanged. */
   readonly dueIndex?: Buffer | null
 }
 
-/** A write that arrives late, with an earlier start, changes neither the start nor what follows from it. */
+/** A stale write with a lower start offset changes neither the start offset nor the fields that depend on it. */
 export function updated(
   state: SharePartitionState,
   update: StateUpdate,
@@ -145,7 +145,7 @@ export type ShareStateRecord = { readonly id: SharePartitionId } & (
   | { readonly kind: 'deleted' }
 )
 
-/** Null for an unknown type of record. Throws DecodeError for malformed bytes. */
+/** Returns null for an unknown record type. Throws DecodeError for malformed bytes. */
 export function decodeShareStateRecord({ key, value }: CoordinatorRecord): ShareStateRecord | null {
   const type = keyTypeOf(key)
   if (type === ShareSnapshotKey.type) {
@@ -178,7 +178,7 @@ export function decodeShareStateRecord({ key, value }: CoordinatorRecord): Share
   return { id: decodeKey(ShareUpdateKey, key), kind: 'update', update }
 }
 
-/** A decoded field is a view of the log's buffer. */
+/** A decoded field is a view into the log's buffer. */
 function copyOf(bytes: Buffer | null): Buffer | null {
   return bytes && Buffer.from(bytes)
 }

@@ -1,4 +1,4 @@
-/** Answers the requests of brokers to the share coordinator. Each share partition has its own result. */
+/** Handles the requests that brokers send to the share coordinator. Each share-partition has its own result. */
 
 import { ProtocolError, type RequestOf } from '@ottla/protocol'
 import type { InitializeShareGroupState } from '@ottla/protocol/apis/83-initialize-share-group-state.ts'
@@ -16,7 +16,7 @@ import {
 } from './share-partition-state.ts'
 import { batchesBesidePacked, plainBatches } from './stored-records.ts'
 
-/** What a result says that has failed. */
+/** The state fields of a failed result. */
 const NOT_READ: SharePartitionState = { ...NO_STATE, startOffset: 0 }
 
 interface StatesRequest<Asked> {
@@ -97,7 +97,7 @@ function summaryFields({ stateEpoch, leaderEpoch, startOffset, deliveryCompleteC
   return { stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount }
 }
 
-/** As in Kafka, there is no result at all for a group without a name. `none`: the fields of a failed result. */
+/** As in Kafka, an empty group id yields no results at all. `none` contains the fields of a failed result. */
 async function eachPartition<Asked extends { readonly partition: number }, Fields extends object>(
   { groupId, topics }: StatesRequest<Asked>,
   none: Fields,

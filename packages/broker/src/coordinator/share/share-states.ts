@@ -1,12 +1,11 @@
 /**
- * Reads and writes the state of share partitions for this broker, wherever their coordinator is. Partition leaders use it, and the
- * coordinators of groups. A question to this broker itself needs no connection.
+ * The client of the share coordinator, with which partition leaders and group coordinators read and write share-partition state on
+ * whichever broker coordinates it. A request to this broker itself needs no connection.
  *
- * What a group has to ask the same broker in one turn goes in one request: a consumer that acknowledges records of many partitions waits for
- * one, and the coordinator writes and syncs all that it brings together.
+ * A group's operations for the same broker within one event loop turn are batched into one request. A consumer that acknowledges records in
+ * many partitions thus waits for one request, and the coordinator writes and fsyncs its contents together.
  *
- * While a coordinator moves, the question is asked again. A write may then be carried out twice, which changes nothing: see
- * state-batches.ts.
+ * Requests are retried while a coordinator moves. A write may then be executed twice, which is idempotent: see state-batches.ts.
  */
 import { deferred, getOrInsert, OffsetSet } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
@@ -38,13 +37,13 @@ export interface ShareStatesOptions extends WithProbes {
   readonly timers: Timers
 }
 
-/** The pause doubles with each attempt. All together take at least 15 s: an election needs less. */
+/** The backoff doubles with each attempt. All attempts together take at least 15 s, which is longer than an election. */
 const PAUSE_MS = 50
 const PAUSE_MS_MAX = 1000
 const ATTEMPTS_MAX = 20
-/** So many partitions are asked for in one request. */
+/** The maximum number of partitions per request. */
 const GATHERED_MAX = 200
-/** For the simulator's branch `share-write-delayed`. */
+/** The delay for the simulator's `share-write-delayed` branch. */
 const DELAYED_WRITE_MS = 300
 
 const ASKED_AGAIN: ReadonlySet<string> = new Set([
@@ -58,14 +57,14 @@ type Answer<A extends AnyApi, Fields> = (
   request: RequestOf<A>,
 ) => Promise<StatesResponse<Fields>>
 
-/** Questions that leave together. */
+/** Operations that are batched into one request. */
 interface Gathered {
   readonly topics: Map<string, Map<number, object>>
   count: number
   readonly answered: Promise<StatesResponse<unknown>>
 }
 
-/** Methods reject with a ProtocolError: that of the coordinator, or COORDINATOR_NOT_AVAILABLE if none answers. */
+/** Methods reject with the coordinator's ProtocolError, or with COORDINATOR_NOT_AVAILABLE if no coordinator responds. */
 export class ShareStates implements Disposable {
   readonly #options: ShareStatesOptions
   readonly #stopped = new AbortController()
@@ -75,7 +74,7 @@ export class ShareStates implements Disposable {
     this.#options = options
   }
 
-  /** For the coordinator of the group: makes the state, or begins it anew. */
+  /** For the group coordinator: creates or reinitializes the state. */
   async initialize(
     id: SharePartitionId,
     start: Pick<SharePartitionState, 'stateEpoch' | 'startOffset'>,
@@ -83,7 +82,7 @@ export class ShareStates implements Disposable {
     await this.#ask({ api: InitializeShareGroupState, answer: initializeStates }, id, start)
   }
 
-  /** For the leader of the partition: reads the state, and keeps the writes of earlier leaders out from now on. */
+  /** For the partition leader: reads the state, and fences the writes of earlier leaders. */
   async read(
     id: SharePartitionId,
     leaderEpoch: number,
@@ -97,7 +96,7 @@ export class ShareStates implements Disposable {
     return { stateEpoch, startOffset, writerEpoch, batches, finished, dueIndex }
   }
 
-  /** For the leader of the partition. */
+  /** For the partition leader: writes changes to the state. */
   async write(id: SharePartitionId, changes: Omit<WriteRequest, 'id'>): Promise<void> {
     const { batches: stateBatches, ...fields } = changes
     const { probes, timers } = this.#options
@@ -111,14 +110,14 @@ export class ShareStates implements Disposable {
     await this.#ask({ api: DeleteShareGroupState, answer: deleteStates }, id, {})
   }
 
-  /** Changes nothing. The start and the count are -1 while nothing is known. */
+  /** Reads a summary without changing the state. The start offset and the count are -1 while unknown. */
   summary(
     id: SharePartitionId,
   ): Promise<Pick<SharePartitionState, 'stateEpoch' | 'leaderEpoch' | 'startOffset' | 'deliveryCompleteCount'>> {
     return this.#ask({ api: ReadShareGroupStateSummary, answer: summarizeStates }, id, { leaderEpoch: -1 })
   }
 
-  /** Questions that wait for a coordinator are given up. */
+  /** Aborts the requests that are waiting for a coordinator. */
   [Symbol.dispose](): void {
     this.#stopped.abort(new ProtocolError('COORDINATOR_NOT_AVAILABLE'))
   }
@@ -158,12 +157,15 @@ export class ShareStates implements Disposable {
     const partitions = results.find((topic) => topic.topicId === topicId)?.partitions
     const result = partitions?.find((one) => one.partition === partition)
     if (result === undefined)
-      throw new ProtocolError('UNKNOWN_SERVER_ERROR', 'The share coordinator has left the answer out')
+      throw new ProtocolError(
+        'UNKNOWN_SERVER_ERROR',
+        'The response of the share coordinator has no result for the partition',
+      )
     if (result.errorCode !== 0) throw new ProtocolError(errorName(result.errorCode), result.errorMessage ?? undefined)
     return result
   }
 
-  /** Leaves at the end of the turn. */
+  /** Adds the operation to a request that is sent at the end of the event loop turn. */
   #gather<A extends AnyApi, Fields>(
     { api, answer }: { readonly api: A; readonly answer: Answer<A, Fields> },
     { key, leader, groupId }: { readonly key: string; readonly leader: number; readonly groupId: string },
@@ -188,7 +190,7 @@ export class ShareStates implements Disposable {
   }
 }
 
-/** The coordinator may have carried out the request. */
+/** The coordinator may still have executed the request. */
 function unanswered(cause: unknown): never {
   throw new ProtocolError('COORDINATOR_NOT_AVAILABLE', undefined, { cause })
 }

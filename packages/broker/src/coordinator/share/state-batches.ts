@@ -1,24 +1,24 @@
 /**
- * The stored states of the records of a share partition, as ranges of offsets: `StateBatch`. Owns how a later write is merged with
- * what is stored. Pure.
+ * The stored delivery states of a share-partition's records, as offset ranges (`StateBatch`), and pure functions that merge a later write
+ * into the stored state.
  *
- * Where ranges overlap, the higher delivery count wins, and then the higher state: so a late or repeated write cannot make a record
- * available again that is finished. Kafka's PersisterStateBatchCombiner gives every offset the same state, and sometimes leaves
- * neighbours apart that are joined here.
+ * Where ranges overlap, the higher delivery count wins, and then the higher state, so a stale or duplicate write cannot make a finished
+ * record available again. Kafka's PersisterStateBatchCombiner yields the same state for every offset, but sometimes does not coalesce
+ * adjacent ranges that are coalesced here.
  */
 
 export interface StateBatch {
   readonly firstOffset: number
   /** Inclusive. */
   readonly lastOffset: number
-  /** 0: available, 2: acknowledged, 3: archiving, 4: archived. An acquired record is not stored as such. */
+  /** 0: available, 2: acknowledged, 3: archiving, 4: archived. The acquired state is never stored. */
   readonly deliveryState: number
   readonly deliveryCount: number
 }
 
 /**
- * The batches of both lists from `startOffset` on, in the order of their offsets, without overlaps. -1: there is no start yet.
- * Each list may have any order.
+ * Merges the batches of both lists from `startOffset` on into a sorted list without overlaps. `startOffset` is -1 if there is no start
+ * offset yet. The input lists need not be sorted.
  */
 export function mergedBatches(
   known: readonly StateBatch[],
@@ -31,7 +31,7 @@ export function mergedBatches(
   return overlaid(inOrder(cut(known)), inOrder(cut(later)))
 }
 
-/** Without overlaps, in the order of the offsets. */
+/** Returns the batches sorted by offset, without overlaps. */
 function inOrder(batches: readonly StateBatch[]): readonly StateBatch[] {
   const isInOrder = batches.every((batch, i) => i === 0 || batches[i - 1]!.lastOffset < batch.firstOffset)
   if (isInOrder) return batches
@@ -39,7 +39,7 @@ function inOrder(batches: readonly StateBatch[]): readonly StateBatch[] {
   return overlaid(inOrder(batches.slice(0, middle)), inOrder(batches.slice(middle)))
 }
 
-/** Merges two lists that are in order. */
+/** Merges two sorted lists. */
 function overlaid(lefts: readonly StateBatch[], rights: readonly StateBatch[]): StateBatch[] {
   const merged: StateBatch[] = []
   let [l, r] = [0, 0]
@@ -52,7 +52,7 @@ function overlaid(lefts: readonly StateBatch[], rights: readonly StateBatch[]): 
       append(merged, right)
       right = rights[++r]
     } else {
-      // They overlap. The part in front of the overlap belongs to one of them.
+      // The batches overlap. The part before the overlap belongs to only one of them.
       const firstOffset = Math.max(left.firstOffset, right.firstOffset)
       const lastOffset = Math.min(left.lastOffset, right.lastOffset)
       const earlier = left.firstOffset < right.firstOffset ? left : right
@@ -65,7 +65,7 @@ function overlaid(lefts: readonly StateBatch[], rights: readonly StateBatch[]): 
   return merged
 }
 
-/** Joins the batch with the last one if both say the same of neighbouring records. */
+/** Coalesces the batch with the last one if they are adjacent and have the same state and delivery count. */
 function append(merged: StateBatch[], batch: StateBatch): void {
   const last = merged.at(-1)
   const isSame =

@@ -1,17 +1,18 @@
 /**
- * What the share coordinator knows of the single records of a share partition. While they are few, all are Kafka's batches. Beyond that
- * the finished ones move into a packed set, without their delivery counts, and no later write takes them out. Pure.
+ * The share coordinator's per-record state of a share-partition. While there are few state batches, all state is held as Kafka's batches.
+ * Beyond that, the finished records move into a packed set, without their delivery counts, and no later write removes them from it. All
+ * functions are pure.
  *
- * Records and replies have Kafka's form as long as that fits into one record. Only larger states, which earlier releases could not store,
- * use the tagged field with the packed set. A broker that ignores it delivers finished records again, and loses none.
+ * Records and responses use Kafka's format as long as it fits into one record. Only larger states, which earlier releases could not store,
+ * use the tagged field with the packed set. A broker that ignores the field redelivers finished records, but loses none.
  */
 import { OffsetSet } from '@ottla/base'
 import { mergedBatches, type StateBatch } from './state-batches.ts'
 
 export interface StoredRecords {
-  /** Ascending. None overlaps `finished`. */
+  /** In ascending order. No batch overlaps `finished`. */
   readonly batches: readonly StateBatch[]
-  /** Never changed: an update makes a copy. */
+  /** Never mutated: an update makes a copy. */
   readonly finished: OffsetSet
 }
 
@@ -19,10 +20,10 @@ export const NO_RECORDS: StoredRecords = { batches: [], finished: new OffsetSet(
 
 /** Each write merges all batches, so their number bounds its cost. */
 const BATCHES_MAX = 1_000
-/** The batches of a packed set are acknowledged. With this count they also win in Kafka's merge, which compares counts first. */
+/** The records in a packed set are acknowledged. With this delivery count they also win in Kafka's merge, which compares counts first. */
 const PACKED = { deliveryState: 2, deliveryCount: 0x7fff } as const
 
-/** `startOffset` is -1 if there is no start yet. */
+/** `startOffset` is -1 if there is no start offset yet. */
 export function withBatches(
   known: StoredRecords,
   later: readonly StateBatch[],
@@ -37,7 +38,7 @@ export function withBatches(
   return { batches: batches.filter((batch) => !isFinal(batch)), finished }
 }
 
-/** The records after a snapshot that has only a slice of the finished ones. `before` has those of the other slices. */
+/** The state after a snapshot that contains only a slice of the finished records. `before` contains those of the other slices. */
 export function withSlice(
   { batches, startOffset }: StoredRecords & { readonly startOffset: number },
   { slice, before }: { readonly slice: OffsetSet; readonly before: StoredRecords },
@@ -48,14 +49,14 @@ export function withSlice(
   return { batches: batches.flatMap((batch) => outside(finished, batch)), finished }
 }
 
-/** A copy of the set, with the finished ones of these ascending batches. */
+/** Returns a copy of the set that also contains the finished records of these sorted batches. */
 function packedWith(set: OffsetSet, batches: readonly StateBatch[]): OffsetSet {
   const packed = set.clone()
   packed.add(batches.filter(isFinal).map(({ firstOffset, lastOffset }) => ({ first: firstOffset, last: lastOffset })))
   return packed
 }
 
-/** All records in Kafka's form; null if the packed set has more runs than `runsMax`. */
+/** Returns all records in Kafka's format, or null if the packed set has more than `runsMax` runs. */
 export function plainBatches({ batches, finished }: StoredRecords, runsMax: number): readonly StateBatch[] | null {
   if (finished.size === 0) return batches
   if (finished.runCount > runsMax) return null
@@ -64,8 +65,9 @@ export function plainBatches({ batches, finished }: StoredRecords, runsMax: numb
 }
 
 /**
- * The batches that go with a packed set in a reply. They include its last offset: a leader that ignores the set must still notice that an
- * unclean election has truncated the log below it, or the new records at these offsets would count as finished.
+ * The batches that accompany a packed set in a response. They include the set's last offset, because a leader that ignores the set must
+ * still detect that an unclean election has truncated the log below that offset. Otherwise the new records at these offsets would be
+ * treated as finished.
  */
 export function batchesBesidePacked({ batches, finished }: StoredRecords): readonly StateBatch[] {
   return mergedBatches(batches, [{ firstOffset: finished.end - 1, lastOffset: finished.end - 1, ...PACKED }], -1)

@@ -1,7 +1,7 @@
 /**
- * Answers AddPartitionsToTxn from other brokers (version 4 and later): it adds partitions to several transactions, or only
- * checks that they are in them. A partition that this broker does not know, perhaps because its topic is new, is refused alone.
- * Kafka refuses all partitions of the transaction then, and their producer gives up.
+ * Handles AddPartitionsToTxn from other brokers (version 4 and later), which adds partitions to several transactions or only verifies that
+ * they are included. A partition that this broker does not know, for example because its topic is new, is rejected individually. Kafka
+ * rejects all partitions of the transaction in that case, and their producer fails.
  */
 
 import type { MetadataImage } from '@ottla/metadata'
@@ -35,7 +35,7 @@ async function enlistOne(parts: EnlistingParts, asked: AskedTransaction): Promis
   )
 }
 
-/** The answer for each of the partitions that exist. */
+/** Returns the result for each partition that exists. */
 async function decide(
   { transactions }: EnlistingParts,
   { transactionalId, producerId, producerEpoch: epoch, topics, verifyOnly }: AskedTransaction,
@@ -51,7 +51,7 @@ async function decide(
     const known = topics
       .map(({ name, partitions }) => ({ name, partitions: partitions.filter((index) => exists(name, index)) }))
       .filter(({ partitions }) => partitions.length > 0)
-    // As in Kafka a request without any partition begins the transaction.
+    // As in Kafka, a request without any partition begins the transaction.
     const isNoneKnown = known.length === 0 && topics.some(({ partitions }) => partitions.length > 0)
     if (!isNoneKnown) await transactions.addPartitions({ ...identity, partitions: partitionsOf(known), version: 2 })
     return () => 'NONE'

@@ -1,6 +1,6 @@
 /**
- * Joins the two roles of a broker in transactions: it coordinates its transactional ids, and as the leader of partitions it
- * asks other coordinators. Questions to this broker itself need no connection.
+ * Connects a broker's two roles in transactions: it coordinates its own transactional ids, and as a partition leader it sends requests to
+ * other coordinators. A request to this broker itself needs no connection.
  */
 
 import type { Logger } from '@ottla/base/logging'
@@ -26,7 +26,7 @@ export interface TransactionsOptions extends WithProbes {
   readonly groups: Pick<GroupCoordinator, 'endTransaction'>
   readonly controller: ControllerClient
   readonly producerIds: Pick<ProducerIds, 'next'>
-  /** The newest image and settings. */
+  /** Return the latest settings and image. */
   readonly config: () => BrokerConfig
   readonly image: () => MetadataImage
   readonly lines: BrokerLines

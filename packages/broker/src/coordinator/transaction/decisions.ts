@@ -1,11 +1,11 @@
 /**
- * What the coordinator decides about requests for one transactional id: Kafka's rules, in their order. Pure.
+ * The coordinator's decisions on the requests for one transactional id: Kafka's rules, in Kafka's order, as pure functions.
  *
- * Kafka keeps a transition pending while its record is replicated, and refuses every other request for the id meanwhile. Here
- * a record is in the state as soon as it is in the log, and answers wait until it is replicated, so requests that arrive
- * meanwhile are decided by the new state. From the decision to end a transaction until all its markers are written requests with the
- * present producer id and epoch get CONCURRENT_TRANSACTIONS, as in Kafka. Only a repeated EndTxn is answered: a partition may be away
- * for long, and so long its producer would not know whether it has committed.
+ * Kafka keeps a transition pending while its record is replicated, and meanwhile rejects every other request for the id. Ottla applies a
+ * record as soon as it is appended, and delays responses until it is replicated, so requests that arrive in the meantime are decided on the
+ * new state. From the decision to end a transaction until all its markers are written, requests with the current producer id and epoch fail
+ * with CONCURRENT_TRANSACTIONS, as in Kafka. Only a retried EndTxn succeeds, because a partition may be unavailable for a long time, during
+ * which the producer would not know whether it has committed.
  */
 import type { ErrorName } from '@ottla/protocol'
 import {
@@ -27,17 +27,17 @@ export interface ProducerIdAndEpoch {
 
 export type Decision<Reply> =
   | { readonly kind: 'refused'; readonly error: ErrorName }
-  /** The caller must get a new producer id from the controller, and ask again. */
+  /** The caller must obtain a new producer id from the controller, and retry. */
   | { readonly kind: 'needs producer id' }
-  /** The markers of the last transaction are being written. The caller waits for them, and asks again. */
+  /** The markers of the previous transaction are being written. The caller waits for them, and retries. */
   | { readonly kind: 'markers under way' }
   | { readonly kind: 'answered'; readonly reply: Reply }
-  /** The reply, or the error, is given once the new state is replicated. */
+  /** The response or error is sent once the new state is replicated. */
   | { readonly kind: 'changed'; readonly next: Transaction; readonly reply: Reply | { readonly error: ErrorName } }
 
 export interface DecisionContext {
   readonly nowMs: number
-  /** For the decision that needs one; null at the first try. */
+  /** A new producer id, if the decision needs one; null on the first attempt. */
   readonly newProducerId: number | null
   /** The finalized level of the feature `transaction.version`. */
   readonly finalized: TransactionVersion
@@ -46,7 +46,7 @@ export interface DecisionContext {
 export interface InitProducerIdRequest {
   readonly transactionalId: string
   readonly timeoutMs: number
-  /** The id and epoch that the producer has had so far; null for a new producer. */
+  /** The producer's current id and epoch, or null for a new producer. */
   readonly expected: ProducerIdAndEpoch | null
 }
 
@@ -80,7 +80,7 @@ export function decideInitProducerId(
   return nextProducer(present, { timeoutMs, expected }, context)
 }
 
-/** The producer id is the current one, or the one before it if its epochs were used up. */
+/** Whether the producer id is the current one, or the previous one if its epochs were exhausted. */
 function isKnown(present: Transaction, { producerId, epoch }: ProducerIdAndEpoch): boolean {
   if (producerId === present.producerId) return true
   return producerId === present.previousProducerId && epoch >= EPOCH_MAX
@@ -103,10 +103,10 @@ function nextProducer(
   }
   const isRepeat = expected !== null && expected.epoch !== epoch
   if (isRepeat && expected.epoch !== lastEpoch) return refused('PRODUCER_FENCED')
-  // No client owns the epoch that fenced a producer at EPOCH_MAX, not even for a repeated request.
+  // No client owns the epoch that fenced a producer at EPOCH_MAX, not even for a retry.
   if (isRepeat && epoch <= EPOCH_MAX) {
-    // The answer to the request that raised the epoch was lost, or this is a late copy of it, and the producer has committed since.
-    // Kafka forgets that: when the producer asks again for the commit, it is told INVALID_TXN_STATE.
+    // The response to the request that bumped the epoch was lost, or this is a stale duplicate of that request, and the producer has
+    // committed since. Kafka forgets the commit, and returns INVALID_TXN_STATE when the producer retries it.
     if (present.state === 'CompleteCommit') return { kind: 'answered', reply: identityOf(present) }
     const next = { ...empty, previousProducerId: present.previousProducerId }
     return { kind: 'changed', next, reply: identityOf(next) }
@@ -122,8 +122,8 @@ function nextProducer(
 }
 
 /**
- * The producer asks again. It gets its epoch when the open transaction has ended. Kafka also lets a fenced producer that names its
- * old epoch abort the transaction of its successor.
+ * Aborts the open transaction. The producer retries, and receives its epoch once the transaction has ended. Kafka also lets a fenced
+ * producer that sends its old epoch abort its successor's transaction.
  */
 function fenceAndAbort(
   present: Transaction,
@@ -137,14 +137,14 @@ function fenceAndAbort(
 }
 
 /**
- * The coordinator aborts a transaction whose time is over. With version 2 the producer may continue: its own abort, with the
- * previous epoch, counts as a repeat and gets the new epoch.
+ * Aborts a transaction that has timed out. With transaction version 2 the producer may continue: its own abort, with the previous epoch, is
+ * treated as a retry and receives the new epoch.
  */
 export function timedOut(present: Transaction, context: Pick<DecisionContext, 'nowMs' | 'finalized'>): Transaction {
   return raisedAbort(present, { ...context, lastEpoch: context.finalized === 2 ? present.epoch : NO_EPOCH })
 }
 
-/** An abort by the coordinator itself. A producer with `lastEpoch` may get the new epoch; with NO_EPOCH it is fenced. */
+/** An abort initiated by the coordinator. A producer at `lastEpoch` may obtain the new epoch; with NO_EPOCH, the producer is fenced. */
 function raisedAbort(
   present: Transaction,
   { nowMs, finalized, lastEpoch }: Pick<DecisionContext, 'nowMs' | 'finalized'> & { readonly lastEpoch: number },
@@ -162,7 +162,7 @@ function raisedAbort(
 
 export interface AddPartitionsRequest extends ProducerIdAndEpoch {
   readonly partitions: TransactionPartitions
-  /** The transaction version of the client. 2 if the leader of a partition asks for a client that names no partitions. */
+  /** The client's transaction version. It is 2 if a partition leader sends the request for a client that does not add partitions itself. */
   readonly version: TransactionVersion
 }
 
@@ -172,7 +172,7 @@ export function decideAddPartitions(
   { nowMs }: Pick<DecisionContext, 'nowMs'>,
 ): Decision<null> {
   if (present === undefined) return refused('INVALID_PRODUCER_ID_MAPPING')
-  // This comes before the check of the producer id: if the epochs were used up, the client has the next id already.
+  // This check precedes that of the producer id, because the client already has the next id if the epochs were exhausted.
   if (isPrepared(present)) return { kind: 'markers under way' }
   if (producerId !== present.producerId) return refused('INVALID_PRODUCER_ID_MAPPING')
   if (!isOwned(present, { producerId, epoch })) return refused('PRODUCER_FENCED')
@@ -195,7 +195,7 @@ export interface PartitionPlace {
   readonly index: number
 }
 
-/** Whether a partition is in the producer's transaction; or why none can be. */
+/** Returns a test of whether a partition is in the producer's transaction, or an error that applies to all partitions. */
 export function verifyPartitions(
   present: Transaction | undefined,
   { producerId, epoch }: ProducerIdAndEpoch,
@@ -212,7 +212,7 @@ export interface EndRequest extends ProducerIdAndEpoch {
   readonly version: TransactionVersion
 }
 
-/** The producer id and epoch of the next transaction. Only clients of version 2 get them. */
+/** The response is the producer id and epoch of the next transaction. Only clients with transaction version 2 receive them. */
 export function decideEnd(
   present: Transaction | undefined,
   request: EndRequest,
@@ -224,7 +224,7 @@ export function decideEnd(
     : decideEndByState(present, request, context)
 }
 
-/** Versions 0 and 1: the epoch does not change, so only the state shows whether a request is a repeat. */
+/** In transaction versions 0 and 1, the epoch does not change, so only the state shows whether a request is a retry. */
 function decideEndByState(
   present: Transaction,
   { producerId, epoch, outcome, version }: EndRequest,
@@ -246,9 +246,7 @@ function decideEndByState(
   return { kind: 'changed', next, reply: nextIdentity(next) }
 }
 
-/**
- * Version 2: each end raises the epoch, so the epoch of a request shows whether it is a repeat or ends the next transaction.
- */
+/** In transaction version 2, each EndTxn bumps the epoch, so a request's epoch shows whether it is a retry or ends the next transaction. */
 function decideEndByEpoch(
   present: Transaction,
   { producerId, epoch, outcome }: EndRequest,
@@ -257,8 +255,8 @@ function decideEndByEpoch(
   if (isPrepared(present)) return decidePreparedRepeat(present, { producerId, epoch }, outcome)
   const hasRotated = producerId === present.previousProducerId && epoch === EPOCH_MAX && present.epoch === 0
   if (producerId !== present.producerId && !hasRotated) return refused('INVALID_PRODUCER_ID_MAPPING')
-  // The epoch below the present one may also belong to a producer that was fenced. Kafka takes its abort for a repeat, and gives
-  // it the epoch of its successor. A transaction of an older client has kept its epoch, and raises none for a repeat.
+  // The epoch below the current one may also belong to a fenced producer. Kafka treats that producer's abort as a retry, and gives it its
+  // successor's epoch. A transaction of an older client has kept its epoch, so its retries do not use the previous one.
   const isRepeat = epoch === present.lastEpoch && present.version === 2
   if (isRepeat && isComplete(present)) return decideRepeat(present, outcome, context)
   if (!isOwned(present, { producerId, epoch })) return refused('PRODUCER_FENCED')
@@ -301,8 +299,8 @@ function decideRepeat(
 }
 
 /**
- * The coordinator has aborted the transaction because its time was over. As in Kafka since KAFKA-20785: at INVALID_TXN_STATE a thread of
- * Kafka Streams ends for good.
+ * The coordinator has aborted the transaction because it timed out. The error is the same as in Kafka since KAFKA-20785, because
+ * INVALID_TXN_STATE permanently stops a Kafka Streams thread.
  */
 function otherwiseEnded(wanted: EndRequest['outcome']): ErrorName {
   return wanted === 'commit' ? 'PRODUCER_FENCED' : 'INVALID_TXN_STATE'
@@ -331,7 +329,7 @@ function endAndRaise(
   return { kind: 'changed', next, reply: nextIdentity(next) }
 }
 
-/** All partitions have their marker. */
+/** Returns the state after the markers have been written to all partitions. */
 export function complete(present: Transaction, nowMs: number): Transaction {
   const { producerId, epoch } = nextIdentity(present)
   return {
@@ -347,8 +345,9 @@ export function complete(present: Transaction, nowMs: number): Transaction {
 }
 
 /**
- * Brokers of an earlier release begin a transaction without a record, at partitions of the one before. This is the state to store for it
- * once the markers of `ended` are committed; null if there is none. `openAt` has the partitions that reported it in their response.
+ * Brokers of an earlier release begin a transaction without writing a record, on partitions of the previous transaction. Returns the state
+ * to store for such a transaction once the markers of `ended` are committed, or null if there is none. `openAt` contains the partitions
+ * that reported it in their response.
  */
 export function unrecordedNext(
   ended: Transaction,
@@ -364,12 +363,13 @@ export function unrecordedNext(
     startMs: nowMs,
     updatedMs: nowMs,
   }
-  // A new producer id with epochs left is that release's decision to abort it. Any partition may still lack the abort marker.
+  // A new producer id while epochs remain means that the earlier release decided to abort the transaction. Any partition may still lack the
+  // abort marker.
   if (ended.nextProducerId !== NO_PRODUCER_ID) return timedOut(next, context)
   return openAt.size === 0 ? null : { ...next, partitions: openAt }
 }
 
-/** Whether a client has got this producer id and epoch, and no other one since. None gets the epoch above EPOCH_MAX. */
+/** Whether this is the latest producer id and epoch issued to a client. The epoch above EPOCH_MAX is never issued. */
 function isOwned(present: Transaction, { producerId, epoch }: ProducerIdAndEpoch): boolean {
   return producerId === present.producerId && epoch === present.epoch && epoch <= EPOCH_MAX
 }

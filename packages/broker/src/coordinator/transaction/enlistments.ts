@@ -1,11 +1,10 @@
 /**
- * The questions of partition leaders to transaction coordinators. A leader asks whether its partition is in a producer's
- * transaction. For producers of version 2 (KIP-890) it asks the coordinator to add the partition. Each coordinator has a few
- * requests in flight, so that a producer does not wait for the syncs of another producer. Further questions wait, and share the
- * next request.
+ * The requests from partition leaders to transaction coordinators. A leader verifies that its partition is in a producer's transaction or,
+ * with transaction version 2 (KIP-890), asks the coordinator to add the partition. A few requests can be in flight to each coordinator, so
+ * that a producer does not wait for another producer's fsyncs. Further checks are queued, and batched into the next request.
  *
- * If a producer's question waits already, a repeated one shares its answer. Kafka answers the earlier question with an error,
- * and the producer must retry.
+ * If a check for a producer is already queued, a retry shares its result. Kafka fails the earlier check instead, and the producer must
+ * retry.
  */
 import { deferred } from '@ottla/base'
 import { type ErrorName, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
@@ -19,33 +18,33 @@ export interface Question extends ProducerIdAndEpoch {
   readonly transactionalId: string
   readonly topic: string
   readonly index: number
-  /** Only checks: adds no partition. */
+  /** If true, the partition is only verified, not added. */
   readonly verifyOnly: boolean
 }
 
 export interface EnlistmentsOptions {
-  /** The broker that coordinates the transactional id; null if there is none now. */
+  /** Returns the broker that coordinates the transactional id, or null if there currently is none. */
   readonly coordinatorOf: (transactionalId: string) => number | null
-  /** Asks a broker, which may be this one. Rejects if there is no answer. */
+  /** Sends the request to a broker, which may be this one. Rejects if there is no response. */
   readonly ask: (brokerId: number, request: EnlistmentRequest) => Promise<EnlistmentResponse>
 }
 
-/** The largest number of transactions in one request. */
+/** The maximum number of transactions in one request. */
 const TRANSACTIONS_MAX = 1_000
-/** The largest number of requests in flight to one coordinator. */
+/** The maximum number of requests in flight to one coordinator. */
 const REQUESTS_MAX = 10
 
 interface Entry extends Omit<Question, 'topic' | 'index'> {
-  /** The partitions of the question, each with the callers that wait for its answer. */
+  /** The partitions to check, each with the callers that wait for its result. */
   readonly topics: Map<string, Map<number, ((error: ErrorName) => void)[]>>
 }
 
 interface Destination {
-  /** The transactions that wait for a request, in the order of their first question. */
+  /** The transactions that are queued for a request, in the order in which they were first queued. */
   readonly waiting: Map<string, Entry>
   /** The number of requests in flight. */
   requests: number
-  /** `#send` is about to run. */
+  /** Whether a call of `#send` is scheduled. */
   isDue: boolean
 }
 
@@ -57,7 +56,7 @@ export class Enlistments {
     this.#options = options
   }
 
-  /** The coordinator's answer; COORDINATOR_NOT_AVAILABLE or NETWORK_EXCEPTION if there is none. Never rejects. */
+  /** Resolves with the coordinator's result, or with COORDINATOR_NOT_AVAILABLE or NETWORK_EXCEPTION if there is none. Never rejects. */
   ask(question: Question): Promise<ErrorName> {
     const coordinator = this.#options.coordinatorOf(question.transactionalId)
     if (coordinator === null) return Promise.resolve('COORDINATOR_NOT_AVAILABLE')
@@ -102,7 +101,7 @@ export class Enlistments {
   }
 }
 
-/** The answers name a transaction only by its id, so a request has each id once. */
+/** The response identifies a transaction only by its transactional id, so a request contains each id at most once. */
 function takeDistinct(waiting: Map<string, Entry>): Entry[] {
   const taken = new Map<string, Entry>()
   for (const [key, entry] of waiting) {

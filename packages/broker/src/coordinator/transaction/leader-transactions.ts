@@ -1,7 +1,6 @@
 /**
- * Admits a transaction to a partition, before the leader appends the producer's first batch or the group's first offsets: it
- * takes a guard at the partition, asks the transaction's coordinator, and turns the answer into an error that the producer
- * knows.
+ * Admits a transaction to a partition before the leader appends the producer's first batch or the group's first offsets. It acquires a
+ * verification guard on the partition, queries the transaction coordinator, and maps the result to an error that the producer understands.
  */
 import type { Timers } from '@ottla/base/time'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
@@ -10,9 +9,9 @@ import type { Partition } from '../../partition/partition.ts'
 import type { Enlistments, Question } from './enlistments.ts'
 
 /**
- * The protocol of the client, as its request shows it: `added`: the producer has named the partition to the coordinator and
- * knows no TRANSACTION_ABORTABLE; `added, abortable`: it knows that error; `by leader`: the leader adds the partition
- * (KIP-890).
+ * The client's protocol, as its request shows. `added`: the producer has added the partition at the coordinator itself, and does not
+ * support TRANSACTION_ABORTABLE. `added, abortable`: the same, but the producer supports that error. `by leader`: the leader adds the
+ * partition (KIP-890).
  */
 export type ClientProtocol = 'added' | 'added, abortable' | 'by leader'
 
@@ -20,16 +19,16 @@ export interface TransactionalWrite {
   readonly transactionalId: string
   readonly producerId: number
   readonly epoch: number
-  /** −1 for committed offsets. */
+  /** −1 for an offset commit. */
   readonly baseSequence: number
   readonly protocol: ClientProtocol
 }
 
 export interface LeaderTransactionsOptions {
   readonly enlistments: Pick<Enlistments, 'ask'>
-  /** Whether this broker coordinates the transaction itself, and knows without a wait that the partition is in it. */
+  /** Whether this broker coordinates the transaction itself, and can confirm synchronously that it includes the partition. */
   readonly isKnownIn: (question: Question) => boolean
-  /** The epoch of the transaction's coordinator, as far as this broker knows. */
+  /** The latest epoch of the transaction's coordinator that this broker knows. */
   readonly coordinatorEpochOf: (transactionalId: string) => number
   readonly timers: Timers
   readonly settings: () => {
@@ -41,7 +40,7 @@ export interface LeaderTransactionsOptions {
   }
 }
 
-/** The wait doubles with each try, up to `add.partitions.to.txn.retry.backoff.ms`. */
+/** The backoff doubles with each attempt, up to `add.partitions.to.txn.retry.backoff.ms`. */
 const FIRST_RETRY_MS = 1
 
 export class LeaderTransactions {
@@ -52,8 +51,8 @@ export class LeaderTransactions {
   }
 
   /**
-   * As `enlist`, without a wait; null if the coordinator must be asked. Without a wait, the batches of one connection for
-   * several partitions are appended in one turn, and synced together.
+   * The synchronous form of `enlist`. Returns null if a request to the coordinator is needed. On this path, one connection's batches for
+   * several partitions are appended in one event loop turn, and fsynced together.
    */
   enlistAtOnce(partition: Partition, write: TransactionalWrite): TransactionGuard | 'none needed' | null {
     if (this.#needsNone(write)) return 'none needed'
@@ -62,8 +61,8 @@ export class LeaderTransactions {
   }
 
   /**
-   * Resolves with the guard that lets the write into the partition. Call this before you wait for anything else, so that an end
-   * of the transaction is noticed meanwhile. Rejects with the ProtocolError for the producer.
+   * Resolves with the guard that admits the write to the partition. Call this before awaiting anything else, so that it detects if the
+   * transaction ends in the meantime. Rejects with the ProtocolError to return to the producer.
    */
   async enlist(partition: Partition, write: TransactionalWrite): Promise<TransactionGuard | 'none needed'> {
     if (this.#needsNone(write)) return 'none needed'
@@ -73,7 +72,7 @@ export class LeaderTransactions {
     if (this.#hasNewerCoordinator(partition, write)) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE')
     const question = questionOf(partition, write)
     let error = await this.#options.enlistments.ask(question)
-    // The markers of the last transaction are still being written. This usually takes a few milliseconds.
+    // The markers of the previous transaction are still being written. This usually takes a few milliseconds.
     let waitMs = Math.min(FIRST_RETRY_MS, retryMs)
     for (let waitedMs = 0; error === 'CONCURRENT_TRANSACTIONS' && isByLeader && waitedMs < retryMsMax; ) {
       await this.#options.timers.sleep(waitMs)
@@ -86,8 +85,8 @@ export class LeaderTransactions {
   }
 
   /**
-   * Whether a marker has come from a newer coordinator than this broker knows. The one before may still answer that the transaction is
-   * open, and a late batch would begin it again after its end. Kafka asks it all the same.
+   * Whether the partition has received a marker from a newer coordinator than this broker knows. The previous coordinator may still report
+   * that the transaction is open, and a delayed batch would then reopen it after its end. Kafka queries that coordinator anyway.
    */
   #hasNewerCoordinator(partition: Partition, { producerId, transactionalId }: TransactionalWrite): boolean {
     return partition.transactions.markerEpochOf(producerId) > this.#options.coordinatorEpochOf(transactionalId)
@@ -110,8 +109,8 @@ function questionOf(
 }
 
 /**
- * Producers do not expect errors of a coordinator from Produce. They get an error of a partition that cannot take the batch
- * yet.
+ * Producers do not expect coordinator errors from Produce, so these are mapped to an error that means that the partition cannot accept the
+ * batch yet.
  */
 function forProducer(error: ErrorName, protocol: ClientProtocol): ErrorName {
   switch (error) {

@@ -1,11 +1,11 @@
 /**
- * Sends the markers of ended transactions to the leaders of their partitions. Each broker has a few requests in flight, so that
- * a transaction does not wait for the syncs of another transaction. Further markers wait, and share the next request. Owns the
- * markers that are not written yet, and sends each again until the partition's current leader has written it.
+ * Sends the markers of ended transactions to the leaders of their partitions. A few requests can be in flight to each broker, so that a
+ * transaction does not wait for another transaction's fsyncs. Further markers are queued, and batched into the next request. Each marker is
+ * retried until the partition's current leader has written it.
  *
- * A partition that does not exist any more needs no marker. One that has no leader waits. One that answers INVALID_PRODUCER_EPOCH has
- * committed a newer epoch of the producer (write-markers.ts), and will never accept the marker. Kafka stops in this case, and the
- * transaction stays prepared.
+ * A partition that no longer exists needs no marker. The marker for a partition without a leader waits. A partition that returns
+ * INVALID_PRODUCER_EPOCH has committed a newer epoch of the producer (write-markers.ts), and will never accept the marker. Kafka stops in
+ * this case, and the transaction stays prepared.
  */
 
 import { assert, deferred, getOrInsert } from '@ottla/base'
@@ -23,11 +23,11 @@ export type MarkersResponse = ResponseInputOf<typeof WriteTxnMarkers>
 
 export interface MarkerDeliveryOptions extends WithProbes {
   readonly image: () => MetadataImage
-  /** Asks a broker, which may be this one. Rejects if there is no answer. */
+  /** Sends the request to a broker, which may be this one. Rejects if there is no response. */
   readonly write: (brokerId: number, request: MarkersRequest) => Promise<MarkersResponse>
   /** Whether this broker still coordinates the transactional id. */
   readonly isCoordinator: (transactionalId: string) => boolean
-  /** Called when all partitions of the transaction have their marker, or need none. `nextOpenAt`: see `unrecordedNext`. */
+  /** Called when every partition of the transaction has its marker or needs none. For `nextOpenAt`, see `unrecordedNext`. */
   readonly onDelivered: (transaction: Transaction, nextOpenAt: TransactionPartitions) => void
   readonly clock: Clock
   readonly timers: Timers
@@ -36,19 +36,19 @@ export interface MarkerDeliveryOptions extends WithProbes {
 
 export interface EndedTransaction {
   readonly transaction: Transaction
-  /** The leader epoch of the coordinator's partition: partitions refuse markers of an earlier coordinator. */
+  /** The leader epoch of the coordinator's partition. Partitions reject markers from an earlier coordinator. */
   readonly coordinatorEpoch: number
 }
 
-/** The pause before a marker is sent again. */
+/** The backoff before a marker is retried. */
 const RETRY_MS = 100
-/** The largest number of markers in one request. */
+/** The maximum number of markers in one request. */
 const MARKERS_MAX = 1_000
-/** The largest number of requests in flight to one broker. */
+/** The maximum number of requests in flight to one broker. */
 const REQUESTS_MAX = 10
 
 interface Delivery extends EndedTransaction {
-  /** The partitions without their marker, by `partitionKey`. */
+  /** The partitions that still lack their marker, keyed by `partitionKey`. */
   readonly left: Map<string, PartitionPlace>
   readonly nextOpenAt: PartitionPlace[]
   readonly beganMs: number
@@ -66,7 +66,7 @@ interface Destination {
   readonly waiting: Marker[]
   /** The number of requests in flight. */
   requests: number
-  /** `#send` is about to run. */
+  /** Whether a call of `#send` is scheduled. */
   isDue: boolean
 }
 
@@ -83,10 +83,10 @@ export class MarkerDelivery implements Disposable {
   /** Does nothing if the markers of this transaction are already being sent. */
   deliver(ended: EndedTransaction): void {
     const { transaction, coordinatorEpoch } = ended
-    assert(isPrepared(transaction), 'Only a transaction whose end is decided gets markers')
+    assert(isPrepared(transaction), 'Markers are sent only for a prepared transaction')
     const known = this.#deliveries.get(transaction.transactionalId)
     if (known !== undefined) {
-      // A state that was loaded anew does not know what the partitions have answered before, so they are asked again.
+      // A reloaded state does not reflect the partitions' earlier responses, so the markers are sent again.
       if (known.transaction === transaction && known.coordinatorEpoch === coordinatorEpoch) return
       this.#remove(known)
     }
@@ -101,15 +101,15 @@ export class MarkerDelivery implements Disposable {
     this.#route(delivery, [...left.values()])
   }
 
-  /** The partitions that wait for their marker; null if no markers of the transactional id are being sent. */
+  /** Returns the partitions that still lack their marker, or null if no markers are being sent for the transactional id. */
   leftOf(transactionalId: string): TransactionPartitions | null {
     const delivery = this.#deliveries.get(transactionalId)
     return delivery === undefined ? null : byTopic(delivery.left.values())
   }
 
   /**
-   * Waits until no markers of the transactional id are being sent any more. Resolves with false if that has not happened
-   * `withinMs` after their delivery has begun.
+   * Waits until no markers are being sent for the transactional id. Resolves with false if the delivery has not finished within `withinMs`
+   * of its start.
    */
   async delivered(transactionalId: string, withinMs: number): Promise<boolean> {
     const delivery = this.#deliveries.get(transactionalId)
@@ -151,7 +151,7 @@ export class MarkerDelivery implements Disposable {
   #routeLater(delivery: Delivery, partitions: readonly PartitionPlace[]): void {
     this.#options.timers.after(RETRY_MS, () => {
       if (delivery.isOver) return
-      // The partitions may be away for long, and would never say so.
+      // The partitions may be unavailable for a long time, and so would never report that the coordinator has changed.
       if (!this.#options.isCoordinator(delivery.transaction.transactionalId)) return this.#giveUp(delivery)
       this.#route(delivery, partitions)
     })
@@ -185,13 +185,17 @@ export class MarkerDelivery implements Disposable {
     try {
       response = await this.#options.write(leader, { markers: markers.map(markerRow) })
     } catch (error) {
-      this.#options.logger.debug('A broker did not answer to markers of transactions: trying again', { leader, error })
+      this.#options.logger.debug('WriteTxnMarkers request to a broker failed; retrying', {
+        event: 'transaction.marker-write-failed',
+        leader,
+        error,
+      })
     }
     if (this.#options.probes?.buggify('transaction.marker-response-lost')) response = null
     for (const [i, marker] of markers.entries()) this.#heed(marker, response?.markers[i])
   }
 
-  /** The answers to the markers, in the order of the request. */
+  /** Handles the result for one marker. The response lists the results in request order. */
   #heed({ delivery, topics }: Marker, answer: MarkersResponse['markers'][number] | undefined): void {
     if (delivery.isOver) return
     const rows = new Map<string, { readonly errorCode: number; readonly hasNextBegun?: boolean | undefined }>()
@@ -220,16 +224,20 @@ export class MarkerDelivery implements Disposable {
   #endIfMarked(delivery: Delivery): void {
     if (delivery.isOver || delivery.left.size > 0) return
     this.#options.probes?.reach('transaction.markers-delivered')
-    // This comes first, so that a request that waited finds the transaction complete.
+    // Complete the transaction first, so that a waiting request finds it complete.
     this.#options.onDelivered(delivery.transaction, byTopic(delivery.nextOpenAt))
     this.#remove(delivery)
   }
 
-  /** Another broker has become the coordinator, and sends the markers. */
+  /** Stops the delivery, because another broker has become the coordinator and sends the markers. */
   #giveUp(delivery: Delivery): void {
-    this.#options.logger.info('Another coordinator ends this transaction', {
-      transactionalId: delivery.transaction.transactionalId,
-    })
+    this.#options.logger.info(
+      'Stopped sending transaction markers: another broker is now the transaction coordinator',
+      {
+        event: 'transaction.marker-delivery-stopped',
+        transactionalId: delivery.transaction.transactionalId,
+      },
+    )
     this.#remove(delivery)
   }
 
@@ -259,7 +267,7 @@ function byTopic(places: Iterable<PartitionPlace>): TransactionPartitions {
   return partitions
 }
 
-/** Topic names have no colon. */
+/** Topic names cannot contain a colon. */
 function partitionKey(topic: string, index: number): string {
   return `${topic}:${index}`
 }

@@ -1,8 +1,8 @@
 /**
- * The transaction coordinator for handlers. Callers name a transactional id, not a partition of `__transaction_state`. Owns the
- * repetition of requests that a machine cannot decide yet, and the delivery of markers.
+ * The transaction coordinator's interface for request handlers. Callers pass a transactional id, not a `__transaction_state` partition.
+ * This class retries requests that a machine cannot decide yet, and delivers the markers.
  *
- * Methods resolve when the state that the reply shows is replicated. They reject with ProtocolError.
+ * Methods resolve when the state that the response reflects is replicated. They reject with ProtocolError.
  */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { ProducerIds } from '../../cluster/commands/producer-ids.ts'
@@ -28,16 +28,16 @@ export interface TransactionCoordinatorOptions extends CoordinatorParts {
   readonly writeMarkers: MarkerDeliveryOptions['write']
 }
 
-/** The longest time that an answer waits for the replication of its state. */
+/** The maximum time that a response waits for its state to be replicated. */
 const COMMIT_TIMEOUT_MS = 30_000
-/** The longest time that a new transaction waits for the markers of the last one. */
+/** The maximum time that a new transaction waits for the markers of the previous one. */
 const NEXT_TRANSACTION_WAIT_MS = 20
 /**
- * The same for a new producer, which has nothing else to do. If it had to ask again while another producer writes one transaction
- * after another, it could meet markers each time.
+ * The same limit for a new producer, which has nothing else to do. If it had to retry while another producer runs back-to-back
+ * transactions, it could find markers in flight on every attempt.
  */
 const NEW_PRODUCER_WAIT_MS = 500
-/** Of one request to be decided. */
+/** The maximum number of attempts to decide one request. */
 const ATTEMPTS_MAX = 4
 
 type Identified<Request> = Request & { readonly transactionalId: string }
@@ -92,7 +92,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
     )
   }
 
-  /** Which partitions are in the producer's transaction. */
+  /** Checks which partitions are in the producer's transaction. */
   async verifyPartitions(
     request: Identified<ProducerIdAndEpoch>,
   ): Promise<Exclude<ReturnType<typeof verifyPartitions>, ErrorName>> {
@@ -103,8 +103,8 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
   }
 
   /**
-   * Whether the partition is in the producer's transaction, as far as this can be told without a wait. If not, ask
-   * `verifyPartitions`: it waits, and knows the reason.
+   * Whether the partition is known to be in the producer's transaction, without waiting. If this returns false, call `verifyPartitions`,
+   * which waits and returns the reason.
    */
   isKnownIn(identity: Identified<ProducerIdAndEpoch>, topic: string, index: number): boolean {
     const isIn = this.committedMachine(identity.transactionalId)?.verifyPartitions(identity)
@@ -119,7 +119,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
     )
   }
 
-  /** Undefined for an unknown id. For an ended transaction it shows only the partitions that wait for their marker. */
+  /** Resolves with undefined for an unknown id. For an ended transaction, only the partitions that still lack their marker are listed. */
   async describe(transactionalId: string): Promise<Transaction | undefined> {
     const transaction = await this.read(transactionalId, ({ transactions }) =>
       stored(transactions.get(transactionalId)),
@@ -138,16 +138,16 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
     return this.readAll(({ transactions }) => stored([...transactions.values()]))
   }
 
-  /** Waiting requests get NOT_COORDINATOR. Idempotent. */
+  /** Fails pending requests with NOT_COORDINATOR. Idempotent. */
   override async [Symbol.asyncDispose](): Promise<void> {
     this.#markers[Symbol.dispose]()
     await super[Symbol.asyncDispose]()
   }
 
   /**
-   * Gets a new producer id and asks again, if the decision needs one. The markers of the last transaction usually take a few
-   * milliseconds, so the request waits for them. Kafka refuses it at once, and the producer asks again later. By then a producer
-   * that has to be fenced may be writing the next markers.
+   * Obtains a new producer id and retries, if the decision needs one. The markers of the previous transaction usually take a few
+   * milliseconds, so the request waits for them. Kafka rejects the request immediately, and the producer retries later; by then, the
+   * producer that has to be fenced may have its next markers in flight.
    */
   async #decided<Reply>(
     { transactionalId, waitMs }: { readonly transactionalId: string; readonly waitMs: number },
@@ -172,7 +172,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
   }
 }
 
-/** A read that waits until everything is replicated that the machine shows. */
+/** A read that waits until the machine's whole state is replicated. */
 function stored<Reply>(reply: Reply): StateRead<Reply> {
   return { reply, requiredHighWatermark: null }
 }

@@ -1,13 +1,13 @@
 /**
- * The state machine of one partition of `__transaction_state`, with the transactional ids that hash to it. decisions.ts has the
- * rules for one id. This file turns its decisions into records, answers and timers.
+ * The state machine of one `__transaction_state` partition, with the transactional ids that hash to it. decisions.ts contains the rules for
+ * one id. This file turns those decisions into records, responses and timers.
  *
- * A transaction ends in two steps. First the decision is stored (PrepareCommit, PrepareAbort) and the producer gets its answer.
- * Then each partition gets a marker, which `onPrepared` starts to send, and `markersWritten` completes the transaction.
- * The progress of the markers is not stored: a new coordinator sends all markers of a prepared transaction again, and a second
- * marker changes nothing in a partition.
+ * A transaction ends in two steps. First the decision is stored (PrepareCommit or PrepareAbort), and the producer receives its response.
+ * Then a marker is written to each partition: `onPrepared` starts the delivery, and `markersWritten` completes the transaction. The
+ * progress of the markers is not stored. A new coordinator resends all markers of a prepared transaction, and a duplicate marker has no
+ * effect on a partition.
  *
- * So the record that a transaction is complete is not needed for safety. It is written `STORED_AFTER_MS` later, and not at all if the
+ * The record that completes a transaction is therefore not needed for safety. It is written `STORED_AFTER_MS` later, or not at all if the
  * next transaction has written its own record by then.
  */
 
@@ -66,23 +66,23 @@ export interface TransactionSettings {
 export interface TransactionMachineOptions extends WithProbes {
   readonly settings: () => TransactionSettings
   /**
-   * The decision to end this transaction is replicated: its partitions get their markers now. May be called again while the
+   * Called when the decision to end the transaction is replicated, to start the delivery of its markers. May be called again while the
    * markers are being sent.
    */
   readonly onPrepared: (transaction: Transaction) => void
 }
 
-/** See `Decision`: what the caller does before it asks again. */
+/** What the caller must do before it retries; see `Decision`. */
 export type Undecided = 'needs producer id' | 'markers under way'
 
 /**
- * How often a prepared transaction is passed to the delivery of markers again: the first attempt fails if the decision is not committed in
- * time, or too few replicas are in sync. Readers wait meanwhile.
+ * The interval at which a prepared transaction is handed to marker delivery again. The first attempt fails if the decision is not committed
+ * in time, or if the partition is under min ISR. Consumers wait in the meantime.
  */
 const PREPARED_AGAIN_MS = 1_000
-/** After this time a transaction that is complete is stored as complete, so that its markers are not written again. */
+/** The delay before the completion of a transaction is stored, which prevents its markers from being resent. */
 const STORED_AFTER_MS = 500
-/** `transaction.timeout.ms` of a two-phase commit, which the coordinator never ends. */
+/** The `transaction.timeout.ms` of a two-phase commit, which the coordinator never aborts. */
 const NO_TIMEOUT_MS = 2_147_483_647
 
 export class TransactionMachine implements Machine {
@@ -93,7 +93,7 @@ export class TransactionMachine implements Machine {
     this.#options = options
   }
 
-  /** By transactional id. */
+  /** The transactions, keyed by transactional id. */
   get transactions(): ReadonlyMap<string, Transaction> {
     return this.#transactions
   }
@@ -134,9 +134,12 @@ export class TransactionMachine implements Machine {
   verify(): void {
     for (const [transactionalId, transaction] of this.#transactions) {
       const { state, partitions } = transaction
-      assert(transaction.transactionalId === transactionalId, `Transaction "${transactionalId}" is found by its id`)
+      assert(
+        transaction.transactionalId === transactionalId,
+        `Transaction "${transactionalId}" is stored under its own id`,
+      )
       const isOpen = state === 'Ongoing' || isPrepared(transaction)
-      assert(isOpen || partitions.size === 0, `Transaction "${transactionalId}" is ${state} without partitions`)
+      assert(isOpen || partitions.size === 0, `Transaction "${transactionalId}" has no partitions in state ${state}`)
     }
   }
 
@@ -161,7 +164,7 @@ export class TransactionMachine implements Machine {
     return this.#carryOut(decideAddPartitions(present, request, { nowMs }), ticket)
   }
 
-  /** Which partitions are in the producer's transaction; or why none can be. */
+  /** Returns a test of which partitions are in the producer's transaction, or an error that applies to all partitions. */
   verifyPartitions(
     request: ProducerIdAndEpoch & { readonly transactionalId: string },
   ): ReturnType<typeof verifyPartitions> {
@@ -178,8 +181,8 @@ export class TransactionMachine implements Machine {
   }
 
   /**
-   * All markers of this transaction are committed. Does nothing if this very state is no longer that of its id: one that was loaded
-   * since has its own delivery. `nextOpenAt`: see `unrecordedNext`.
+   * Called when all markers of this transaction are committed. Does nothing if this state object is no longer the current one for its id,
+   * because a reloaded state has its own delivery. For `nextOpenAt`, see `unrecordedNext`.
    */
   markersWritten(transaction: Transaction, nextOpenAt: TransactionPartitions, nowMs: number): Step {
     if (!this.#isPresent(transaction)) return step()
@@ -224,14 +227,14 @@ export class TransactionMachine implements Machine {
   }
 
   /**
-   * As an answer, because answers are given once the records of their step are replicated. By then an earlier answer may have
-   * had the markers written. Written again, they would end the next transaction of a producer that keeps its epoch.
+   * Modelled as a response, because responses are sent only once the records of their step are replicated. By then, an earlier response may
+   * already have triggered the markers. Writing them again would end the next transaction of a producer that keeps its epoch.
    */
   #handOn({ transactionalId, producerId, epoch, startMs }: Transaction): Answer {
     const resolve = (): void => {
       const present = this.#transactions.get(transactionalId)
       if (present === undefined || !isPrepared(present)) return
-      // Below version 2 the next transaction may have the same epoch, but it began later.
+      // Below transaction version 2, the next transaction may have the same epoch, but it has a later start time.
       const isSame = present.producerId === producerId && present.epoch === epoch && present.startMs === startMs
       if (isSame) this.#options.onPrepared(present)
     }
@@ -248,7 +251,7 @@ export class TransactionMachine implements Machine {
     return { key: againKey(transaction), afterMs, fire }
   }
 
-  /** If a power failure loses the record, the decision is the last one again, and its markers are written again. */
+  /** If a power failure loses this record, the decision is again the last record, and its markers are resent. */
   #storedLater(completed: Transaction): TimerStart {
     const fire = (): Step =>
       this.#isPresent(completed) ? step({ records: [this.#record(completed)], areRecordsRepeatable: true }) : step()
@@ -267,7 +270,7 @@ export class TransactionMachine implements Machine {
     for (const transaction of this.#transactions.values()) {
       const { state, startMs, timeoutMs } = transaction
       if (state !== 'Ongoing' || timeoutMs === NO_TIMEOUT_MS) continue
-      // The clock was set back. Without a new start the transaction would stay open until the clock is where it was.
+      // The clock was set back. Without a new start time, the transaction would stay open until the clock has caught up.
       const isFromFuture = startMs > nowMs
       if (!isFromFuture && startMs + timeoutMs >= nowMs) continue
       const next = isFromFuture ? { ...transaction, startMs: nowMs } : timedOut(transaction, { nowMs, finalized })

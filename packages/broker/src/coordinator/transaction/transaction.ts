@@ -1,13 +1,13 @@
 /**
  * The state of one transactional id, and its record in `__transaction_state`.
  *
- * A producer id and epoch belong to one producer at a time. The coordinator raises the epoch to fence the producer before.
- * `EPOCH_MAX` is the last epoch that a client gets; the one above it is left for the abort that fences a producer at
- * EPOCH_MAX. The next producer then gets a new producer id with epoch 0.
+ * A producer id and epoch belong to one producer at a time. The coordinator bumps the epoch to fence the previous producer. `EPOCH_MAX` is
+ * the last epoch that is issued to a client; the epoch above it is reserved for the abort that fences a producer at EPOCH_MAX. The next
+ * producer then receives a new producer id with epoch 0.
  *
- * The record is Kafka's TransactionLogValue. It has two tagged fields that Kafka 4.2 does not write, and that its readers
- * accept or skip: the producer ids before and after this one (KAFKA-20310), and the epoch before this one (KAFKA-20357).
- * Without them, a producer that repeats a request after a lost answer and a fail-over would be fenced.
+ * The record is Kafka's TransactionLogValue. It has two tagged fields that Kafka 4.2 does not write, and that its readers accept or skip:
+ * the previous and next producer ids (KAFKA-20310), and the previous epoch (KAFKA-20357). Without them, a producer that retries a request
+ * after a lost response and a failover would be fenced.
  */
 import { assert } from '@ottla/base'
 import { decodeKey, decodeVersioned, encodeKey, encodeVersioned, keyTypeOf } from '@ottla/protocol'
@@ -30,26 +30,26 @@ export const TRANSACTION_STATES = [
 
 export type TransactionState = (typeof TRANSACTION_STATES)[number]
 
-/** Partition numbers by the name of their topic. */
+/** Partition numbers by topic name. */
 export type TransactionPartitions = ReadonlyMap<string, ReadonlySet<number>>
 
 export const NO_PARTITIONS: TransactionPartitions = new Map()
 
 /**
- * The transaction version: 0 and 1 keep the epoch from one transaction to the next; 2 (KIP-890) raises it with each end, so
- * that a late request of one transaction cannot reach the next.
+ * The transaction version. Versions 0 and 1 keep the epoch from one transaction to the next. Version 2 (KIP-890) bumps it at the end of
+ * each transaction, so that a delayed request of one transaction cannot affect the next.
  */
 export type TransactionVersion = 0 | 1 | 2
 
 export interface Transaction {
   readonly transactionalId: string
   readonly producerId: number
-  /** The producer id before the last change of epoch; NO_PRODUCER_ID if there was none. */
+  /** The producer id before the last epoch change, or NO_PRODUCER_ID if there was none. */
   readonly previousProducerId: number
-  /** The producer id of the next transaction, if the epochs of this one are used up. */
+  /** The producer id of the next transaction, if the epochs of the current id are exhausted. */
   readonly nextProducerId: number
   readonly epoch: number
-  /** The epoch with which the producer may repeat the request that raised it; else NO_EPOCH. */
+  /** The epoch with which the producer may retry the request that bumped the epoch; otherwise NO_EPOCH. */
   readonly lastEpoch: number
   readonly timeoutMs: number
   readonly state: TransactionState
@@ -69,28 +69,31 @@ export function isComplete({ state }: Transaction): boolean {
   return state === 'CompleteCommit' || state === 'CompleteAbort'
 }
 
-/** The states that a transactional id can have before each state. */
+/** The valid previous states of each state. */
 const COMES_FROM: Readonly<Record<TransactionState, readonly TransactionState[]>> = {
   Empty: ['Empty', 'CompleteCommit', 'CompleteAbort'],
   Ongoing: ['Empty', 'Ongoing', 'CompleteCommit', 'CompleteAbort'],
   PrepareCommit: ['Ongoing'],
   // A producer may abort a transaction to which it has not added a partition.
   PrepareAbort: ['Empty', 'Ongoing', 'CompleteCommit', 'CompleteAbort'],
-  // A producer whose epochs are used up gets another producer id.
+  // A producer whose epochs are exhausted receives a new producer id.
   CompleteCommit: ['PrepareCommit', 'CompleteCommit'],
   CompleteAbort: ['PrepareAbort', 'CompleteAbort'],
 }
 
-/** Asserts what is true of each change that this coordinator decides. `present` may come from the log of another version. */
+/** Asserts the invariants of every transition that this coordinator decides. `present` may come from a log that another version wrote. */
 export function assertChange(present: Transaction | undefined, next: Transaction): void {
   const { transactionalId, state, producerId, epoch, partitions } = next
   assert(epoch >= 0 && epoch <= EPOCH_MAX + 1, `Transaction "${transactionalId}" has a valid epoch`)
-  assert(state !== 'Empty' || partitions.size === 0, `Transaction "${transactionalId}" is empty without partitions`)
-  if (present === undefined) return assert(state === 'Empty', `Transaction "${transactionalId}" begins empty`)
+  assert(
+    state !== 'Empty' || partitions.size === 0,
+    `Transaction "${transactionalId}" has no partitions in state Empty`,
+  )
+  if (present === undefined) return assert(state === 'Empty', `Transaction "${transactionalId}" starts in state Empty`)
   const isAllowed = COMES_FROM[state].includes(present.state)
-  assert(isAllowed, `Transaction "${transactionalId}" does not go from ${present.state} to ${state}`)
+  assert(isAllowed, `Invalid state transition of transaction "${transactionalId}" from ${present.state} to ${state}`)
   const isSameProducer = producerId === present.producerId
-  assert(!isSameProducer || epoch >= present.epoch, `The epoch of "${transactionalId}" does not go back`)
+  assert(!isSameProducer || epoch >= present.epoch, `The epoch of "${transactionalId}" does not decrease`)
 }
 
 export function transactionRecord(transaction: Transaction, finalized: TransactionVersion): CoordinatorRecord {
@@ -110,7 +113,7 @@ export function transactionRecord(transaction: Transaction, finalized: Transacti
     lastProducerEpoch: transaction.lastEpoch,
     clientTransactionVersion: transaction.version,
   }
-  // A broker of Kafka at level 0 reads only version 0, which has no tagged fields.
+  // A Kafka broker at feature level 0 reads only version 0, which has no tagged fields.
   const value =
     finalized === 0
       ? encodeVersioned(TransactionLogValue, 0, plain)
@@ -130,7 +133,7 @@ export type TransactionRecord =
   | { readonly transactionalId: string; readonly transaction: Transaction }
   | { readonly transactionalId: string; readonly transaction: null }
 
-/** Null for an unknown type of record. Throws DecodeError for malformed bytes. */
+/** Returns null for an unknown record type. Throws DecodeError for malformed bytes. */
 export function decodeTransactionRecord({ key, value }: CoordinatorRecord): TransactionRecord | null {
   if (keyTypeOf(key) !== TransactionLogKey.type) return null
   const { transactionalId } = decodeKey(TransactionLogKey, key)
@@ -157,8 +160,8 @@ export function decodeTransactionRecord({ key, value }: CoordinatorRecord): Tran
 }
 
 /**
- * Apache Kafka 4.2 stores neither the previous producer id nor the last epoch. If a transaction of version 2 has ended, the last
- * epoch is the one below: a producer whose answer was lost before the data moved here can repeat its request.
+ * Apache Kafka 4.2 stores neither the previous producer id nor the last epoch. If a version 2 transaction has ended, the last epoch is the
+ * current epoch minus one, so a producer whose response was lost before the data was migrated can still retry its request.
  */
 function withLastEpoch(stored: Transaction): Transaction {
   const { previousProducerId, lastEpoch, epoch, version } = stored

@@ -1,6 +1,6 @@
 /**
- * Answers WriteTxnMarkers from coordinators: writes markers into partitions that this broker leads. For a partition of
- * `__consumer_offsets` the group coordinator appends the marker, and the offsets of the transaction count from then on.
+ * Handles WriteTxnMarkers from coordinators by writing markers to the partitions that this broker leads. For a `__consumer_offsets`
+ * partition, the group coordinator appends the marker, and the transaction's offsets take effect from then on.
  */
 import { assert } from '@ottla/base'
 import type { MetadataImage, Uuid } from '@ottla/metadata'
@@ -17,7 +17,7 @@ export interface MarkingParts {
   readonly groups: Pick<GroupCoordinator, 'endTransaction'>
 }
 
-/** The answers are in the order of the markers. All markers are appended before the function returns. */
+/** The results are in the order of the markers. All markers are appended before the function returns. */
 export async function markPartitions(parts: MarkingParts, { markers }: MarkersRequest): Promise<MarkersResponse> {
   const waiting: Promise<unknown>[] = []
   const rows = markers.map((asked) => {
@@ -45,7 +45,7 @@ async function answerAt(parts: MarkingParts, { topic, index }: PartitionPlace, m
   if (partition === undefined) return { errorCode: errorCode('UNKNOWN_TOPIC_OR_PARTITION') }
   const isNextOpen = partition.transactions.isNextOpen(marker)
   const marked = mark(parts, partition, marker)
-  // A mirror has no transactions of this cluster.
+  // A mirror partition contains no transactions of this cluster.
   const endOffset = partition.rules.isMirror ? 0 : partition.logEndOffset
   const error = await marked.then(() => 'NONE' as const, forCoordinator)
   const isFinal = error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH'
@@ -66,7 +66,7 @@ async function mark({ groups }: MarkingParts, partition: Partition, asked: Trans
   throw new ProtocolError(result.error)
 }
 
-/** The transaction coordinator knows only errors of partitions. A failed log does not throw a ProtocolError. */
+/** The transaction coordinator understands only partition errors. A failed log does not throw a ProtocolError. */
 function forCoordinator(error: unknown): ErrorName {
   if (!(error instanceof ProtocolError)) return 'KAFKA_STORAGE_ERROR'
   switch (error.error) {

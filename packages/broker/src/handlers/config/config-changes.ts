@@ -1,4 +1,4 @@
-/** Shared by AlterConfigs and IncrementalAlterConfigs: checks each resource, then calls the controller once. */
+/** Shared by AlterConfigs and IncrementalAlterConfigs: validates each resource, then calls the controller once. */
 import { ProtocolError } from '@ottla/protocol'
 import type { AlterConfig, ConfigChange, ConfigOperation } from '../../cluster/commands/controller-client.ts'
 import { duplicates, type ErrorFields, errorFields } from '../request/admin-replies.ts'
@@ -23,7 +23,7 @@ export interface ResourceReply extends ErrorFields {
 const OPERATIONS: readonly ConfigOperation[] = ['set', 'delete', 'append', 'subtract']
 export const SET = OPERATIONS.indexOf('set')
 
-/** With `complete`, settings that the request does not name are removed. */
+/** With `complete`, settings that the request omits are removed. */
 export async function changeConfigs(
   parts: Pick<BrokerParts, 'brokerId' | 'controllerAs' | 'logger'>,
   context: RequestContext,
@@ -49,7 +49,7 @@ export async function changeConfigs(
   })
 }
 
-/** The reply to a request that failed as a whole. */
+/** The response to a request that failed as a whole. */
 export function failedChanges(
   { resources }: { readonly resources: readonly Pick<ResourceChange, 'resourceType' | 'resourceName'>[] },
   { code, message }: Failure,
@@ -70,7 +70,7 @@ function check(
   if (twice.has(identity(resource))) return invalid('Each resource must appear at most once.')
   const malformed = malformedChanges(resource)
   if (malformed !== null) return invalid(malformed)
-  // AlterConfigs is older than the levels of loggers.
+  // AlterConfigs predates broker logger resources.
   const isKnown = kind !== undefined && !(complete && kind === 'broker-logger')
   if (!isKnown) return invalid(`Unknown resource type ${resource.resourceType}`)
   const elsewhere = wrongName(parts, { kind, name })

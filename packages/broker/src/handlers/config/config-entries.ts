@@ -27,7 +27,7 @@ export interface ConfigEntry {
   readonly isSecret: boolean
   readonly source: ConfigSource
   readonly readOnly: boolean
-  /** All places where the setting has a value, the one that wins first. */
+  /** Every source in which the setting has a value, in order of precedence. */
   readonly settings: readonly ConfigSetting[]
 }
 
@@ -51,7 +51,7 @@ export function brokerEntries(config: BrokerConfig, image: MetadataImage): Confi
   return [...changing, ...dynamicOnlyEntries(config), ...listenerEntries(config)]
 }
 
-/** What is set for single listeners, as in Kafka. Nobody knows whether a setting of a Java class is secret. */
+/** The listener-specific settings, as in Kafka. The broker cannot know whether a setting of a Java class is sensitive. */
 function listenerEntries(config: BrokerConfig): ConfigEntry[] {
   const unknown = { ...BROKER_KEYS.get('sasl.jaas.config')!, type: 'string' } as const
   return config.listenerSettings.map((name) => {
@@ -61,7 +61,7 @@ function listenerEntries(config: BrokerConfig): ConfigEntry[] {
   })
 }
 
-/** The default number of replicas depends on the machines of the cluster. It is shown as a new topic would get it now. */
+/** The default replication factor depends on the machines in the cluster. This reports the value that a new topic would receive now. */
 function withClusterDefault(entry: ConfigEntry, config: BrokerConfig, image: MetadataImage): ConfigEntry {
   const { name } = entry.key
   if (name !== 'default.replication.factor' || config.isSet(name)) return entry
@@ -69,7 +69,7 @@ function withClusterDefault(entry: ConfigEntry, config: BrokerConfig, image: Met
   return { ...entry, value, settings: [{ name, value, source: CONFIG_SOURCE.default }] }
 }
 
-/** Settings that cannot be in a file are listed only if they are set, as in Kafka. */
+/** As in Kafka, dynamic-only settings are listed only if they are set. */
 function dynamicOnlyEntries(config: BrokerConfig): ConfigEntry[] {
   return [...BROKER_DYNAMIC_ONLY_KEYS.values()].flatMap((key) => {
     const settings = config.settings(key.name)
@@ -87,7 +87,7 @@ export function clusterEntries(own: Values): ConfigEntry[] {
   })
 }
 
-/** Behind a value of the group stands the broker's setting for all groups, with its own name (KIP-1240). */
+/** A group setting falls back to the broker's setting for all groups, which has a different name (KIP-1240). */
 export function groupEntries(own: Values, config: BrokerConfig): ConfigEntry[] {
   const shown = [...GROUP_RESOURCE_KEYS.values()].filter((key) => !key.internal || own.has(key.name))
   return shown.map((key) => {
@@ -107,7 +107,7 @@ export function clientMetricsEntries(own: Values): ConfigEntry[] {
   })
 }
 
-/** Only the settings that the link has. */
+/** Lists only the settings that are set on the link. */
 export function linkEntries(own: Values): ConfigEntry[] {
   return [...LINK_RESOURCE_KEYS.values()].flatMap((key) => {
     const settings = ownSetting(key, own, CONFIG_SOURCE.clientMetrics)

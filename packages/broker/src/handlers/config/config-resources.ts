@@ -1,7 +1,6 @@
 /**
- * The resources whose settings can be described and altered: their codes, the required permissions, and the valid names of a
- * broker. The type broker logger (8) is known but empty: this broker has no named loggers with a level that could be
- * changed.
+ * The resources whose settings can be described and altered: their type codes, the required permissions, and the valid names of a broker
+ * resource. The broker logger type (8) is accepted but empty, because this broker has no named loggers with an adjustable level.
  */
 import { errorWithoutStack, ProtocolError } from '@ottla/protocol'
 import type { AclOperation } from '../../security/authorizer.ts'
@@ -10,7 +9,7 @@ import type { RequestContext } from '../request/context.ts'
 
 export type ResourceKind = 'topic' | 'broker' | 'broker-logger' | 'client-metrics' | 'group' | 'link'
 
-/** Of Ottla: a link to another cluster. Kafka has no such resource. */
+/** An Ottla extension: a link to another cluster. Kafka has no such resource. */
 export const LINK_RESOURCE_TYPE = 120
 
 const KINDS: { readonly [code: number]: ResourceKind } = {
@@ -22,22 +21,22 @@ const KINDS: { readonly [code: number]: ResourceKind } = {
   [LINK_RESOURCE_TYPE]: 'link',
 }
 
-/** Kafka's. */
+/** The resource types that Kafka defines. */
 export const CONFIG_RESOURCE_TYPES: readonly number[] = Object.keys(KINDS)
   .map(Number)
   .filter((code) => code !== LINK_RESOURCE_TYPE)
 
-/** Undefined for a code that Kafka does not know either. */
+/** Returns undefined for a code that Kafka does not define either. */
 export function resourceKind(code: number): ResourceKind | undefined {
   return KINDS[code]
 }
 
-/** A client may name thousands of resources, and the stack of an error takes longer than everything else for one. */
+/** A request may list thousands of resources, and capturing an error's stack trace costs more than all other work per resource. */
 const TOPIC_DENIED = errorWithoutStack('TOPIC_AUTHORIZATION_FAILED')
 const GROUP_DENIED = errorWithoutStack('GROUP_AUTHORIZATION_FAILED')
 const CLUSTER_DENIED = errorWithoutStack('CLUSTER_AUTHORIZATION_FAILED')
 
-/** Null if the client may describe or alter the resource's settings. */
+/** Returns null if the client may describe or alter the resource's settings. */
 export function unauthorized(
   context: Pick<RequestContext, 'authorize'>,
   operation: AclOperation & ('describeConfigs' | 'alterConfigs'),
@@ -55,10 +54,7 @@ export function unauthorized(
   }
 }
 
-/**
- * The settings of a broker can only be read and changed on that broker. Call this only with a name: an empty one means all
- * brokers.
- */
+/** A broker's settings can be read and changed only on that broker. `name` must not be empty, because an empty name means all brokers. */
 export function wrongBroker(name: string, brokerId: number): ProtocolError | null {
   if (!/^-?\d{1,10}$/.test(name)) {
     return new ProtocolError('INVALID_REQUEST', `Broker id must be an integer, but it is: ${name}`)

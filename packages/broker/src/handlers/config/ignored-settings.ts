@@ -1,4 +1,4 @@
-/** Logs each setting that was accepted but has no effect in Ottla. Otherwise an operator would wait for its effect. */
+/** Logs each setting that was accepted but has no effect in Ottla, so that an operator does not expect one. */
 import type { Logger } from '@ottla/base/logging'
 import { ignoredBecause, topicSettingIgnoredBecause } from '@ottla/config'
 
@@ -13,6 +13,7 @@ export function logIgnoredSettings(logger: Logger, { type, name, settings }: Acc
   const reasonOf = type === 'broker' ? ignoredBecause : topicSettingIgnoredBecause
   for (const setting of settings) {
     const reason = setting.value === null ? null : reasonOf(setting.name, setting.value)
-    if (reason !== null) logger.info(`The setting ${setting.name} has no effect: ${reason}`, { [type]: name })
+    if (reason !== null)
+      logger.info(`The setting ${setting.name} has no effect: ${reason}`, { event: 'config.ignored', [type]: name })
   }
 }

@@ -75,7 +75,7 @@ test('who changes something is in the log, with what was changed, and without va
   }
   assert.deepEqual(
     logger.lines.map(({ message }) => message),
-    rows.map(([api, , , told]) => `Carried out ${api} of ${told}`),
+    rows.map(([api, , , told]) => `Completed ${api} for ${told}`),
   )
   assert.match(JSON.stringify(logger.lines[0]), /10\.0\.0\.1.*User:ann/)
   assert.doesNotMatch(JSON.stringify(logger.lines), /hunter2/)

@@ -1,6 +1,7 @@
 /**
- * Writes one log line for each request that has changed topics, settings, rights, users, quotas, groups or the cluster. So an operator finds
- * the client that has deleted a topic. The line names settings and has no values of them, as some are secret.
+ * Logs one line for each request that has changed topics, settings, ACLs, users, quotas, groups or the cluster, so that an operator can
+ * find, for example, the client that deleted a topic. The line contains the names of settings but not their values, because some are
+ * secret.
  */
 
 import { shortened } from '@ottla/base'
@@ -11,7 +12,7 @@ import type { ClientIdentity } from '../request/client-identity.ts'
 import { LimitedLines } from './limited-lines.ts'
 import { fieldsOf } from './rejection-log.ts'
 
-/** A client may change thousands of things with one request. */
+/** One request may change thousands of resources. */
 const NAMES_MAX = 10
 const NAME_LENGTH_MAX = 249
 
@@ -22,10 +23,10 @@ interface Answered {
   readonly reply: Fields
 }
 
-/** Returns what has changed. */
+/** Returns the names of what has changed. */
 type Change = (answered: Answered) => readonly string[]
 
-/** Of a reply with a list of items that have a name and an error code each. */
+/** For a response with a list of items that each have a name and an error code. */
 const named =
   (list: string, name = 'name'): Change =>
   ({ reply }) =>
@@ -40,7 +41,7 @@ const alteredConfigs: Change = ({ request, reply }) =>
     return `${resourceName === '' ? 'all brokers' : resourceName}: ${settings.join(', ')}`
   })
 
-/** Of a reply with a list of topics, each with a list of partitions that have an error code. */
+/** For a response with a list of topics, each with a list of partitions that have an error code. */
 const inPartitions =
   (list: string, { name, partitions }: { readonly name: string; readonly partitions: string }): Change =>
   ({ reply }) =>
@@ -48,13 +49,13 @@ const inPartitions =
       .filter((topic) => done(listIn(topic, partitions)).length > 0)
       .map((topic) => String(topic[name]))
 
-/** Of a reply with one error code. */
+/** For a response with a single error code. */
 const asked =
   (namesOf: (request: Fields) => readonly unknown[]): Change =>
   ({ request, reply }) =>
     isDone(reply) ? namesOf(request).map(String) : []
 
-/** Of a group whose reply has a list of topics, perhaps with partitions. */
+/** For a group request whose response has a list of topics, possibly with partitions. */
 const groupIn =
   (list: string): Change =>
   ({ request, reply }) => {
@@ -105,7 +106,7 @@ export class ChangeLog {
     this.#lines = new LimitedLines(ports, 'changes')
   }
 
-  /** `api` is one of which `isChange` is true. */
+  /** `isChange` must be true for `api`. */
   note(api: string, client: ClientIdentity, answered: { readonly request: object; readonly reply: object }): void {
     const { request, reply } = answered as Answered
     if (request['validateOnly'] === true) return
@@ -113,7 +114,11 @@ export class ChangeLog {
     if (changed.length === 0) return
     const names = changed.slice(0, NAMES_MAX).map((name) => `"${shortened(name, NAME_LENGTH_MAX)}"`)
     const others = changed.length > NAMES_MAX ? { others: changed.length - NAMES_MAX } : {}
-    this.#lines.info(`Carried out ${api} of ${names.join(', ')}`, { ...fieldsOf(client), ...others })
+    this.#lines.info(`Completed ${api} for ${names.join(', ')}`, {
+      event: 'request.change-applied',
+      ...fieldsOf(client),
+      ...others,
+    })
   }
 }
 
@@ -129,7 +134,7 @@ function done(items: readonly Fields[]): readonly Fields[] {
   return items.filter(isDone)
 }
 
-/** `User:alice: allow read on orders` */
+/** Formats an ACL, for example `User:alice: allow read on orders`. */
 function aclText({ principal, permissionType, operation, resourceName }: Fields): string {
   const nameOf = (names: Readonly<Record<string, number>>, code: unknown): string =>
     Object.keys(names).find((name) => names[name] === code) ?? String(code)

@@ -121,7 +121,12 @@ test('a handler that throws is answered with UNKNOWN_SERVER_ERROR in every versi
         assert.deepEqual(errorsIn(reply), new Set(isMute ? [] : [-1]), `${api.name} v${version}`)
         assert.deepEqual(
           logger.lines.map(({ level, message }) => [level, message]),
-          [['error', `${api.name} failed, and the client was told: if this repeats, please report this error`]],
+          [
+            [
+              'error',
+              `Unexpected error while handling ${api.name}; the client received UNKNOWN_SERVER_ERROR. If this recurs, please report this error`,
+            ],
+          ],
         )
       }
     }
@@ -141,7 +146,7 @@ test('a handler’s protocol error is sent to the client and logged in one line'
   for (const { api, versions } of served) {
     const reply = await call(api, versions[1], minimalRequest(api.key, versions[1], { topics: true }))
     assert.deepEqual(errorsIn(reply), new Set([errorCode('NOT_CONTROLLER')]), api.name)
-    const told = logger.lines.splice(0).map(({ level, message }) => [level, message.startsWith(`Refused ${api.name}`)])
+    const told = logger.lines.splice(0).map(({ level, message }) => [level, message.startsWith(`Rejected ${api.name}`)])
     assert.deepEqual(told, ORDINARY.has(api.name) ? [] : [['info', true]], api.name)
   }
 })
@@ -164,12 +169,12 @@ test('unserved APIs and versions are refused without a reply', () => {
   const { served, dispatch } = dispatcherWith(never)
   const keys = new Set(served.map(({ api }) => api.key))
   for (let key = -2; key < 100; key++) {
-    if (!keys.has(key)) assert.throws(() => dispatch(header(key, 0)), /is not served/, `key ${key}`)
+    if (!keys.has(key)) assert.throws(() => dispatch(header(key, 0)), /API key -?\d+ is not/, `key ${key}`)
   }
   for (const { api, versions } of served) {
     if (api === ApiVersions) continue
     for (const version of [versions[0] - 1, versions[1] + 1, -1, 0x7fff]) {
-      assert.throws(() => dispatch(header(api.key, version)), /is not served, only/, `${api.name} v${version}`)
+      assert.throws(() => dispatch(header(api.key, version)), /is not supported, only/, `${api.name} v${version}`)
     }
   }
 })
@@ -262,6 +267,6 @@ test('if the code of an API cannot be loaded, the connection is closed, and the 
   })
   const ask = () => call(RenewDelegationToken, 2, { hmac: Buffer.alloc(0), renewPeriodMs: 0 })
   await assert.rejects(ask(), { name: 'ConnectionCloseError' })
-  assert.match(logger.lines[0]!.message, /^Closing connections that ask for RenewDelegationToken/)
+  assert.match(logger.lines[0]!.message, /^Failed to load the handler for RenewDelegationToken/)
   assert.notEqual((await ask()).errorCode, 0)
 })

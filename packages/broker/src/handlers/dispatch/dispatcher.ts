@@ -1,9 +1,9 @@
 /**
- * Handles each request: header, version, decoding, handler, encoding. `served.ts` lists the served APIs. A request for any
- * other API or version closes the connection, as in Kafka.
+ * Dispatches each request: parses the header, checks the version, decodes the body, calls the handler and encodes the response. `served.ts`
+ * lists the supported APIs. A request for any other API or version closes the connection, as in Kafka.
  *
- * A handler that fails is answered with its API's error reply: the code of a ProtocolError, else UNKNOWN_SERVER_ERROR
- * and one line in the log.
+ * If a handler fails, the client receives the API's error response: with the code of a ProtocolError, or otherwise with
+ * UNKNOWN_SERVER_ERROR, in which case the error is also logged.
  */
 import { Counter, Histogram } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -39,7 +39,7 @@ const API_VERSIONS_KEY = 18
 
 type Reply = ResponseInputOf<AnyApi>
 
-/** A reply as it leaves: `release` is called once when the parts are not needed any more. */
+/** An encoded response. `release` is called once, when the parts are no longer needed. */
 export interface EncodedReply {
   readonly parts: readonly Buffer[]
   readonly release: (() => void) | null
@@ -48,18 +48,18 @@ export interface EncodedReply {
 export interface Dispatched {
   /** Whether the connection's next request may start before `reply` is known, if it is of the same API (pipelined-requests.ts). */
   readonly admitsNext?: boolean
-  /** No request starts until this has settled. */
+  /** No further request starts until this promise has settled. */
   readonly hold?: Promise<unknown> | null
-  /** null: Kafka sends none. Rejects with ConnectionCloseError where Kafka answers by closing. */
+  /** Null where Kafka sends no response. Rejects with ConnectionCloseError where Kafka closes the connection. */
   readonly reply: Promise<EncodedReply | null> | EncodedReply | null
 }
 
-/** One frame's body, [start, end) of the buffer, valid during the call. */
+/** The body of one frame: the range [start, end) of the buffer, valid only during the call. */
 export interface Frame {
   readonly buffer: Buffer
   readonly start: number
   readonly end: number
-  /** Whether an earlier request of the connection is unanswered. */
+  /** Whether an earlier request of the connection is still in flight. */
   readonly isPipelined?: boolean
 }
 
@@ -67,20 +67,20 @@ export interface RequestCounters {
   readonly api: AnyApi
   readonly requests: Counter
   readonly failures: Counter
-  /** Requests after which the client had to wait for its quota. */
+  /** The number of requests after which the client was throttled. */
   readonly throttled: Counter
-  /** From the request's last byte to its reply's encoding, in milliseconds. */
+  /** The time from the request's last byte to the encoding of its response, in milliseconds. */
   readonly latencyMs: Histogram
 }
 
 interface Route extends RequestCounters {
-  /** Whether the log has a line for each request that was carried out. */
+  /** Whether each successful request is logged. */
   readonly isChange: boolean
   readonly pipelining: Pipelining | null
   readonly versions: VersionRange
-  /** Null until the file of a LateApi is loaded. */
+  /** Null until the module of a lazily loaded API is loaded. */
   served: ServedApi | null
-  /** Set while the file is being loaded. */
+  /** Set while the module is being loaded. */
   loading: Promise<void> | null
   readonly load: (() => Promise<ServedApi>) | null
 }
@@ -91,13 +91,13 @@ interface Call {
   readonly header: RequestHeader
   readonly client: ClientIdentity
   readonly request: RequestOf<AnyApi>
-  /** How many array elements the request has. */
+  /** The number of array elements in the request. */
   readonly elements: number
-  /** When the client will have paid for the bytes that it has sent, in monotonic ms. */
+  /** The monotonic time in ms at which the throttle for the bytes that the client has sent ends. */
   readonly paidMs: number
-  /** The time on the event loop until the handler returned, 0 if nobody had a quota then. Null while it runs. */
+  /** The event loop time spent until the handler returned, or 0 if no quota was configured then. Null while the handler runs. */
   busyMs: number | null
-  /** Whether the log has a line about this request already. */
+  /** Whether this request has already been logged. */
   isTold: boolean
 }
 
@@ -115,7 +115,7 @@ export interface DispatcherOptions {
   readonly quotas?: ClientQuotas
   /** Counts the partitions of the cluster. Called for large requests only. */
   readonly clusterPartitions: () => number
-  /** For the log of refused requests. */
+  /** Resolves topic ids for the log of rejected requests. */
   readonly topicName?: TopicNameOf
 }
 
@@ -123,10 +123,10 @@ export class RequestDispatcher {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #refusals: RefusalLog
-  /** A malformed request may cause one. */
+  /** Logs unexpected errors. Rate-limited, because a malformed request may cause one. */
   readonly #mistakes: LimitedLines
   readonly #changes: ChangeLog
-  /** Null: clients have no quotas. */
+  /** Null if quotas are not enforced. */
   readonly #quotas: RequestQuotas | null
   readonly #divided: DividedRequests
   readonly #clusterPartitions: () => number
@@ -163,12 +163,12 @@ export class RequestDispatcher {
     }
   }
 
-  /** For `admin/metrics`. */
+  /** The request counters, for `metrics/`. */
   get counters(): RequestCounters[] {
     return this.#routes.filter((route) => route !== undefined)
   }
 
-  /** Throws where Kafka closes the connection without a reply; the message says why. */
+  /** Throws where Kafka closes the connection without a response; the message gives the reason. */
   handle(client: ClientIdentity, frame: Frame, receivedMs: number): Dispatched {
     const reader = this.#reader
     reader.reset(frame.buffer, frame.start, frame.end)
@@ -179,7 +179,7 @@ export class RequestDispatcher {
     const request = this.#read(route.api, header.apiVersion, reader)
     if (frame.isPipelined && !route.pipelining?.mayFollow(request)) {
       throw new Error(
-        `it has sent a ${route.api.name} request that is not valid before the response to the previous one`,
+        `the client sent a ${route.api.name} request that cannot be pipelined while the previous request was in flight`,
       )
     }
     if (!isLoaded(route)) {
@@ -200,7 +200,7 @@ export class RequestDispatcher {
     })
   }
 
-  /** Answers a request with an error instead of handling it. Throws as `handle` does. */
+  /** Responds to a request with an error instead of handling it. Throws in the same cases as `handle`. */
   refuse(frame: Frame, error: ProtocolError): Dispatched {
     const reader = new Reader(frame.buffer, frame.start, frame.end)
     const { apiVersion: version, correlationId, ...header } = readRequestHeader(reader, this.#flexibleOf)
@@ -212,14 +212,14 @@ export class RequestDispatcher {
     return { reply: { parts: encodeResponse(api, version, correlationId, reply), release: null } }
   }
 
-  /** The first request of an API waits for the file of the API, and so do later requests of its connection. */
+  /** The first request to an API waits for the API's module to load, and so do later requests on its connection. */
   #onceLoaded(route: Route, { buffer, start, end }: Frame, dispatch: (kept: Frame) => Dispatched): Dispatched {
-    // The connection uses the request's memory again as soon as this function has returned.
+    // The connection reuses the request buffer as soon as this function has returned.
     const kept = { buffer: Buffer.from(buffer.subarray(start, end)), start: 0, end: end - start }
     route.loading ??= this.#load(route)
     const dispatched = route.loading.then(() => dispatch(kept))
     const reply = dispatched.then((done) => done.reply)
-    // A refusal is looked at only after a delay.
+    // Avoid an unhandled rejection, because the caller attaches its handler only later.
     reply.catch(() => {})
     const hold = dispatched.then<unknown>((done) => (done.admitsNext ? done.hold : done.reply))
     return { reply, hold: hold.catch(() => {}) }
@@ -230,16 +230,16 @@ export class RequestDispatcher {
       route.served = await route.load!()
     } catch (error) {
       this.#logger.error(
-        `Closing connections that ask for ${route.api.name}, as its code cannot be loaded: if Ottla was updated, start this broker again`,
-        { error },
+        `Failed to load the handler for ${route.api.name}; closing connections that request it. If Ottla was upgraded, restart this broker`,
+        { event: 'request.handler-load-failed', error },
       )
-      throw new ConnectionCloseError(`the code of ${route.api.name} cannot be loaded`)
+      throw new ConnectionCloseError(`the handler for ${route.api.name} failed to load`)
     } finally {
       route.loading = null
     }
   }
 
-  /** How much a large request may have depends on the size of the cluster, so it is read a second time when that is known. */
+  /** The size limit of a large request depends on the size of the cluster, so such a request is decoded again once that size is known. */
   #read(api: AnyApi, version: number, reader: Reader): RequestOf<AnyApi> {
     const codec = api.request.at(version)
     const { buffer, at, end } = reader
@@ -255,20 +255,20 @@ export class RequestDispatcher {
       return codec.read(reader)
     } catch (error) {
       if (reader.elements <= reader.elementsMax) throw error
-      const most = `${reader.elementsMax} array elements, the most in a cluster of this size`
+      const most = `${reader.elementsMax} array elements, the limit for a cluster of this size`
       throw new DecodeError(`Cannot read ${api.name} request: it has more than ${most}`)
     }
   }
 
   #route({ apiKey, apiVersion }: RequestHeader): Route {
     const route = this.#routes[apiKey]
-    if (route === undefined) throw new DecodeError(`API key ${apiKey} is not served`)
+    if (route === undefined) throw new DecodeError(`API key ${apiKey} is not supported`)
     if (isServed(route, apiVersion)) return route
     const [first, last] = route.versions
-    throw new DecodeError(`${route.api.name} version ${apiVersion} is not served, only ${first} to ${last}`)
+    throw new DecodeError(`${route.api.name} version ${apiVersion} is not supported, only ${first} to ${last}`)
   }
 
-  /** Answers ApiVersions in a version that this broker does not know. Only its correlation id can be read (KIP-511). */
+  /** Responds to an ApiVersions request in a version that this broker does not support. Only its correlation id can be read (KIP-511). */
   #unknownApiVersions(reader: Reader): Dispatched | null {
     const start = reader.at
     const [key, version] = [reader.int16(), reader.int16()]
@@ -286,7 +286,7 @@ export class RequestDispatcher {
     let admitsNext = false
     try {
       const { client, request, elements } = call
-      // Null for nearly all requests: they are handled as a whole.
+      // Null for almost all requests, which are handled in one piece.
       const divided = this.#divided.handle({ served: route.served, context, client, request, elements })
       admitsNext = divided === null && route.pipelining?.admitsNext(request) === true
       reply = divided ?? route.served.handle(context, request)
@@ -303,7 +303,7 @@ export class RequestDispatcher {
         return this.#encode(route, call, { reply: this.#failed(route, call, error), release: null, context })
       },
     )
-    // The reply may be encoded much later. The time until then is no work for this client, so its quota takes the time until now.
+    // The response may be encoded much later. That wait is not work for this client, so its quota is charged only for the time until now.
     call.busyMs = this.#quotas?.areAny ? this.#clock.monotonicMs() - context.receivedMs : 0
     return { admitsNext, hold, reply: encoded }
   }
@@ -311,7 +311,7 @@ export class RequestDispatcher {
   #encode(route: LoadedRoute, call: Call, done: Done): EncodedReply | null {
     const nowMs = this.#clock.monotonicMs()
     route.latencyMs.record(nowMs - done.context.receivedMs)
-    // Without a reply the connection releases nothing, so it is done here.
+    // Without a response, the connection releases nothing, so release the memory here.
     if (done.reply === null) {
       this.#chargeAnswered(route, call, { replyBytes: 0, done, nowMs })
       done.release?.()
@@ -344,7 +344,7 @@ export class RequestDispatcher {
     }
   }
 
-  /** Returns until when the client pauses. It reads nothing more from a producer that has sent too much. */
+  /** Returns the time until which the client is throttled. Until then, nothing more is read from a producer that has exceeded its quota. */
   #chargeSent(
     { served }: LoadedRoute,
     client: ClientIdentity,
@@ -357,7 +357,7 @@ export class RequestDispatcher {
     return nowMs + pauseMs
   }
 
-  /** Charges the client for the request. If the client is over a quota, its connection pauses for the returned time. */
+  /** Charges the request to the client's quotas. If the client exceeds a quota, its connection is throttled for the returned time. */
   #chargeAnswered(
     route: LoadedRoute,
     { client, request, paidMs, busyMs }: Call,
@@ -392,15 +392,16 @@ export class RequestDispatcher {
     }
     call.isTold = true
     this.#mistakes.error(
-      `${route.api.name} failed, and the client was told: if this repeats, please report this error`,
+      `Unexpected error while handling ${route.api.name}; the client received UNKNOWN_SERVER_ERROR. If this recurs, please report this error`,
       {
+        event: 'request.failed',
         error,
         clientId: call.header.clientId,
       },
     )
     return route.served.failedReply(call.request, {
       code: errorCode('UNKNOWN_SERVER_ERROR'),
-      message: 'The broker could not handle the request; its log says why',
+      message: 'The broker could not handle the request; see the broker log for the cause',
       version: call.header.apiVersion,
     })
   }

@@ -94,7 +94,7 @@ test('no handler gets very many things in one turn, whatever a request names', a
       try {
         await ask(api, request)
       } catch (error) {
-        assert.match(`${error}`, /more than 4000 array elements, the most in a cluster of this size/)
+        assert.match(`${error}`, /more than 4000 array elements, the limit for a cluster of this size/)
       }
       assert.ok(Math.max(0, ...turns) <= AT_ONCE_MAX, `${api.name} ${path}: ${Math.max(...turns)}`)
     }

@@ -1,10 +1,10 @@
 /**
- * Handles requests that name very many things in pieces, so that the event loop serves others between them. The handler gets each
- * piece as if it were a request, in its own turn, and the client gets one reply. Later requests of the connection wait for it. A thing
- * that a request names twice, in two pieces, has two answers.
+ * Splits requests with very many items into pieces, so that the event loop can serve other clients in between. The handler receives each
+ * piece as a separate request, in its own event loop turn, and the client receives one response. Later requests on the connection wait for
+ * that response. An item that occurs in two pieces has two results.
  *
- * Requests that hold records or belong to a group's member cannot be divided. Most of them name partitions that exist, so their size
- * is limited by that of the cluster.
+ * Requests that contain records or come from a group member cannot be split. Most of them list existing partitions, so the size of the
+ * cluster bounds their size.
  */
 import { deferred } from '@ottla/base'
 import { type Clock, SlicedJobs, type Timers } from '@ottla/base/time'
@@ -21,44 +21,47 @@ import type { ClientIdentity, ClientRequestContext } from '../request/client-ide
 import { ConnectionCloseError } from '../request/connection-close.ts'
 import type { ServedApi } from '../request/served-api.ts'
 
-/** About how many things a handler gets at once. It needs up to 20 µs for each. */
+/** The approximate number of items in one piece. A handler needs up to 20 µs per item. */
 export const PIECE_MAX = 1000
-/** A new topic, and all settings of a topic, take longer. */
+/** The piece size for slower items: creating a topic, or handling all settings of a topic. */
 const SLOW_PIECE_MAX = 100
-/** How many array elements all requests together may have that are handled in pieces. Each takes about 100 bytes. */
+/** The maximum total number of array elements in all requests that are being handled in pieces. Each element takes about 100 bytes. */
 const WAITING_ELEMENTS_MAX = 2_000_000
 
 /**
- * What a request may have in any cluster, in array elements, and how many more for each partition of the cluster. A client may
- * create thousands of topics at once, or name topics and groups that are gone.
+ * The number of array elements that a request may have in any cluster, and the additional allowance per partition of the cluster. A client
+ * may create thousands of topics at once, or list topics and groups that no longer exist.
  */
 const DIVIDED_MAX = 100_000
 const DIVIDED_PER_PARTITION = 8
 /**
- * These name the members of a group, or the records that a share consumer has. There may be more of them than partitions. They take a
- * microsecond for each.
+ * These requests list the members of a group, or the records that a share consumer holds, which may outnumber the partitions. Each element
+ * takes a microsecond.
  */
 const OF_MEMBERS: ReadonlySet<string> = new Set(['SyncGroup', 'LeaveGroup', 'ShareFetch', 'ShareAcknowledge'])
-/** The same for a request that is handled in one turn. A fetch names each partition at most once to read it and once to forget it. */
+/**
+ * The same limits for a request that is handled in one event loop turn. A fetch lists each partition at most once to read it and once to
+ * forget it.
+ */
 export const WHOLE_MAX = 4_000
 const WHOLE_PER_PARTITION = 4
 
 interface Division {
-  /** The arrays of the request that are divided, one after the other. */
+  /** The arrays of the request that are split, in order. */
   readonly asked: readonly string[]
-  /** An array in each of their elements that may be long, too. */
+  /** An array within each of their elements that may also be long. */
   readonly inner: string | null
-  /** Where the reply has the answers. */
+  /** The field of the response that contains the results. */
   readonly answers: string
   readonly innerAnswers: string | null
   readonly pieceMax: number
 }
 
-/** `topics.partitions`: the topics are divided, and the partitions of a topic too. */
+/** `topics.partitions` means that the topics are split, and so are the partitions of a topic. */
 const DIVISIONS: { readonly [api: string]: Division } = {
   ListOffsets: division(['topics.partitions'], 'topics.partitions'),
   Metadata: division(['topics'], 'topics'),
-  // The offsets of one group are read together: half of them with an error for the rest would look like all.
+  // The offsets of one group are read together, because a partial result with an error for the rest would look complete.
   OffsetFetch: division(['groups'], 'groups'),
   FindCoordinator: division(['coordinatorKeys'], 'coordinators'),
   DescribeGroups: division(['groups'], 'groups'),
@@ -98,7 +101,7 @@ function division(asked: readonly string[], answers: string): Division {
   return { asked: asked.map((path) => path.split('.')[0]!), inner, answers: outer, innerAnswers, pieceMax: PIECE_MAX }
 }
 
-/** The most array elements that a request may have in a cluster with so many partitions. */
+/** The maximum number of array elements in a request, for a cluster with this many partitions. */
 export function requestElementsMax(
   api: AnyApi,
   { version, partitions }: { version: number; partitions: number },
@@ -119,7 +122,7 @@ export interface LargeRequest {
   readonly context: ClientRequestContext
   readonly client: ClientIdentity
   readonly request: RequestOf<AnyApi>
-  /** How many array elements the request has. */
+  /** The number of array elements in the request. */
   readonly elements: number
 }
 
@@ -133,7 +136,7 @@ export class DividedRequests {
     this.#jobs = new SlicedJobs(options)
   }
 
-  /** Null if the request is handled as a whole. Throws if the broker has too many large requests already. */
+  /** Returns null if the request is handled in one piece. Throws if the broker already has too many large requests in progress. */
   handle(large: LargeRequest): Promise<Reply> | null {
     const { served, request, elements } = large
     const division = DIVISIONS[served.api.name]
@@ -142,7 +145,7 @@ export class DividedRequests {
     if (pieces.length < 2) return null
     if (this.#waitingElements + elements > WAITING_ELEMENTS_MAX) {
       throw new ConnectionCloseError(
-        `too many large requests at once: this ${served.api.name} has ${elements} elements`,
+        `too many large requests in progress: this ${served.api.name} has ${elements} elements`,
       )
     }
     return this.#handleAll(large, division, pieces)
@@ -156,7 +159,7 @@ export class DividedRequests {
       for (const piece of pieces) {
         reply = await this.#handlePiece(large, piece)
         join(answers, (reply[division.answers] ?? []) as readonly Struct[], division.innerAnswers)
-        // An error for the whole request, such as a missing right for the cluster, would come again with the next piece.
+        // A top-level error, such as a missing cluster permission, would recur with the next piece.
         if (hasFailed(reply) || large.context.closed.aborted) break
       }
       return { ...reply, [division.answers]: answers }
@@ -171,7 +174,7 @@ export class DividedRequests {
         const beganMs = this.#clock.monotonicMs()
         const reply = served.handle(context, piece)
         client.uncountedMs += this.#clock.monotonicMs() - beganMs
-        // In an object, so that the turn ends now, and not with the reply.
+        // Wrap the promise in an object, so that the turn ends now instead of when the response is ready.
         return { reply }
       })
       return (await reply) as Struct
@@ -201,7 +204,7 @@ function piecesOf(division: Division, request: Struct): Struct[] {
   })
 }
 
-/** Parts of the array with about `pieceMax` things each. An element with a long inner array comes in several of them. */
+/** Splits the array into chunks of about `pieceMax` items. An element with a long inner array spans several chunks. */
 function chunksOf(elements: readonly unknown[], { inner, pieceMax }: Division): unknown[][] {
   const chunks: unknown[][] = []
   let left = 0
@@ -225,7 +228,7 @@ function* partsOf(things: readonly unknown[], lengthMax: number): Generator<read
   for (let from = 0; from < things.length; from += lengthMax) yield things.slice(from, from + lengthMax)
 }
 
-/** Adds the answers for a piece. The first one may go on with the topic of the last. */
+/** Appends the results of a piece. Its first result may continue the last topic of the previous piece. */
 function join(answers: Struct[], more: readonly Struct[], inner: string | null): void {
   const last = answers.at(-1)
   const isSame = inner !== null && last !== undefined && more.length > 0 && nameOf(last) === nameOf(more[0]!)

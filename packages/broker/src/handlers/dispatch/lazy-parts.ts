@@ -1,9 +1,12 @@
-/** The parts of a broker that are made with the first request that needs them: most brokers never do, and their code takes time to load. */
+/**
+ * The parts of a broker that are created on the first request that needs them, because most brokers never need them and their code takes
+ * time to load.
+ */
 import type { ShareDelivery, ShareDeliveryOptions } from '../../share-partition/share-delivery.ts'
 import type { ClientTelemetry, ClientTelemetryOptions } from '../../telemetry/client-telemetry.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 
-/** A part that is made with its first use. */
+/** A part that is created on first use. */
 export class LatePart<T> {
   readonly #make: () => Promise<T>
   #making: Promise<T> | null = null
@@ -13,7 +16,7 @@ export class LatePart<T> {
     this.#make = make
   }
 
-  /** The part, if anybody has used it. */
+  /** The part, or null if it has not been created yet. */
   get made(): T | null {
     return this.#made
   }

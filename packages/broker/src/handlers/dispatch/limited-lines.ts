@@ -1,15 +1,15 @@
-/** Writes lines that clients can cause. Beyond a limit they are counted, and the count is logged later. */
+/** Rate-limits log lines that clients can trigger. Lines beyond the limit are counted, and the count is logged later. */
 import type { LogFields, Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 
-/** Lines that may come at once, and how many a second may follow. */
+/** The burst size, and the sustained rate in lines per second. */
 export const LINES_MAX = 100
 const LINES_PER_SECOND = 10
 
 export class LimitedLines {
   readonly #logger: Logger
   readonly #clock: Clock
-  /** What the lines are about. */
+  /** The subject of the lines, for the message that reports the suppressed count. */
   readonly #subject: string
   #allowance = LINES_MAX
   #refilledMs: number
@@ -47,7 +47,7 @@ export class LimitedLines {
     this.#refilledMs = nowMs
     if (this.#suppressed === 0 || this.#allowance < 2) return
     this.#allowance--
-    this.#logger.info(`${this.#suppressed} more ${this.#subject} were not logged`)
+    this.#logger.info(`${this.#suppressed} more ${this.#subject} were not logged`, { event: 'request.log-suppressed' })
     this.#suppressed = 0
   }
 }

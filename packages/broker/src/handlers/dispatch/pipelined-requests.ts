@@ -1,10 +1,10 @@
 /**
- * The exceptions to the order of a connection's requests. As in Kafka, a request starts when all earlier requests of its connection have
- * their responses (network/connection.ts), so a later response never shows an older state. Only a request of an API in this table
- * may start behind unanswered requests, and only behind those of the same API.
+ * The exceptions to the sequential handling of a connection's requests. As in Kafka, a request starts only when all earlier requests on its
+ * connection have their responses (network/connection.ts), so a later response never shows an older state. Only a request of an API in this
+ * table may start while earlier requests are in flight, and only if those are of the same API.
  *
- * A pair belongs here if it saves a wait for an fsync or a long poll, and if the later response has no state that its receiver could
- * take for newer than that of the earlier one. Its handler applies requests in their order, or calls `holdNext`.
+ * An API belongs here if pipelining saves a wait for an fsync or a long poll, and if the later response contains no state that the receiver
+ * could mistake for newer than that of the earlier response. Its handler must apply requests in order, or call `holdNext`.
  */
 
 import type { AnyApi, RequestOf } from '@ottla/protocol'
@@ -12,9 +12,9 @@ import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import type { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 
 export interface Pipelining<A extends AnyApi = AnyApi> {
-  /** Whether the next request of this API may start while this one is unanswered. */
+  /** Whether the next request of this API may start while this one is in flight. */
   admitsNext(request: RequestOf<A>): boolean
-  /** Whether this request is a valid one to be admitted so. Otherwise it closes the connection. */
+  /** Whether this request may be pipelined after an earlier one. If not, the connection is closed. */
   mayFollow(request: RequestOf<A>): boolean
 }
 
@@ -31,14 +31,14 @@ const ADD_PARTITIONS_TO_TXN: Pipelining<typeof AddPartitionsToTxn> = {
   mayFollow: always,
 }
 
-/** By the name of the API. */
+/** Keyed by API name. */
 export const PIPELINED: { readonly [name: string]: Pipelining | undefined } = {
-  // Batches share an fsync. They are appended in order, so their offsets rise. Clients compare the epochs of leader hints (KIP-951).
+  // Batches share an fsync. They are appended in order, so their offsets increase. Clients compare the epochs of leader hints (KIP-951).
   Produce: ALWAYS,
   // A follower adds partitions to its waiting incremental fetch, because producers wait for their fetch offsets. The response is empty.
   Fetch: FETCH,
-  // A broker sends the following on one connection for each API, on behalf of many independent transactions, share-partitions or
-  // callers. Each has only its own outcome in the response, and they share fsyncs and commits.
+  // A broker sends the following requests on one connection per API, on behalf of many independent transactions, share-partitions or
+  // callers. Each response contains only its own outcome, and the requests share fsyncs and commits.
   AddPartitionsToTxn: ADD_PARTITIONS_TO_TXN,
   WriteTxnMarkers: ALWAYS,
   InitializeShareGroupState: ALWAYS,
@@ -46,6 +46,6 @@ export const PIPELINED: { readonly [name: string]: Pipelining | undefined } = {
   WriteShareGroupState: ALWAYS,
   DeleteShareGroupState: ALWAYS,
   ReadShareGroupStateSummary: ALWAYS,
-  // Besides, a slow command of an administrator must not delay an ISR change.
+  // In addition, a slow admin command must not delay an ISR change.
   Envelope: ALWAYS,
 }

@@ -39,7 +39,7 @@ test('a topic is logged by its name, also where the reply has only its id', () =
   for (const topicId of ['V5oZNrKddKHZeIPcRL9rnQ', 'gone'])
     log.note('Fetch', client, { responses: [{ topicId, partitions }] })
   const [known, unknown] = logger.lines.map(({ message }) => message)
-  assert.equal(known, 'Refused Fetch of "orders-2": TOPIC_AUTHORIZATION_FAILED')
+  assert.equal(known, 'Rejected Fetch for "orders-2": TOPIC_AUTHORIZATION_FAILED')
   assert.match(unknown!, /"gone-2"/)
 })
 
@@ -54,7 +54,7 @@ test('a refused request is one line, whatever it was refused for', () => {
   })
   log.note('Metadata', client, { topics: [{ name: 'a', errorCode: 0 }] })
   assert.equal(logger.lines.length, 1)
-  assert.match(logger.lines[0]!.message, /Refused CreateTopics of "a": INVALID_TOPIC_EXCEPTION/)
+  assert.match(logger.lines[0]!.message, /Rejected CreateTopics for "a": INVALID_TOPIC_EXCEPTION/)
 })
 
 test('of a request for very many topics, the first refusals are looked at', () => {
@@ -90,7 +90,10 @@ test('beyond the limit refusals are counted, and the count is logged later', () 
   time.advance(1000)
   log.note('Produce', client, { errorCode: 3 })
   const messages = logger.lines.slice(LINES_MAX).map(({ message }) => message)
-  assert.deepEqual(messages, ['5 more refused requests were not logged', 'Refused Produce: UNKNOWN_TOPIC_OR_PARTITION'])
+  assert.deepEqual(messages, [
+    '5 more rejected requests were not logged',
+    'Rejected Produce: UNKNOWN_TOPIC_OR_PARTITION',
+  ])
 })
 
 test('a client that has authenticated is named', () => {

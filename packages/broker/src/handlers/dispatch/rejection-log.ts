@@ -1,7 +1,4 @@
-/**
- * Writes one log line for each request that was refused in whole or in part, so that an operator sees what a client does
- * wrong.
- */
+/** Logs one line for each request that was rejected in whole or in part, so that an operator can see what a client is doing wrong. */
 
 import { shortened } from '@ottla/base'
 import type { LogFields, Logger } from '@ottla/base/logging'
@@ -10,26 +7,26 @@ import { errorName } from '@ottla/protocol'
 import { ANONYMOUS, type ClientIdentity } from '../request/client-identity.ts'
 import { LimitedLines } from './limited-lines.ts'
 
-/** A client may ask for thousands of topics. So the search ends after this many errors, or after this many parts of the reply. */
+/** A request may list thousands of topics, so the search stops after this many errors, or after this many objects of the response. */
 const REFUSALS_MAX = 100
 const PARTS_MAX = 10_000
-/** The length of a name of the client's. Kafka's names of topics are not longer. */
+/** The maximum logged length of a client-supplied name. Kafka's topic names are never longer. */
 const NAME_LENGTH_MAX = 249
-/** How deep errors are searched in a reply: topics, their partitions, and one level of fields below. */
+/** How deep a response is searched for errors: topics, their partitions, and one more level of fields. */
 const DEPTH_MAX = 4
-/** The fields that say what an error is about, in the order of preference. */
+/** The fields that identify the subject of an error, in order of preference. */
 const SUBJECT_FIELDS = ['name', 'topic', 'resourceName', 'topicId', 'key', 'groupId'] as const
 const INDEX_FIELDS = ['index', 'partitionIndex', 'partition'] as const
 const MESSAGE_FIELDS = ['errorMessage', 'message'] as const
 
 export interface Refusal {
-  /** Empty where the request as a whole was refused. */
+  /** Empty if the whole request was rejected. */
   readonly subject: string
   readonly code: number
   readonly message: string | null
 }
 
-/** Null if no topic has this id. */
+/** Returns null if no topic has this id. */
 export type TopicNameOf = (topicId: string) => string | null
 
 export class RefusalLog {
@@ -37,7 +34,7 @@ export class RefusalLog {
   readonly #topicName: TopicNameOf
 
   constructor({ topicName, ...ports }: { logger: Logger; clock: Clock; topicName?: TopicNameOf }) {
-    this.#lines = new LimitedLines(ports, 'refused requests')
+    this.#lines = new LimitedLines(ports, 'rejected requests')
     this.#topicName = topicName ?? (() => null)
   }
 
@@ -45,14 +42,18 @@ export class RefusalLog {
     const refusals = refusalsIn(reply, this.#topicName)
     if (refusals.length === 0) return
     const [{ subject, code, message }] = refusals as [Refusal]
-    const about = subject === '' ? api : `${api} of "${shortened(subject, NAME_LENGTH_MAX)}"`
+    const about = subject === '' ? api : `${api} for "${shortened(subject, NAME_LENGTH_MAX)}"`
     const others = refusals.length > 1 ? { others: refusals.length - 1 } : {}
     const why = message === null ? '' : `: ${message}`
-    this.#lines.info(`Refused ${about}: ${errorName(code)}${why}`, { ...fieldsOf(client), ...others })
+    this.#lines.info(`Rejected ${about}: ${errorName(code)}${why}`, {
+      event: 'request.rejected',
+      ...fieldsOf(client),
+      ...others,
+    })
   }
 }
 
-/** The client of a request, for a line of the log. */
+/** The log fields that identify the client of a request. */
 export function fieldsOf({ address, principal, clientId }: ClientIdentity): LogFields {
   return {
     client: address,
@@ -61,7 +62,7 @@ export function fieldsOf({ address, principal, clientId }: ClientIdentity): LogF
   }
 }
 
-/** The first errors in a reply, with what they are about. */
+/** Returns the first errors in a response, with their subjects. */
 export function refusalsIn(reply: object, topicName: TopicNameOf = () => null): Refusal[] {
   const walk: Walk = { refusals: [], parts: 0, topicName }
   collect(walk, reply as Readonly<Record<string, unknown>>, { above: '', depth: 0 })
@@ -70,9 +71,9 @@ export function refusalsIn(reply: object, topicName: TopicNameOf = () => null): 
 
 interface Walk {
   readonly refusals: Refusal[]
-  /** How many objects of the reply were looked at. */
+  /** The number of response objects visited so far. */
   parts: number
-  /** Replies to newer clients have only the ids of topics. */
+  /** Responses to newer clients contain only topic ids. */
   readonly topicName: TopicNameOf
 }
 
@@ -88,7 +89,7 @@ function collect(walk: Walk, node: Readonly<Record<string, unknown>>, at: { abov
     if (!Array.isArray(value) || value.length === 0) continue
     const below = { above: subjectOf(walk, node, at.above), depth: at.depth + 1 }
     for (const item of value) {
-      // The other elements of the array are numbers or texts, too.
+      // If this element is a primitive, so are the others.
       if (typeof item !== 'object' || item === null || ArrayBuffer.isView(item)) break
       if (walk.refusals.length >= REFUSALS_MAX || walk.parts >= PARTS_MAX) return
       collect(walk, item, below)

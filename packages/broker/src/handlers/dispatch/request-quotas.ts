@@ -1,9 +1,9 @@
 /**
- * Charges each request to its client's quotas, and tells how long the client must pause. As in Kafka, the request that breaks a
- * limit is served, and paid for afterwards.
+ * Charges each request to its client's quotas, and returns the throttle time. As in Kafka, the request that violates a quota is served, and
+ * the client is throttled afterwards.
  *
- * What a producer sends is charged when the request has arrived. Many requests of a connection may wait for the disk together, and
- * those behind the one that breaks the limit must not be among them. The rest is charged with the reply.
+ * A producer's bytes are charged when the request arrives, because many requests of a connection may wait for the disk together, and those
+ * after the one that violates the quota must not be among them. Everything else is charged with the response.
  */
 import type { AnyApi, RequestOf } from '@ottla/protocol'
 import { type ClientQuotas, type QuotaClient, userOf } from '../../quotas/client-quotas.ts'
@@ -21,11 +21,11 @@ export interface AnsweredRequest extends Omit<ArrivedRequest, 'requestBytes'> {
   readonly replyBytes: number
   /** The time that the request took on the event loop. */
   readonly busyMs: number
-  /** What is left of the pause that was known before the reply: for the sent bytes, or for changes in the cluster. */
+  /** The remainder of the throttle time that was known before the response, for sent bytes or for controller mutations. */
   readonly owedMs: number
 }
 
-/** A reply has no place for a longer pause. It is nearly 25 days. */
+/** The largest throttle time that fits into a response: nearly 25 days. */
 const PAUSE_MS_MAX = 0x7fff_ffff
 
 export class RequestQuotas {
@@ -35,7 +35,7 @@ export class RequestQuotas {
     this.#quotas = quotas
   }
 
-  /** Whether any client has a quota. Quick, because it is asked for each request. */
+  /** Whether any client has a quota. This must be fast, because it is checked for every request. */
   get areAny(): boolean {
     return this.#quotas.count > 0
   }
@@ -48,8 +48,8 @@ export class RequestQuotas {
   }
 
   /**
-   * Other brokers have no quotas, and as in Kafka, neither have requests before a login. Where nothing controls access they do
-   * not prove that they are brokers, and are known by what they ask.
+   * Other brokers are exempt from quotas, and as in Kafka, so are requests before authentication. Without access control, brokers do not
+   * prove their identity, and are recognized by their requests.
    */
   charge(client: ClientIdentity, answered: AnsweredRequest, nowMs: number): number {
     const name = answered.served.bytesQuota?.(answered.request)
@@ -59,7 +59,7 @@ export class RequestQuotas {
     const busyPauseMs = this.#quotas.charge('request_percentage', of, { amount: answered.busyMs / 10, nowMs })
     const isFetch = name === 'consumer_byte_rate'
     const bytesPauseMs = isFetch ? this.#quotas.charge(name, of, { amount: answered.replyBytes, nowMs }) : 0
-    // As in Kafka, a client never pauses for longer than a window because of its processor time.
+    // As in Kafka, the throttle time for the request time quota is capped at one window.
     const ownPauseMs = Math.max(Math.min(busyPauseMs, this.#quotas.windowMs), bytesPauseMs)
     return Math.min(Math.max(ownPauseMs, answered.owedMs), PAUSE_MS_MAX)
   }

@@ -1,9 +1,9 @@
 /**
- * The list of what this broker serves. A new API is a new file beside the others, with its import and one line here. That
- * file holds the handler and the reply to a request that failed as a whole.
+ * The list of APIs that this broker serves. To add an API, add a file next to the other handlers, and an import and one line here. The new
+ * file contains the handler, and the response to a request that failed as a whole.
  *
- * Producers, consumers and followers need the files that are imported here. The others are loaded with the first request to their API:
- * most brokers get none to most of them, and each file costs every start time and memory.
+ * The handlers that producers, consumers and followers need are imported eagerly. The others are loaded on the first request to their API,
+ * because most brokers never receive most of them, and each module costs startup time and memory.
  */
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
@@ -233,7 +233,7 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LateApi)[] {
   return served
 }
 
-/** Kafka does not serve a version that is not stable yet, unless `unstable.api.versions.enable` is set. */
+/** Kafka does not serve an unstable version unless `unstable.api.versions.enable` is set. */
 function withoutUnstable(served: ServedApi | LateApi): ServedApi | LateApi {
   const [first, last] = served.versions
   return served.api.unstableLast ? { ...served, versions: [first, last - 1] } : served

@@ -1,8 +1,8 @@
 /**
- * Fetch sessions (KIP-227). The broker remembers the partitions that a client fetches, so that the next request names only
- * what has changed, and the reply only what is new. This file holds the sessions and their epochs. It reads no records.
+ * Fetch sessions (KIP-227). The broker caches the partitions that a client fetches, so that subsequent requests and responses contain only
+ * what has changed. This file holds the sessions and their epochs. It reads no records.
  *
- * A lost session does no harm: the client gets FETCH_SESSION_ID_NOT_FOUND and begins a new one.
+ * Losing a session is harmless: the client receives FETCH_SESSION_ID_NOT_FOUND and creates a new one.
  */
 import { assert, type Random } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -11,9 +11,9 @@ import { SessionRoom } from '../../quotas/session-capacity.ts'
 import { type FetchPartition, type FetchPartitionName, SessionPartitions } from './session-partitions.ts'
 
 const INT32_MAX = 0x7fff_ffff
-/** A request with this epoch begins a session, and ends the one that it names. */
+/** A request with this epoch creates a session, and closes the session whose id it carries. */
 const INITIAL_EPOCH = 0
-/** A request with this epoch wants no session, and ends the one that it names. */
+/** A request with this epoch uses no session, and closes the session whose id it carries. */
 const FINAL_EPOCH = -1
 
 export interface FetchSessionRequest {
@@ -32,17 +32,17 @@ export type SessionStart =
       readonly kind: 'started'
       /** 0 if there is no session. */
       readonly sessionId: number
-      /** Whether the reply leaves out partitions that have not changed. */
+      /** Whether the response omits partitions that have not changed. */
       readonly incremental: boolean
       readonly partitions: SessionPartitions
     }
 
-/** Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS: a younger session is not evicted for one of the same kind. */
+/** Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS: a session younger than this is not evicted for one of the same kind. */
 const EVICTION_MS = 120_000
 
 /**
- * A follower gets a session beyond the configured slots while there are fewer sessions than this. A coordinator without a broker session
- * confirms its leadership by the order of the fetches in its followers' sessions.
+ * A follower is granted a session beyond the configured slots while there are fewer sessions than this, because a coordinator without a
+ * broker session confirms its leadership from the order of the fetches in its followers' sessions.
  */
 const FOLLOWER_SLOTS_MIN = 100
 
@@ -51,7 +51,7 @@ export interface FetchSessionsOptions {
   readonly random: Random
   /** `max.incremental.fetch.session.cache.slots` */
   readonly slotsMax: number
-  /** How many partitions the cluster has. */
+  /** Returns the number of partitions in the cluster. */
   readonly clusterPartitions: () => number
 }
 
@@ -108,7 +108,7 @@ export class FetchSessions {
       epoch: 1,
     }
     for (const partition of request.partitions) session.partitions.ask(partition)
-    assert(this.#sessions.size < Math.max(this.#options.slotsMax, FOLLOWER_SLOTS_MIN), 'There is room for a session')
+    assert(this.#sessions.size < Math.max(this.#options.slotsMax, FOLLOWER_SLOTS_MIN), 'A session slot is free')
     this.#room.change(session.partitions.count)
     this.#sessions.set(session.id, session)
     return session
@@ -148,8 +148,9 @@ export class FetchSessions {
   }
 
   /**
-   * Evicts sessions while all slots are taken, or the sessions have too many partitions: the least recently used one if it was unused for
-   * long, otherwise the least important one if the new session is more important. Returns false if there is no such session.
+   * Evicts sessions while all slots are taken or the sessions hold too many partitions. It evicts the least recently used session if that
+   * has been idle for long, and otherwise the lowest-priority session if the new one has a higher priority. Returns false if no session can
+   * be evicted.
    */
   #makeRoom(request: FetchSessionRequest): boolean {
     while (!this.#hasRoomFor(request, this.#options.slotsMax)) {
@@ -167,8 +168,8 @@ export class FetchSessions {
   }
 
   /**
-   * A follower's session evicts a consumer's session at once, and is never evicted for a consumer. Between two of the same
-   * kind the one with more partitions is more important, and a young session is not evicted.
+   * A follower's session evicts a consumer's session immediately, and is never evicted for a consumer. Between two sessions of the same
+   * kind, the one with more partitions has priority, and a young session is not evicted.
    */
   #leastImportantFor({ isFollower, partitions }: FetchSessionRequest): Session | null {
     let least: Session | null = null
@@ -202,7 +203,7 @@ function isLessImportant(a: Session, b: Session): boolean {
   return a.isFollower === b.isFollower ? a.partitions.count < b.partitions.count : b.isFollower
 }
 
-/** The epoch of the session's next request. After the largest epoch comes 1, as 0 would begin a new session. */
+/** The epoch of the session's next request. The largest epoch wraps to 1, because 0 would create a new session. */
 export function epochAfter(epoch: number): number {
   return epoch === INT32_MAX ? 1 : epoch + 1
 }

@@ -1,12 +1,12 @@
 /**
- * The partitions of one fetch session, or of one request without a session: the order in which they are served, and which of
- * them the next fetch has to read. Reads no records.
+ * The partitions of one fetch session, or of one sessionless request: the order in which they are served, and which of them the next fetch
+ * has to read. This file reads no records.
  *
- * A partition rests while its reader has everything and knows it. Fetches skip it until the partition reports a change. So
- * the cost of a fetch depends on what has changed, not on the number of partitions in the session.
+ * A partition is idle while its reader is caught up and knows the current offsets. Fetches skip an idle partition until it reports a
+ * change, so the cost of a fetch depends on what has changed, not on the number of partitions in the session.
  *
- * A resting partition, and one whose fetch waits, listens for one change. After that the next fetch reads it anyway. So the
- * session of a client that has gone costs each of its partitions one more call, and then nothing.
+ * An idle partition, like one whose fetch is waiting, listens for only one change, because the next fetch then reads it anyway. The session
+ * of a departed client therefore costs each of its partitions one more notification, and then nothing.
  */
 import { assert } from '@ottla/base'
 import type { StandingClaim } from '../../partition/leader/leader-epoch-state.ts'
@@ -15,7 +15,7 @@ import type { Partition } from '../../partition/partition.ts'
 
 /** A partition as the client last requested it. */
 export interface FetchPartition {
-  /** The zero uuid below version 13. */
+  /** The zero UUID below version 13. */
   readonly topicId: string
   /** Empty from version 13 on. */
   readonly topicName: string
@@ -24,7 +24,7 @@ export interface FetchPartition {
   readonly maxBytes: number
   readonly currentLeaderEpoch: number
   readonly lastFetchedEpoch: number
-  /** For followers: their log start, and the high watermark that they know; −1 if the request does not say. */
+  /** For followers: their log start offset, and the high watermark that they know; −1 if the request omits the value. */
   readonly logStartOffset: number
   readonly knownHighWatermark: number
   /** For followers: see `FetchPosition`. */
@@ -32,32 +32,32 @@ export interface FetchPartition {
   readonly firstOpenOffset?: number
 }
 
-/** How the client names a partition. */
+/** How the client identifies a partition. */
 export type FetchPartitionName = Pick<FetchPartition, 'topicId' | 'topicName' | 'partition'>
 
-/** The properties of the reader that decide which changes it has to see. */
+/** The properties of the reader that determine which changes it has to see. */
 export interface FetchReader {
   /** Null for a consumer. */
   readonly follower: { readonly replicaId: number; readonly brokerEpoch: number } | null
-  /** Whether a consumer may read from followers. */
+  /** Whether a consumer may fetch from followers. */
   readonly mayReadFollowers: boolean
   /** The consumer's rack; empty if it has none. */
   readonly rack: string
 }
 
-/** A fetch that waits. It is woken when one of its partitions has changed. */
+/** A waiting fetch. It is woken when one of its partitions changes. */
 interface Fetching {
   wake(): void
 }
 
 export class SessionPartition implements PartitionListener, StandingClaim {
   asked: FetchPartition
-  /** The values in the last reply. An incremental reply names the partition again only if one of them has changed. */
+  /** The values in the last response. An incremental response includes the partition again only if one of them has changed. */
   highWatermark = -1
   logStartOffset = -1
   /** The partition with the lowest number is served first. */
   turn: number
-  /** How many bytes a fetch has found here that now waits for more. */
+  /** The number of bytes that a fetch has found in this partition while it waits for more. */
   foundBytes = 0
   readonly #session: SessionPartitions
   /** The partition that the last fetch has read; null after it has reported a change. */
@@ -65,7 +65,7 @@ export class SessionPartition implements PartitionListener, StandingClaim {
   #isListening = false
   #isResting = false
   #isForgotten = false
-  /** The reader had everything at this time, when the partition last stopped resting. */
+  /** The time at which the reader was last caught up, recorded when the partition stopped being idle. */
   #caughtUpMs = Number.NEGATIVE_INFINITY
   #sentAfterMs = Number.NEGATIVE_INFINITY
 
@@ -79,7 +79,7 @@ export class SessionPartition implements PartitionListener, StandingClaim {
     return this.#session.isFollower
   }
 
-  /** While the partition rests, each fetch of the session confirms that the reader has everything. */
+  /** While the partition is idle, each fetch of the session confirms that the reader is caught up. */
   get caughtUpMs(): number {
     return this.#isResting ? this.#session.lastFetchMs : this.#caughtUpMs
   }
@@ -89,8 +89,8 @@ export class SessionPartition implements PartitionListener, StandingClaim {
   }
 
   /**
-   * A follower ignores a reply that comes after it has changed to another leader epoch. So after such a change the reply has
-   * to name everything again.
+   * A follower ignores a response that arrives after it has moved to another leader epoch, so after such a change the response must include
+   * all values again.
    */
   askAgain(asked: FetchPartition): void {
     if (asked.currentLeaderEpoch !== this.asked.currentLeaderEpoch) {
@@ -110,14 +110,14 @@ export class SessionPartition implements PartitionListener, StandingClaim {
     this.#session.makeDue(this)
   }
 
-  /** A fetch has read the partition. Null if there is no partition to listen to. */
+  /** Called when a fetch has read the partition. Pass null if there is no partition to listen to. */
   found(partition: Partition | null): void {
     this.leave()
     this.#partition = partition
   }
 
   listen(): void {
-    // The client may have removed it from the session during the read.
+    // The client may have removed the partition from the session during the read.
     if (this.#partition === null || this.#isListening || this.#isForgotten) return
     this.#isListening = true
     this.#partition.waiters.add(this)
@@ -149,26 +149,24 @@ export class SessionPartition implements PartitionListener, StandingClaim {
   }
 
   verify({ isDue }: { readonly isDue: boolean }): void {
-    assert(this.#isResting !== isDue, 'A fetch reads each partition that does not rest')
-    assert(!this.#isResting || this.#isListening, 'A partition that rests is told of changes')
+    assert(this.#isResting !== isDue, 'A partition is due if and only if it is not idle')
+    assert(!this.#isResting || this.#isListening, 'An idle partition listens for changes')
   }
 }
 
 export class SessionPartitions {
   /** The partitions of a session, by name. */
   readonly #byName = new Map<string, SessionPartition>()
-  /**
-   * The partitions of a request without a session, in its order. A request may name one twice. Null if there is a session.
-   */
+  /** The partitions of a sessionless request, in request order; the request may list one twice. Null if there is a session. */
   readonly #ofRequest: readonly SessionPartition[] | null
-  /** The partitions that do not rest; null if none rests. */
+  /** The partitions that are not idle; null if none is idle. */
   #due: Set<SessionPartition> | null = null
-  /** For a single request: the partitions that have changed since `takeMoved`. */
+  /** For a sessionless request: the partitions that have changed since the last `takeMoved`. */
   readonly #moved = new Set<SessionPartition>()
-  /** Fetches under way. Nearly always one at most, as clients wait for the reply. */
+  /** The fetches in flight. There is almost always at most one, because clients wait for the response. */
   readonly #fetching: Fetching[] = []
   #reader: FetchReader | null = null
-  /** True if no further fetch will come. */
+  /** True if no further fetch will arrive. */
   #isOver: boolean
   #lastTurn = 0
   lastFetchMs = Number.NEGATIVE_INFINITY
@@ -179,7 +177,7 @@ export class SessionPartitions {
   sentAfterMs = Number.NEGATIVE_INFINITY
   #endedMs = Number.NEGATIVE_INFINITY
 
-  /** Without an argument for a session, otherwise for a single request. */
+  /** Pass no argument for a session, or the partitions of a sessionless request. */
   constructor(request: readonly FetchPartition[] | null = null) {
     this.#ofRequest = request?.map((asked) => new SessionPartition(this, asked, 0)) ?? null
     this.#isOver = request !== null
@@ -193,7 +191,7 @@ export class SessionPartitions {
     return this.#reader !== null && this.#reader.follower !== null
   }
 
-  /** The client's request names the partition, for the first time or with new values. */
+  /** Adds a partition that the client's request lists, or updates its values. */
   ask(asked: FetchPartition): void {
     const key = keyOf(asked)
     const known = this.#byName.get(key)
@@ -216,16 +214,16 @@ export class SessionPartitions {
     this.#due?.delete(known)
   }
 
-  /** Undefined if the partition is not in the session. */
+  /** Returns undefined if the partition is not in the session. */
   get(name: FetchPartitionName): SessionPartition | undefined {
     return this.#byName.get(keyOf(name))
   }
 
-  /** A fetch begins. `end` has to follow in any case. */
+  /** Called when a fetch begins. Every call must be followed by `end`. */
   begin(fetch: Fetching, { reader, nowMs }: { reader: FetchReader; nowMs: number }): void {
     this.#fetching.push(fetch)
     if (this.#reader === null || !isSameReader(this.#reader, reader)) {
-      // Another reader may have to see something that the last one knew.
+      // A different reader may need to see changes that the previous reader already knew.
       this.#makeAllDue()
       const { follower, mayReadFollowers, rack } = reader
       this.#reader = { follower, mayReadFollowers, rack }
@@ -243,7 +241,7 @@ export class SessionPartitions {
     this.#leaveOnceOver()
   }
 
-  /** The session has ended. */
+  /** Called when the session has ended. */
   drop(): void {
     this.#isOver = true
     this.#leaveOnceOver()
@@ -265,26 +263,28 @@ export class SessionPartitions {
     return due.length > 1 ? due.sort((a, b) => a.turn - b.turn) : due
   }
 
-  /** The partition got records, so the others are served before it next time. */
+  /** Called when the partition has returned records, so that the others are served before it next time. */
   served(partition: SessionPartition): void {
     partition.turn = this.#lastTurn++
   }
 
-  /** The reader has everything and knows it: fetches skip the partition until it reports a change. */
+  /** Marks the partition as idle, because the reader is caught up. Fetches skip it until it reports a change. */
   rest(partition: SessionPartition): void {
     if (!partition.rest()) return
     this.#due ??= new Set(this.#all())
     this.#due.delete(partition)
   }
 
-  /** The partition has changed: there may be more to read. */
+  /** Called when the partition has changed, so there may be more to read. */
   moved(partition: SessionPartition): void {
     this.makeDue(partition)
     if (this.#ofRequest !== null) this.#moved.add(partition)
     for (const fetch of this.#fetching) fetch.wake()
   }
 
-  /** The partitions that have changed since the last call. Null for a session, whose `due` leaves out those that rest. */
+  /**
+   * Returns the partitions that have changed since the last call. Returns null for a session, whose `due` already omits idle partitions.
+   */
   takeMoved(): readonly SessionPartition[] | null {
     if (this.#ofRequest === null) return null
     const moved = [...this.#moved]
@@ -292,7 +292,7 @@ export class SessionPartitions {
     return moved
   }
 
-  /** Checks that no change can be missed, for tests. O(partitions). */
+  /** For tests: asserts that no change can be missed. O(partitions). */
   verify(): void {
     for (const partition of this.#all()) partition.verify({ isDue: this.#due?.has(partition) ?? true })
   }

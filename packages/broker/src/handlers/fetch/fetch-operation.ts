@@ -1,12 +1,12 @@
 /**
- * One fetch, from the first read to the reply. The operation reads its partitions in order within the byte limits
- * (partition-read.ts reads one of them). If that is too little for a reply, it waits for a change of these partitions: it is
- * woken at most once in each event-loop turn, and has one timer.
+ * One fetch, from the first read to the response. The operation reads its partitions in order, within the byte limits (partition-read.ts
+ * reads a single partition). If there is too little data for a response, it waits for these partitions to change. It is woken at most once
+ * per event loop turn, and has one timer.
  *
- * Until its reply is sent, the operation holds the leases of the records that it read. They count in the broker's budget for
- * replies. So a client that fetches and does not read its socket holds a bounded part of that budget. Memory for records from
- * files is taken from the budget before it is allocated. If there is none, the operation waits for it, but only while it holds
- * none itself: otherwise operations could wait for each other.
+ * Until its response is sent, the operation holds leases on the records that it read. These are charged to the broker's response budget, so
+ * a client that fetches but does not read its socket holds a bounded part of that budget. Memory for records from files is reserved from
+ * the budget before it is allocated. If none is free, the operation waits for memory, but only while it holds none itself; otherwise
+ * operations could deadlock.
  */
 import { assert, deferred } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
@@ -51,7 +51,7 @@ type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'replyBytes' | 'timers' 
 const GRANT_DIVISOR = 4
 /** No further oversized batch is tried after this time: each read from an unavailable object store takes `remote.fetch.max.wait.ms`. */
 const OVERSIZED_READS_MS_MAX = 250
-/** From this version on a client is told the leader's address (KIP-951). */
+/** The first version in which the response contains the leader's endpoint (KIP-951). */
 const ENDPOINTS_FROM = 16
 
 export class FetchOperation implements PartitionFetch {
@@ -59,28 +59,31 @@ export class FetchOperation implements PartitionFetch {
   readonly request: FetchRequest
   readonly throttle: SendingThrottle | null
   #results: PartitionResult[] = []
-  /** How much one round of reading may take: the client's limit, or less where the budget is nearly used up. */
+  /** The byte limit of one round of reads: the client's limit, or less if the budget is nearly exhausted. */
   #limitBytes = 0
   #readBytes = 0
-  /** Of these, the ends of mirrors. They end no wait: KafkaJS does not advance over an empty batch, and would fetch without a pause. */
+  /**
+   * The part of the bytes read that marks the end of mirrors. These bytes do not end a wait, because KafkaJS does not advance past an empty
+   * batch, and would fetch in a tight loop.
+   */
   #mirrorEndBytes = 0
-  /** The part of them that was in memory before. Only this part is counted here. */
+  /** The part of the bytes read that was already in memory. Only this part is charged to the budget here. */
   #lentBytes = 0
   #countedBytes = 0
-  /** How many bytes the operation has found that now waits for more. */
+  /** The number of bytes that the operation has found while it waits for more. */
   #foundBytes = 0
-  /** Whether some records were not read, because no memory was free. */
+  /** Whether some records were skipped because no memory was free. */
   #hasSkipped = false
-  /** Whether an object store needs longer for some records. The client asks again, and gets them from memory. */
+  /** Whether a read from the object store has not finished in time. The client fetches again, and receives those records from memory. */
   #isLate = false
-  /** How much the unfinished reads of files may bring at most. */
+  /** The maximum number of bytes that the file reads in flight may return. */
   #readingBytes = 0
   #released = false
   /** A request reports the follower's progress once, however often its partitions are read. */
   isObserved = false
   isEmpty = true
   whenFull: WhenFull
-  /** Whether a partition has changed since this round of reading began. */
+  /** Whether a partition has changed since this round of reads began. */
   #hasMoved = false
   /** Set while the operation waits. */
   #wakeUp: (() => void) | null = null
@@ -91,7 +94,7 @@ export class FetchOperation implements PartitionFetch {
     this.request = request
     const { follower } = request
     this.throttle = follower && new SendingThrottle(follower.replicaId, parts)
-    // There are few followers, and producers wait for them.
+    // Followers may exceed the budget, because they are few and producers wait for them.
     this.whenFull = follower === null ? 'skip' : 'exceed'
   }
 
@@ -99,7 +102,7 @@ export class FetchOperation implements PartitionFetch {
     return this.request.follower !== null
   }
 
-  /** Rejects with ConnectionCloseError if the connection has closed meanwhile, or closes because the broker stops. */
+  /** Rejects with ConnectionCloseError if the connection has closed in the meantime, or is closing because the broker shuts down. */
   async run(): Promise<FetchResponse> {
     const { context, session } = this.request
     session.partitions.begin(this, { reader: this.request, nowMs: this.parts.clock.monotonicMs() })
@@ -108,12 +111,12 @@ export class FetchOperation implements PartitionFetch {
     } finally {
       session.partitions.end(this, this.parts.clock.monotonicMs())
     }
-    // The connection cannot go on without this reply: the client would take the next reply for this one.
+    // The connection cannot continue without this response, because the client would mistake the next response for it.
     if (context.closed.aborted) throw new ConnectionCloseError('The connection is closing')
     return this.#respond()
   }
 
-  /** Instead of `run`: adds the partitions to the follower's last fetch, which still waits or has just been answered. */
+  /** Called instead of `run`: adds the partitions to the follower's last fetch, which is still waiting or has just completed. */
   extendLast(names: readonly FetchPartitionName[]): FetchResponse {
     const { session } = this.request
     for (const name of names) {
@@ -135,8 +138,8 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * Whether the changes since the last call may be enough for a reply. Looks only at the partitions that have changed, and keeps no
-   * records: a fetch of a thousand partitions that waits for many bytes would otherwise read all of them after each append.
+   * Whether the changes since the last call may be enough for a response. Checks only the partitions that have changed, and retains no
+   * records. Otherwise, a fetch of a thousand partitions that waits for many bytes would read all of them after each append.
    */
   async #isPromising(): Promise<boolean> {
     const moved = this.request.session.partitions.takeMoved()
@@ -156,13 +159,13 @@ export class FetchOperation implements PartitionFetch {
     return this.#foundBytes >= Math.min(this.request.minBytes, this.#limitBytes)
   }
 
-  /** Called when the reply's bytes were sent, or when the connection has closed. */
+  /** Called when the response has been sent, or when the connection has closed. */
   readonly release = (): void => {
     this.#released = true
     this.#dropResults()
   }
 
-  /** Called when a partition has changed. Several changes in one event-loop turn wake the operation once. */
+  /** Called when a partition has changed. Several changes in one event loop turn wake the operation once. */
   wake(): void {
     this.#hasMoved = true
     if (this.#wakeUp === null || this.#wakeAsked) return
@@ -179,7 +182,7 @@ export class FetchOperation implements PartitionFetch {
     closed.addEventListener('abort', this.#onClosed, { once: true })
     // A partition may have changed after it was read.
     if (this.#hasMoved) resolve()
-    // The records are read again after the wait, so an operation that waits holds none.
+    // The records are read again after the wait, so a waiting operation holds none.
     this.#dropResults()
     await promise
     this.#wakeUp = null
@@ -191,28 +194,28 @@ export class FetchOperation implements PartitionFetch {
     this.#wakeUp?.()
   }
 
-  /** Whether the reply can be sent now. */
+  /** Whether the response can be sent now. */
   #isSatisfied(): boolean {
     const recordBytes = this.#readBytes - this.#mirrorEndBytes
     if (this.#released || recordBytes >= Math.min(this.request.minBytes, this.#limitBytes)) return true
-    // A change would not bring the records that are missing.
+    // Waiting for a change would not produce the missing records.
     if (this.#hasSkipped || this.#isLate) return true
-    // As in Kafka, the error of a partition that is not here waits for the other partitions. Otherwise its client would fetch
-    // again and again without a pause.
+    // As in Kafka, the error of a partition that is not on this broker waits for the other partitions. Otherwise the client would fetch in
+    // a tight loop.
     const found = this.#results.filter(isFound)
     const isAnyAtRest = this.#results.length < this.request.session.partitions.count
     if (found.length === 0 && !isAnyAtRest) return true
     return found.some((result) => this.#isDue(result))
   }
 
-  /** Whether the reply can be sent because of this partition alone. */
+  /** Whether this partition alone is enough to send the response. */
   #isDue(result: PartitionResult): boolean {
     return isUrgent(result) || this.#hasMore(result) || this.#owesHighWatermark(result)
   }
 
   /**
-   * Whether more records are here than one read brings, as at the end of a segment, or than the reply has room for. To wait would
-   * bring none of them.
+   * Whether the partition has more records than one read returns, as at the end of a segment, or than fit into the response. Waiting would
+   * not add any of them.
    */
   #hasMore({ target, partition, response, lease }: PartitionResult): boolean {
     if (lease.bytes === 0) {
@@ -225,9 +228,9 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * Whether a follower gets a new high watermark at once instead of with the next records. This is so where consumers read
-   * from followers, because a consumer sees committed records only when its follower knows of them. Each high watermark is
-   * sent at once only the first time. Otherwise a follower that cannot reach it would fetch without a pause.
+   * Whether a follower receives a new high watermark immediately instead of with the next records. This applies where consumers fetch from
+   * followers, because a consumer sees committed records only once its follower knows that they are committed. Each high watermark triggers
+   * an immediate response only once. Otherwise, a follower that cannot reach it would fetch in a tight loop.
    */
   #owesHighWatermark({ target, response }: PartitionResult): boolean {
     if (!this.isFollower || target.asked.knownHighWatermark < 0 || !this.selectsNearestReplica) return false
@@ -238,7 +241,7 @@ export class FetchOperation implements PartitionFetch {
     return this.parts.config().selectsNearestReplica
   }
 
-  /** Reads all due partitions and answers whether the reply can be sent. If not, the partitions report their changes. */
+  /** Reads all due partitions, and returns whether the response can be sent. If not, the partitions notify the operation of changes. */
   async #readAll(): Promise<boolean> {
     const { partitions, incremental } = this.request.session
     partitions.takeMoved()
@@ -249,7 +252,7 @@ export class FetchOperation implements PartitionFetch {
     let reading: Reading[] = []
     let firstFileRead: number | null = null
     for (const target of due) {
-      // Reads of files run side by side as long as all of them fit into the limit, even if each brings its maximum.
+      // File reads run concurrently as long as they all fit into the limit, even if each returns its maximum.
       if (this.#readingBytes > 0 && this.#leftBytes <= 0) {
         await this.#finish(reading, due)
         reading = []
@@ -267,7 +270,7 @@ export class FetchOperation implements PartitionFetch {
     if (firstFileRead !== null) await this.#readOversized(firstFileRead)
     if (this.#readBytes > this.#limitBytes) this.#dropExcess()
     if (this.#hasSkipped) await this.#readSkipped()
-    // Only an incremental reply may leave out partitions, so only there can a partition be skipped.
+    // Only an incremental response may omit partitions, so only there can a partition be skipped.
     const atRest = incremental ? this.#results.filter((result) => isAtRest(this, result)) : []
     for (const { target } of atRest) partitions.rest(target)
     this.#count(this.#lentBytes)
@@ -285,14 +288,14 @@ export class FetchOperation implements PartitionFetch {
     this.#foundBytes = this.#readBytes
   }
 
-  /** How much of the limit is left if every unfinished read brings its maximum. */
+  /** How much of the limit is left if every read in flight returns its maximum. */
   get #leftBytes(): number {
     return this.#limitBytes - this.#readBytes - this.#readingBytes
   }
 
   /**
-   * Waits for the reads and keeps their results in the order of the request. If a read fails, the leases of the others are
-   * kept too, so that they are released.
+   * Waits for the reads and stores their results in request order. If a read fails, the leases of the others are stored too, so that they
+   * are released.
    */
   async #finish(reading: readonly Reading[], due: readonly SessionPartition[]): Promise<void> {
     for (const target of due) target.listen()
@@ -308,8 +311,8 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * If no memory was free for the first partition that has records, waits for this memory, and gives back the records of the others
-   * before. Otherwise a partition with large batches could come away empty every time.
+   * If no memory was free for the first partition that has records, releases the records of the other partitions and then waits for that
+   * memory. Otherwise a partition with large batches could be starved.
    */
   async #readSkipped(): Promise<void> {
     const index = this.#results.findIndex(hasRecords)
@@ -322,16 +325,16 @@ export class FetchOperation implements PartitionFetch {
     this.whenFull = 'skip'
     target.listen()
     results[index] = await reading
-    // Only now, so that a `release` during the wait leaves no gap among the results.
+    // Assigned only now, so that a `release` during the wait finds no gap in the results.
     this.#results = results
     this.#add(results[index])
     this.#hasSkipped = true
   }
 
   /**
-   * Only the first partition with records may exceed its limit, and a read of a file counts as that until it ends. If it has returned
-   * nothing, the following partitions are read again until one has records. Otherwise a damaged log or a slow object store would starve
-   * those whose batches are larger than their limit.
+   * Only the first partition with records may exceed its limit, and a file read is assumed to be that partition until the read ends. If it
+   * has returned nothing, the following partitions are read again until one has records. Otherwise a corrupt log or a slow object store
+   * would starve the partitions whose batches are larger than their limit.
    */
   async #readOversized(firstFileRead: number): Promise<void> {
     const { clock } = this.parts
@@ -385,7 +388,7 @@ export class FetchOperation implements PartitionFetch {
 
   /** Sets how many bytes of the budget this operation holds. */
   #count(bytes: number): void {
-    assert(bytes >= 0, 'A fetch holds no negative number of bytes')
+    assert(bytes >= 0, 'The number of bytes that a fetch holds is not negative')
     const more = bytes - this.#countedBytes
     this.#countedBytes = bytes
     if (more > 0) this.parts.replyBytes.add(more)
@@ -411,7 +414,7 @@ export class FetchOperation implements PartitionFetch {
     if (this.isFollower) response.isExtensible = true
     this.#hintLeaders(told, response)
     for (const { target, partition: from, response: partition, lease } of told) {
-      // −1 (unknown) after an error, or if the reader has to truncate its log first. Then the next reply tells the value again.
+      // −1 (unknown) after an error, or if the reader has to truncate its log first. The next response then includes the value again.
       target.highWatermark = partition.divergingEpoch ? -1 : partition.highWatermark
       target.logStartOffset = partition.logStartOffset ?? -1
       if (lease.bytes === 0) continue

@@ -1,4 +1,4 @@
-/** The result of a fetch for one partition, and whether the client has to see it. Reads no records. */
+/** The result of a fetch for one partition, and whether the client has to see it. This file reads no records. */
 
 import { type ErrorName, errorCode, type ResponseInputOf } from '@ottla/protocol'
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -25,18 +25,18 @@ export function isFound({ partition, response }: PartitionResult): boolean {
   return partition !== null || ELSEWHERE.has(response.errorCode)
 }
 
-/** Whether the reply should be sent at once because of this result. */
+/** Whether this result requires an immediate response. */
 export function isUrgent({ response }: PartitionResult): boolean {
   const { errorCode, divergingEpoch, preferredReadReplica } = response
   return errorCode !== 0 || divergingEpoch !== undefined || preferredReadReplica !== undefined
 }
 
-/** Also true if the records were not read for lack of memory. */
+/** Also returns true if the records were skipped for lack of memory. */
 export function hasRecords({ lease }: PartitionResult): boolean {
   return lease.bytes > 0 || lease === SKIPPED_LEASE
 }
 
-/** Whether an incremental reply has to name the partition. */
+/** Whether an incremental response has to include the partition. */
 export function hasNews(result: PartitionResult): boolean {
   const { target, response, lease } = result
   return (

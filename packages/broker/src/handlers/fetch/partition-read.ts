@@ -1,8 +1,8 @@
 /**
- * What one fetch does at one partition: finds it, checks that the reader may read here, and reads up to its limits. The
- * operation (fetch-operation.ts) decides how much may be read, and whether that is enough.
+ * The part of a fetch that handles one partition: finds the partition, checks that the reader may read it on this broker, and reads up to
+ * its limits. The operation (fetch-operation.ts) decides how much may be read, and whether that is enough.
  *
- * These functions take the operation itself, so that a fetch makes no further object for each of its partitions.
+ * These functions take the operation itself, so that a fetch allocates no additional object per partition.
  */
 
 import type { MetadataImage } from '@ottla/metadata'
@@ -24,7 +24,7 @@ import type { RequestContext } from '../request/context.ts'
 import { failedResult, isUrgent, type PartitionResponse, type PartitionResult } from './fetch-results.ts'
 import type { SendingThrottle } from './sending-throttle.ts'
 
-/** From this version on topics are named by id. */
+/** The first version that identifies topics by id. */
 const TOPIC_IDS_FROM = 13
 const STORAGE_ERROR_FROM = 6
 
@@ -37,33 +37,32 @@ export interface FetchRequest extends FetchReader {
   readonly readCommitted: boolean
 }
 
-/** What the reading of a partition needs to know of its fetch. */
+/** The parts of a fetch that a partition read needs. */
 export interface PartitionFetch {
   readonly parts: Pick<BrokerParts, 'image' | 'partitions'>
   readonly request: FetchRequest
   readonly isFollower: boolean
   /** Null for a consumer. */
   readonly throttle: SendingThrottle | null
-  /** Whether `replica.selector.class` sends consumers to the replica that is nearest to them. */
+  /** Whether `replica.selector.class` directs consumers to their nearest replica. */
   readonly selectsNearestReplica: boolean
   /** Whether the follower's progress in this fetch was already reported to the partitions. */
   readonly isObserved: boolean
-  /** Whether no earlier partition has records: the first batch is read however large it is. */
+  /** Whether no earlier partition has records, in which case the first batch is read regardless of its size. */
   readonly isEmpty: boolean
   readonly whenFull: WhenFull
 }
 
-/** A promise where the records come from a file. */
+/** A promise if the records come from a file. */
 export type Reading = PartitionResult | Promise<PartitionResult>
 
 export function readPartition(fetch: PartitionFetch, target: SessionPartition, bytesLeft: number): Reading {
-  // Until the read has ended the session does not listen to the partition: what this fetch itself changes there must not
-  // wake it.
+  // The session does not listen to the partition until the read has ended, because changes that this fetch itself causes must not wake it.
   target.found(null)
   const found = find(fetch, target.asked)
   if (typeof found === 'string') return failedResult(target, null, found, target.asked)
   const reading = (fetch.isFollower ? readForFollower : readFound)(fetch, found, target, bytesLeft)
-  // A partition held back by the quota would wake the fetch at each append for nothing. `maxWaitMs` ends that wait.
+  // A throttled partition would needlessly wake the fetch on each append. `maxWaitMs` ends that wait instead.
   if (fetch.throttle?.hasHeldBack(found) !== true) target.found(found)
   return reading
 }
@@ -100,30 +99,31 @@ function readFound(fetch: PartitionFetch, found: Partition, target: SessionParti
   return readRecords(fetch, found, target, bytesLeft)
 }
 
-/** The answer to a reader that gets no records here, or none from this offset. Null if it may read. */
+/** Returns the result for a reader that may not read from this replica, or from this offset. Returns null if it may read. */
 function answerWithoutRead(fetch: PartitionFetch, found: Partition, target: SessionPartition): PartitionResult | null {
   const { asked } = target
   const refusal = check(fetch, found, asked)
   if (refusal) return failedResult(target, found, refusal, asked)
   const nearer = preferredReplica(fetch, found, asked)
   if (nearer !== null) return redirected(fetch, nearer, target, found)
-  // There may be a new leader already. Only that one knows what comes after the records that are committed here.
+  // There may already be a new leader. Only that leader knows what follows the records that are committed here.
   const mayHaveNewLeader = !fetch.isFollower && found.leaderRole?.mayHaveNewLeader === true
   if (mayHaveNewLeader && !isServedWithoutSession(found, asked))
     return failedResult(target, found, 'NOT_LEADER_OR_FOLLOWER', asked)
   const diverging = divergence(found, asked)
   if (diverging && found.isLeader) return resultOf(fetch, target, found, EMPTY_LEASE, { divergingEpoch: diverging })
-  // A follower that has copied a compacted log does not know epochs without records. It has everything that the consumer has read.
+  // A follower that has replicated a compacted log does not know epochs without records. It still has everything that the consumer has
+  // read.
   const lacksRead = diverging !== null && diverging.endOffset < asked.fetchOffset
   if (lacksRead || isOutOfRange(found, asked)) return failedResult(target, found, rangeError(found), asked)
-  // A follower copies only what its leader has in files.
+  // A follower replicates only its leader's local log.
   const isMoved = fetch.isFollower && asked.fetchOffset < found.log.logStartOffset
   return isMoved ? failedResult(target, found, 'OFFSET_MOVED_TO_TIERED_STORAGE', asked) : null
 }
 
 /**
- * A follower has synced everything below its fetch offset. The leader learns it here, before the read, and may move the high
- * watermark. It learns it once for each request, however often the partition is read.
+ * A follower has fsynced everything below its fetch offset. This reports that offset to the leader before the read, which may advance the
+ * high watermark. It is reported once per request, however often the partition is read.
  */
 function confirmSynced(fetch: PartitionFetch, found: Partition, target: SessionPartition): void {
   const { follower } = fetch.request
@@ -135,8 +135,8 @@ function confirmSynced(fetch: PartitionFetch, found: Partition, target: SessionP
 }
 
 /**
- * The follower's last fetch waits, and now takes in a partition that the follower has synced. The leader learns it here, so that
- * producers need not wait for the next fetch.
+ * Adds a partition that the follower has fsynced to its waiting fetch. The offset is reported to the leader here, so that producers need
+ * not wait for the next fetch.
  */
 export function extendFetch(fetch: PartitionFetch, target: SessionPartition): void {
   const found = find(fetch, target.asked)
@@ -150,7 +150,7 @@ function readRecords(fetch: PartitionFetch, found: Partition, target: SessionPar
   const wantedBytes = Math.min(asked.maxBytes, bytesLeft)
   const grant = (isReadable ? fetch.throttle?.grant(found, wantedBytes) : undefined) ?? wantedBytes
   const minOneBatch = fetch.isEmpty
-  // Where the quota has room for less than a batch, a whole batch is read. The quota counts it afterwards.
+  // If the quota allows less than a batch, a whole batch is still read, and charged to the quota afterwards.
   const isCut = grant < wantedBytes
   const nothingToRead = !isReadable || (grant <= 0 && (isCut || !minOneBatch))
   if (nothingToRead) return resultOf(fetch, target, found, EMPTY_LEASE)
@@ -170,9 +170,9 @@ function readLog(fetch: PartitionFetch, target: SessionPartition, partition: Par
 }
 
 /**
- * Checks the partition again after a read of a file, which takes time. Another leader may have been elected meanwhile and the
- * log truncated. Then the records read may be the new leader's, which do not continue the reader's records (KAFKA-18723). Or
- * DeleteRecords was answered, and nobody gets the deleted records after that.
+ * Checks the partition again after a file read, which takes time. Another leader may have been elected and the log truncated in the
+ * meantime; the records read may then be the new leader's, which do not continue the reader's records (KAFKA-18723). Or DeleteRecords may
+ * have completed, after which the deleted records must not be returned.
  */
 function checkedAgain(
   fetch: PartitionFetch,
@@ -191,18 +191,18 @@ function refusalNow(fetch: PartitionFetch, partition: Partition, asked: FetchPar
 }
 
 /**
- * Only the leader knows which records there are. A follower may lag, and its consumer may take it for the leader: a leader whose session has
- * expired names it as such (partitions/topic-partitions.ts). So the consumer is sent back to the leader. In Kafka it is told
- * OFFSET_OUT_OF_RANGE.
+ * Only the leader knows which offsets exist. A follower may be lagging, and its consumer may mistake it for the leader, because a leader
+ * whose session has expired advertises it as the leader (partitions/topic-partitions.ts). The consumer is therefore sent back to the
+ * leader. Kafka returns OFFSET_OUT_OF_RANGE instead.
  */
 function rangeError({ isLeader }: Partition): ErrorName {
   return isLeader ? 'OFFSET_OUT_OF_RANGE' : 'NOT_LEADER_OR_FOLLOWER'
 }
 
 /**
- * Skips batches that compaction has emptied. KafkaJS continues after the last record it got, so a reply with empty batches
- * alone would stop it at this offset for ever. The batches that follow are read instead. If there are none, the empty
- * batches are sent: other consumers need them to reach the end of the log.
+ * Skips batches that compaction has emptied, and reads the following batches instead. KafkaJS resumes after the last record that it
+ * received, so a response with only empty batches would stall it at this offset indefinitely. If no batches follow, the empty batches are
+ * sent, because other consumers need them to reach the end of the log.
  */
 function passEmptied(
   fetch: PartitionFetch,
@@ -219,7 +219,7 @@ function passEmptied(
   return readLog(fetch, target, partition, { ...read, offset })
 }
 
-/** Names the aborted transactions among the records, for consumers that leave out their records. */
+/** Lists the aborted transactions among the records, so that read_committed consumers can skip their records. */
 function withAborted(
   fetch: PartitionFetch,
   target: SessionPartition,
@@ -244,7 +244,7 @@ function withAborted(
   }
 }
 
-/** As `checkedAgain`: the index of aborted transactions was read from a file. */
+/** Checks again, like `checkedAgain`, because the aborted transaction index was read from a file. */
 function withAbortedOf(
   fetch: PartitionFetch,
   target: SessionPartition,
@@ -294,7 +294,7 @@ function check(fetch: PartitionFetch, partition: Partition, asked: FetchPartitio
   const mayRead = partition.isLeader || (!fetch.isFollower && fetch.request.mayReadFollowers)
   if (!mayRead || isNoFollower(fetch, partition)) return 'NOT_LEADER_OR_FOLLOWER'
   if (partition.isOffline) return storageError(fetch)
-  // This replica was elected while it truncates its log. Its epochs and offsets are not valid until that is done.
+  // This replica was elected while truncating its log. Its epochs and offsets are not valid until the truncation has finished.
   if (!partition.log.isUsable || partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const { follower } = fetch.request
   if (follower === null) return awaitsComparison(partition, asked) ? 'NOT_LEADER_OR_FOLLOWER' : null
@@ -358,13 +358,13 @@ function resultOf(
 }
 
 /**
- * Whether the next fetches of the session can skip the partition until it reports a change: its reader has everything, and
- * neither time nor another broker can change the answer.
+ * Whether the session's next fetches can skip the partition until it reports a change: its reader is caught up, and neither time nor
+ * another broker can change the result.
  */
 export function isAtRest(fetch: PartitionFetch, result: PartitionResult): boolean {
   const { partition, target } = result
   if (partition === null || isUrgent(result)) return false
-  // The values of now: the partition may have changed since it was read.
+  // Use the current values, because the partition may have changed since it was read.
   const { highWatermark, logStartOffset, logEndOffset } = partition
   if (highWatermark !== target.highWatermark || logStartOffset !== target.logStartOffset) return false
   const { follower } = fetch.request
@@ -372,7 +372,7 @@ export function isAtRest(fetch: PartitionFetch, result: PartitionResult): boolea
   return target.asked.fetchOffset === logEndOffset && partition.leaderRole?.isDoneWith(follower.replicaId) === true
 }
 
-/** Whether the consumer will be sent to a nearer replica once that one is online and has caught up. */
+/** Whether the consumer will be redirected to a nearer replica once that replica is online and has caught up. */
 function mayBeRedirected(fetch: PartitionFetch, { image: { leader }, isLeader }: Partition): boolean {
   return isLeader && mayChooseReplica(fetch) && fetch.parts.image().brokers.get(leader)?.rack !== fetch.request.rack
 }
@@ -392,7 +392,7 @@ function readerOf({ isFollower, request }: PartitionFetch): Reader {
   return request.readCommitted ? 'committed consumer' : 'consumer'
 }
 
-/** The offset after the batches if none of them has a record. Null if one has, or if there are no batches. */
+/** Returns the offset after the batches if they are all empty. Returns null if one contains a record, or if there are no batches. */
 function endOfEmptied({ parts }: ReadLease): number | null {
   for (const part of parts) {
     for (let at = 0; at < part.length; at = nextBatchAt(part, at)) if (batchRecordCount(part, at) > 0) return null
@@ -401,8 +401,8 @@ function endOfEmptied({ parts }: ReadLease): number | null {
 }
 
 /**
- * Whether a leader whose session has expired may answer this consumer: the next record is committed here and continues what
- * the consumer has read. At the high watermark the consumer may wait as long as all in-sync followers still fetch.
+ * Whether a leader whose session has expired may serve this consumer: the next record is committed here and continues what the consumer has
+ * read. At the high watermark, the consumer may wait as long as all in-sync followers still fetch.
  */
 function isServedWithoutSession(partition: Partition, asked: FetchPartition): boolean {
   const { highWatermark, leaderRole } = partition
@@ -419,9 +419,8 @@ interface RackClient {
 }
 
 /**
- * Which replica a consumer should read from (KIP-392), as Kafka's RackAwareReplicaSelector chooses: one of the consumer's
- * own rack, if the leader is not in it.
- * Null if the consumer should stay with this broker.
+ * Selects a consumer's preferred read replica (KIP-392), as Kafka's RackAwareReplicaSelector does: a replica in the consumer's rack, if the
+ * leader is in another rack. Returns null if the consumer should stay with this broker.
  */
 function nearerReplica(
   partition: Pick<Partition, 'image' | 'leaderRole'>,
@@ -444,7 +443,7 @@ function endOfEpoch(partition: Partition, epoch: number): { epoch: number; endOf
   return partition.log.leaderEpochs.endOffsetFor(epoch, partition.logEndOffset)
 }
 
-/** If the reader's history differs from the log, the last epoch and offset that they share (KIP-320). */
+/** If the reader's history diverges from the log, returns the last epoch and offset that they share (KIP-320). */
 function divergence(partition: Partition, asked: FetchPartition): { epoch: number; endOffset: number } | null {
   if (asked.lastFetchedEpoch < 0) return null
   const end = endOfEpoch(partition, asked.lastFetchedEpoch)

@@ -1,6 +1,6 @@
 /**
- * Limits one follower's fetch by the leader's replication quota (KIP-73). While the quota is used up, throttled partitions
- * bring no records, unless the follower is in sync there. Consumers' fetches have no such limit.
+ * Applies the leader's replication quota (KIP-73) to one follower fetch. While the quota is exhausted, throttled partitions return no
+ * records, unless the follower is in their ISR. Consumer fetches are not subject to this quota.
  */
 import type { Partition } from '../../partition/partition.ts'
 import { isSendingThrottled } from '../../partition/throttle/throttled-replicas.ts'
@@ -13,7 +13,7 @@ export class SendingThrottle {
   readonly #parts: Parts
   /** Bytes that were granted since `begin`. */
   #grantedBytes = 0
-  /** Partitions that got no bytes; null if there are none. */
+  /** The partitions that were granted no bytes; null if there are none. */
   #heldBack: Set<Partition> | null = null
 
   constructor(followerId: number, parts: Parts) {
@@ -21,7 +21,7 @@ export class SendingThrottle {
     this.#parts = parts
   }
 
-  /** The fetch reads its partitions, for the first time or again. */
+  /** Called each time the fetch starts reading its partitions. */
   begin(): void {
     this.#grantedBytes = 0
     this.#heldBack = null

@@ -1,4 +1,4 @@
-/** Tells clients that came to the wrong broker who leads the partition, and at which address (KIP-951). */
+/** Returns the current leader of a partition, and its endpoint, to clients that contacted the wrong broker (KIP-951). */
 import { endpointOf, type MetadataImage, partitionOf, type Uuid } from '@ottla/metadata'
 
 export interface NodeEndpoint {
@@ -13,7 +13,7 @@ interface CurrentLeader {
   leaderEpoch: number
 }
 
-/** The leaders for one reply, from one image. */
+/** The leader hints for one response, taken from one image. */
 export class LeaderHints {
   readonly #image: MetadataImage
   readonly #listener: string

@@ -1,6 +1,6 @@
 /**
- * The partitions of OffsetCommit and OffsetDelete. Some are refused here, and the others are passed to the group's
- * coordinator. The reply has all of them, in the order of the request.
+ * The partitions of OffsetCommit and OffsetDelete. Some are rejected here, and the others are passed to the group coordinator. The response
+ * contains all of them, in request order.
  */
 
 import type { MetadataImage, TopicImage, Uuid } from '@ottla/metadata'
@@ -20,11 +20,11 @@ export interface CheckedTopic<Topic extends AskedTopic> {
   readonly name: string
   /** Undefined if there is no such topic. */
   readonly topicId: Uuid | undefined
-  /** One entry for each partition of the request; null if it is passed on. */
+  /** One entry per partition of the request; null if the partition is passed to the coordinator. */
   readonly errors: readonly (ErrorName | null)[]
 }
 
-/** With `byId` the request names topics by id. Kafka checks in this order: id, authorization, existence. */
+/** With `byId`, the request identifies topics by id. Kafka checks in this order: id, authorization, existence. */
 export function checkTopics<Topic extends AskedTopic>(
   { image, context, byId }: { image: MetadataImage; context: RequestContext; byId: boolean },
   topics: readonly Topic[],
@@ -51,8 +51,8 @@ function partitionError(topic: TopicImage | undefined, index: number): ErrorName
 }
 
 /**
- * The partitions to pass on, with the names and ids of their topics. The id keeps the offsets of a deleted topic apart from
- * a later topic of the same name. Topics without such partitions are left out.
+ * The partitions to pass to the coordinator, with the names and ids of their topics. The id distinguishes the offsets of a deleted topic
+ * from those of a later topic with the same name. Topics without such partitions are omitted.
  */
 export function permitted<Topic extends AskedTopic>(
   checked: readonly CheckedTopic<Topic>[],
@@ -64,8 +64,8 @@ export function permitted<Topic extends AskedTopic>(
 }
 
 /**
- * Merges the coordinator's error codes into the reply. `codes` has one entry for each partition that was passed on, in the
- * same order. Topics without partitions in the request are left out.
+ * Merges the coordinator's error codes into the response. `codes` has one entry for each partition that was passed to the coordinator, in
+ * the same order. Topics without partitions in the request are omitted.
  */
 export function merged<Topic extends AskedTopic>(checked: readonly CheckedTopic<Topic>[], codes: Iterable<number>) {
   const rest = Iterator.from(codes)
@@ -82,7 +82,7 @@ export function merged<Topic extends AskedTopic>(checked: readonly CheckedTopic<
 
 const UNANSWERED = errorCode('UNKNOWN_SERVER_ERROR')
 
-/** The reply to a commit that failed as a whole. */
+/** The response to a commit that failed as a whole. */
 export function failedCommit({ topics }: { readonly topics: readonly AskedTopic[] }, { code }: Failure) {
   return {
     topics: topics.map(({ name, topicId, partitions }) => ({

@@ -1,4 +1,4 @@
-/** The errors for a partition that is not on this broker, whose disk fails, or whose records are damaged. */
+/** The errors for a partition that is not on this broker, whose disk has failed, or whose records are corrupt. */
 import { DiskError } from '@ottla/base/disk'
 import type { TopicImage } from '@ottla/metadata'
 import type { ErrorName } from '@ottla/protocol'
@@ -8,8 +8,8 @@ import type { Partition } from '../../partition/partition.ts'
 import type { Partitions } from '../../partition/partitions.ts'
 
 /**
- * The partition if its log is open, even if it has failed since. If another broker holds it, or it is still being opened,
- * the client gets NOT_LEADER_OR_FOLLOWER and looks for the leader again.
+ * Returns the partition if its log is open, even if the log has since failed. If another broker hosts the partition, or it is still being
+ * opened, the client receives NOT_LEADER_OR_FOLLOWER and refreshes its metadata.
  */
 export function findPartition(
   partitions: Pick<Partitions, 'find' | 'isOffline'>,
@@ -22,13 +22,10 @@ export function findPartition(
   return topic.partitions[index] === undefined ? 'UNKNOWN_TOPIC_OR_PARTITION' : 'NOT_LEADER_OR_FOLLOWER'
 }
 
-/**
- * Kafka's error for a failed read, which is also logged. Rethrows errors that neither the disk nor damaged records have
- * caused.
- */
+/** Logs a failed read, and returns Kafka's error for it. Rethrows errors that were not caused by the disk or by corrupt records. */
 export function readError(partition: Partition, error: unknown): ErrorName {
   if (error instanceof LogOfflineError) return 'KAFKA_STORAGE_ERROR'
-  // Clients try again.
+  // Clients retry on this error.
   if (error instanceof RemoteLogError) return 'REPLICA_NOT_AVAILABLE'
   if (error instanceof DiskError) {
     partition.reads.failed(error)

@@ -1,6 +1,5 @@
 /**
- * Partitions in the replies of Metadata and DescribeTopicPartitions: leader and offline replicas, as seen from the client's
- * listener.
+ * The partitions in Metadata and DescribeTopicPartitions responses: their leader and offline replicas, as seen from the client's listener.
  */
 import {
   aliveBrokers,
@@ -14,11 +13,11 @@ import {
 import type { Partitions } from '../../partition/partitions.ts'
 
 /**
- * A partition as this broker knows it. The image may still name this broker as the leader although its log is offline, or
- * its session has expired and another replica may lead. Then another leader is shown, or none.
+ * A partition as this broker sees it. The image may still list this broker as the leader although its log is offline, or its session has
+ * expired and another replica may lead. In that case another leader is reported, or none.
  */
 export interface SeenPartition extends PartitionImage {
-  /** This broker's id if its log of the partition is offline. */
+  /** This broker's id if its replica of the partition is offline. */
   readonly offlineReplica?: number
 }
 
@@ -37,8 +36,8 @@ export function seenHere(
 }
 
 /**
- * The replica that the controller elects first when this broker's session has expired. It leads by now, or knows the leader.
- * If the reply named no leader, some clients, such as kafkajs, would ask this broker again until they give up.
+ * The replica that the controller elects first when this broker's session has expired. That replica is the leader by now, or knows the
+ * leader. If the response had no leader, some clients, such as kafkajs, would retry against this broker until their retries are exhausted.
  */
 function successor({ replicas, isr }: PartitionImage, brokerId: number): number {
   return replicas.find((id) => id !== brokerId && isr.includes(id)) ?? NO_LEADER
@@ -63,8 +62,8 @@ export function isOnline(image: MetadataImage, brokerId: number, listener: strin
 }
 
 /**
- * The broker that clients see as the controller. Every broker accepts the controller's requests, so this is the current
- * broker, unless it is fenced. Clients look for its id among the listed brokers, and some fail if it is missing.
+ * The broker that is reported to clients as the controller. Every broker accepts controller requests, so this is the current broker, unless
+ * it is fenced. Clients look up the id among the listed brokers, and some fail if it is missing.
  */
 export function controllerFor(image: MetadataImage, brokerId: number, listener: string): number {
   if (isOnline(image, brokerId, listener)) return brokerId

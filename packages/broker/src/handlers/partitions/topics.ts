@@ -1,10 +1,10 @@
-/** Finds topics by the name or id in a request. Everything behind the handlers uses ids. */
+/** Resolves topics by the name or id in a request. All layers below the handlers use ids. */
 
 import type { MetadataImage, TopicImage } from '@ottla/metadata'
 import type { ErrorName } from '@ottla/protocol'
 import type { RequestContext } from '../request/context.ts'
 
-/** The topic, or an error if it does not exist. `byId`: the request names topics by id. */
+/** Returns the topic, or an error if it does not exist. With `byId`, the request identifies topics by id. */
 export function resolveTopic(
   image: MetadataImage,
   topic: { readonly name: string; readonly topicId: string },
@@ -15,8 +15,8 @@ export function resolveTopic(
 }
 
 /**
- * The error for a topic that does not exist. A client without access to the name gets TOPIC_AUTHORIZATION_FAILED, so that it
- * cannot find out which topics exist.
+ * The error for a topic that does not exist. A client that is not authorized for the name receives TOPIC_AUTHORIZATION_FAILED, so that it
+ * cannot discover which topics exist.
  */
 export function missingTopic(
   context: RequestContext,

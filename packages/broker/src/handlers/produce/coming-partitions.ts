@@ -1,10 +1,11 @@
 /**
- * Partitions that are about to be usable here. Another broker may tell a client of a new topic before this broker's image
- * names the topic, or before its log is open. The first batches then wait a moment: an error costs a producer with
- * `acks=0` its records, and every other client a round trip and a back-off. Owns how much may wait, and how long.
+ * Delays batches for partitions that are about to become usable on this broker. Another broker may advertise a new topic to a client before
+ * the topic is in this broker's image, or before its log is open. The first batches then wait briefly, because an error costs a producer
+ * with `acks=0` its records, and every other client a round trip and a backoff. This file bounds how much may wait, and for how long.
  *
- * Batches also wait for a new leader that compares its log with the object store. Otherwise it would reject a producer's first batch in
- * flight and accept the next one, which then overtakes it, or gets a sequence error that is fatal for librdkafka before 2.3.
+ * Batches also wait for a new leader that is comparing its log with the object store. Otherwise the leader would reject a producer's first
+ * batch in flight and accept the next one, which would then overtake it, or fail with a sequence error that is fatal for librdkafka before
+ * 2.3.
  */
 import { deferred } from '@ottla/base'
 import type { MetadataImage, TopicImage } from '@ottla/metadata'
@@ -13,27 +14,27 @@ import type { BrokerParts } from '../request/broker-parts.ts'
 
 type Parts = Pick<BrokerParts, 'brokerId' | 'image' | 'newestImage' | 'partitions' | 'clock' | 'timers'>
 
-/** A partition as the client names it. */
+/** A partition as the client identifies it. */
 export interface AskedPartition {
   readonly name: string
   readonly topicId: string
-  /** Whether the client names topics by id. */
+  /** Whether the client identifies topics by id. */
   readonly byId: boolean
   readonly index: number
 }
 
 const WAIT_MS_MAX = 1000
 const LOOK_AGAIN_MS = 5
-/** Limit for the waiting batches of the whole broker. Further batches are refused at once. */
+/** The broker-wide limit on the size of waiting batches. Further batches are rejected immediately. */
 const WAITING_BYTES_MAX = 33_554_432
 
 export class ComingPartitions {
   readonly #parts: Parts
   #waitingBytes = 0
-  /** The current query of the store, and the next one, which all later calls share. */
+  /** The metadata store query in flight, and the next one, which all later calls share. */
   #look: Promise<unknown> | null = null
   #nextLook: Promise<unknown> | null = null
-  /** The time until the image is looked at again. All batches share it: a new topic may have many partitions. */
+  /** The delay until the image is checked again. All batches share it, because a new topic may have many partitions. */
   #pause: Promise<void> | null = null
 
   constructor(parts: Parts) {
@@ -41,8 +42,8 @@ export class ComingPartitions {
   }
 
   /**
-   * For a batch of `bytes` that has not found a usable partition. Resolves when the partition is on this broker or is known not to come,
-   * and after a second at the latest, unless it `isComparing`. Null if the batch should not wait.
+   * Waits on behalf of a batch of `bytes` whose partition is not usable. Resolves when the partition is on this broker or is known not to
+   * be coming, and after at most a second unless it `isComparing`. Returns null if the batch should not wait.
    */
   arrivalOf(asked: AskedPartition, bytes: number): Promise<void> | null {
     if (this.#waitingBytes + bytes > WAITING_BYTES_MAX) return null
@@ -91,7 +92,7 @@ export class ComingPartitions {
     return topic !== null && this.#parts.partitions.find(topic.id, asked.index)?.isComparing === true
   }
 
-  /** The image with everything that was committed before the call. Concurrent calls share a query of the store. */
+  /** Waits for an image that contains everything committed before the call. Concurrent calls share one metadata store query. */
   #newestImage(): Promise<unknown> {
     if (this.#look === null) return this.#startLook()
     this.#nextLook ??= this.#look.then(() => this.#startLook())
@@ -109,7 +110,7 @@ export class ComingPartitions {
   }
 }
 
-/** Only another broker can have told a client about a topic that this broker does not know yet. */
+/** Only another broker can have advertised a topic that this broker does not know yet. */
 function hasOthers({ brokers }: MetadataImage): boolean {
   return brokers.size > 1
 }

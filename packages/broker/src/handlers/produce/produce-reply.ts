@@ -1,6 +1,6 @@
 /**
- * The reply to a Produce request, with a row for each partition. A batch that was appended gets its row at once; if it fails later,
- * before it is as safe as `acks` asks for, the row gets the error.
+ * The Produce response, with one entry per partition. An appended batch receives its entry immediately; if the batch fails before it is as
+ * durable as `acks` requires, the error is written into that entry.
  */
 
 import { type ErrorName, errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'
@@ -16,19 +16,19 @@ import type { Draft, RequestContext } from '../request/context.ts'
 export type ProduceReply = Draft<ResponseInputOf<typeof Produce>>
 export type Row = Draft<ProduceReply['responses'][number]['partitionResponses'][number]>
 
-/** A batch that was appended, and is not yet as safe as its producer asks for. */
+/** An appended batch that is not yet as durable as its producer requires. */
 export interface UnsafeBatch {
   readonly partition: Partition
   readonly row: Row
   readonly whenSafe: Promise<void>
 }
 
-/** From these versions on a reply names the current leader, and a request names topics by id. */
+/** The first versions in which the response contains the current leader, and in which the request identifies topics by id. */
 const HINTS_FROM = 10
 export const TOPIC_IDS_FROM = 13
 const NOT_LEADER = errorCode('NOT_LEADER_OR_FOLLOWER')
 
-/** Errors for which Kafka sends no log start offset. It sends one with all other errors of an append. */
+/** Errors for which Kafka sends no log start offset. It sends one with all other append errors. */
 const TELLS_NO_LOG_START: ReadonlySet<ErrorName> = new Set([
   ...(['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR', 'CORRUPT_MESSAGE'] as const),
   ...(['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'] as const),
@@ -57,8 +57,8 @@ export function rowOf(partition: Partition, result: AppendResult): Row {
 }
 
 /**
- * The reply when all batches are safe. A batch that fails late, by a timeout or a disk error, is an error of its partition only.
- * `onFailed` is called once if there is such a batch.
+ * Resolves with the response when all batches are durable. A batch that fails after the append, because of a timeout or a disk error, fails
+ * only its own partition. `onFailed` is called once if there is such a batch.
  */
 export function replyWhenSafe(
   batches: readonly UnsafeBatch[],
@@ -80,14 +80,14 @@ function noteFailure({ row, whenSafe, partition }: UnsafeBatch): Promise<void> {
   })
 }
 
-/** A producer that waits for followers of a deposed leader gets NOT_LEADER_OR_FOLLOWER, so that it looks for the new leader. */
+/** A producer that waits for the followers of a deposed leader receives NOT_LEADER_OR_FOLLOWER, so that it looks up the new leader. */
 function lateError(partition: Partition, error: unknown): ErrorName {
   if (!(error instanceof ProtocolError)) return 'KAFKA_STORAGE_ERROR'
   const isAbandoned = partition.leaderRole?.isAbandoned === true
   return error.error === 'REQUEST_TIMED_OUT' && isAbandoned ? 'NOT_LEADER_OR_FOLLOWER' : error.error
 }
 
-/** With acks=0 there is no reply. The connection is closed if a batch has failed. */
+/** With acks=0 there is no response. The connection is closed if a batch has failed. */
 export function closedOnError({ responses }: ProduceReply): null {
   for (const { partitionResponses } of responses) {
     const bad = partitionResponses.find(({ errorCode }) => errorCode !== 0)
@@ -96,9 +96,7 @@ export function closedOnError({ responses }: ProduceReply): null {
   return null
 }
 
-/**
- * From version 10 on, a producer that came to the wrong broker gets the current leader (KIP-951), if this broker knows it.
- */
+/** From version 10, a producer that contacted the wrong broker receives the current leader (KIP-951), if this broker knows it. */
 export function hintLeaders(
   { image: imageNow, partitions }: Pick<BrokerParts, 'image' | 'partitions'>,
   context: RequestContext,

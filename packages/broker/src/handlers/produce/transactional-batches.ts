@@ -1,6 +1,6 @@
 /**
- * The batches of one Produce request that may begin a transaction at their partition. They are appended once the transaction's
- * coordinator has agreed; all other batches are appended at once.
+ * The batches of a Produce request that may begin a transaction in their partition. They are appended once the transaction coordinator has
+ * confirmed the partition; all other batches are appended immediately.
  */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import {
@@ -18,7 +18,7 @@ import type {
 import type { TransactionGuard } from '../../partition/leader/transaction-guards.ts'
 import type { Partition } from '../../partition/partition.ts'
 
-/** From these versions on a producer knows TRANSACTION_ABORTABLE, and leaves it to leaders to add partitions. */
+/** The first versions in which a producer supports TRANSACTION_ABORTABLE, and in which it relies on leaders to add partitions. */
 const ABORTABLE_FROM = 11
 const BY_LEADER_FROM = 12
 
@@ -32,11 +32,11 @@ export interface ProducedBatch {
 export interface AskingBatch {
   /** A copy, which belongs to the caller. */
   readonly kept: ProducedBatch
-  /** The guard with which the batch can be appended, or why it cannot be. */
+  /** Resolves with the guard that admits the batch, or with the error that rejects it. */
   readonly agreement: Promise<TransactionGuard | 'none needed' | { readonly error: ErrorName }>
 }
 
-/** Whether the coordinator has to be asked before the batch is appended. */
+/** Whether the coordinator must confirm the partition before the batch is appended. */
 export function mayBeginTransaction(partition: Partition, { buffer, at }: ProducedBatch): boolean {
   const producerId = batchProducerId(buffer, at)
   if (producerId < 0 || !isTransactional(batchAttributes(buffer, at))) return false
@@ -49,7 +49,7 @@ export interface FirstBatch {
   readonly apiVersion: number
 }
 
-/** The guard with which the batch can be appended now; null where the coordinator has to be asked. */
+/** Returns the guard that admits the batch now, or null if a request to the coordinator is needed. */
 export function guardAtOnce(
   transactions: LeaderTransactions,
   partition: Partition,
@@ -58,13 +58,13 @@ export function guardAtOnce(
   try {
     return transactions.enlistAtOnce(partition, writeOf(first))
   } catch (error) {
-    // `askForTransaction` meets the same error, and tells it.
+    // `askForTransaction` runs into the same error, and reports it.
     if (error instanceof ProtocolError) return null
     throw error
   }
 }
 
-/** Takes the guard and asks at once: an end of the transaction that comes from now on is noticed. */
+/** Acquires the guard and queries the coordinator immediately, so that any later end of the transaction is detected. */
 export function askForTransaction(
   transactions: LeaderTransactions,
   partition: Partition,
@@ -77,7 +77,7 @@ export function askForTransaction(
     if (error instanceof ProtocolError) return { error: forProducer(error.error, apiVersion) }
     throw error
   })
-  // The request's memory is the connection's again as soon as the handler has returned.
+  // The connection reuses the request buffer as soon as the handler has returned.
   const copy = Buffer.from(buffer.subarray(at, end))
   return { kept: { buffer: copy, at: 0, end: copy.length }, agreement }
 }
@@ -97,7 +97,7 @@ function protocolOf(apiVersion: number): ClientProtocol {
   return apiVersion >= ABORTABLE_FROM ? 'added, abortable' : 'added'
 }
 
-/** Producers retry NOT_ENOUGH_REPLICAS, and know nothing of coordinators where they write. */
+/** Producers retry NOT_ENOUGH_REPLICAS, and do not expect coordinator errors from Produce. */
 function forProducer(error: ErrorName, apiVersion: number): ErrorName {
   switch (error) {
     case 'CONCURRENT_TRANSACTIONS':
@@ -112,12 +112,12 @@ function forProducer(error: ErrorName, apiVersion: number): ErrorName {
   }
 }
 
-/** Whether the transactional batches of a request come from several producers, which Kafka refuses. */
+/** Detects whether the transactional batches of a request come from several producers, which Kafka rejects. */
 export class RequestProducer {
   #producerId = -1
   #epoch = -1
 
-  /** False: an earlier batch came from another producer. */
+  /** Returns false if an earlier batch came from another producer. */
   isSame(buffer: Buffer, at: number): boolean {
     const [producerId, epoch] = [batchProducerId(buffer, at), batchProducerEpoch(buffer, at)]
     if (this.#producerId < 0) {

@@ -1,6 +1,6 @@
 /**
- * What the APIs of ACLs (29 to 31) share: who may use them, and entries and filters in Kafka's codes. Without an authorizer
- * they answer SECURITY_DISABLED, as in Kafka: tools that look after ACLs in passing, as MirrorMaker does, continue then.
+ * Shared by the ACL APIs (29 to 31): their authorization, and the conversion of ACLs and filters to and from Kafka's codes. As in Kafka,
+ * they return SECURITY_DISABLED if there is no authorizer, so that tools that sync ACLs as a side task, such as MirrorMaker, continue.
  */
 import {
   ACL_OPERATIONS,
@@ -24,7 +24,7 @@ const FILTER_PATTERNS = { ...ANY, ...MATCH, ...ACL_PATTERN_TYPES }
 const FILTER_OPERATIONS = { ...ANY, ...ACL_OPERATIONS }
 const FILTER_PERMISSIONS = { ...ANY, ...ACL_PERMISSIONS }
 
-/** The codes of an entry or of a filter. */
+/** The codes of an ACL or of a filter. */
 export interface AclCodes {
   readonly resourceType: number
   readonly patternType: number
@@ -40,7 +40,7 @@ export interface FilterFields extends Omit<AclCodes, 'resourceType' | 'patternTy
   readonly hostFilter: string | null
 }
 
-/** Throws if the client may not do this with ACLs, or if there are none. */
+/** Throws if the client is not authorized for this operation on ACLs, or if there is no authorizer. */
 export function checkAclRequest(
   parts: Pick<BrokerParts, 'config'>,
   context: RequestContext,
@@ -59,7 +59,7 @@ export function refuseUnknown(all: readonly AclCodes[]): void {
   const hasUnknown = all.some(({ resourceType, patternType, operation, permissionType }) =>
     [resourceType, patternType, operation, permissionType].includes(0),
   )
-  if (hasUnknown) throw new ConnectionCloseError('A request about ACLs has the code 0 (unknown)')
+  if (hasUnknown) throw new ConnectionCloseError('An ACL request contains the code 0 (unknown)')
 }
 
 export function filterCodes(filter: FilterFields): AclCodes {
@@ -72,7 +72,7 @@ export function filterCodes(filter: FilterFields): AclCodes {
   }
 }
 
-/** Null if a code is in no table: then nothing matches. */
+/** Returns null if a code is not recognized, in which case nothing matches. */
 export function filterOf(fields: FilterFields): AclFilter | null {
   const resourceType = nameOfCode(FILTER_TYPES, fields.resourceTypeFilter)
   const patternType = nameOfCode(FILTER_PATTERNS, fields.patternTypeFilter)

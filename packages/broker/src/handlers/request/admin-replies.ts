@@ -1,4 +1,4 @@
-/** Shapes that the replies of several admin APIs share. */
+/** Response fields that several admin APIs share. */
 import { errorCode, ProtocolError } from '@ottla/protocol'
 import { type AclOperation, operationBit, type ResourceType } from '../../security/authorizer.ts'
 import type { RequestContext } from './context.ts'
@@ -14,13 +14,13 @@ export function errorFields(outcome: unknown): ErrorFields {
   return { errorCode: outcome.code, errorMessage: outcome.message }
 }
 
-/** The items whose key comes more than once. */
+/** The keys that occur more than once among the items. */
 export function duplicates<Item>(items: readonly Item[], keyOf: (item: Item) => string): ReadonlySet<string> {
   const counts = Map.groupBy(items, keyOf)
   return new Set([...counts].filter(([, same]) => same.length > 1).map(([key]) => key))
 }
 
-/** Replies carry this where authorised operations were not asked for. */
+/** The value of the authorized operations field if the client did not request it. */
 export const OPERATIONS_NOT_ASKED = -2147483648
 
 const OPERATIONS_OF: { readonly [T in 'topic' | 'cluster' | 'group']: readonly AclOperation[] } = {
@@ -29,7 +29,7 @@ const OPERATIONS_OF: { readonly [T in 'topic' | 'cluster' | 'group']: readonly A
   group: ['read', 'delete', 'describe', 'describeConfigs', 'alterConfigs'],
 }
 
-/** The bit field of what the client may do with the resource. */
+/** The bit field of the operations that the client may perform on the resource. */
 export function authorizedOperations(
   context: RequestContext,
   type: keyof typeof OPERATIONS_OF & ResourceType,

@@ -1,4 +1,4 @@
-/** The parts of a broker that handlers call. Each handler picks the few it needs; `broker.ts` makes them all. */
+/** The parts of a broker that handlers call. Each handler picks the few that it needs; `broker.ts` creates them all. */
 import type { ByteBudget, Random } from '@ottla/base'
 import type { Logger, TaskHealth } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -26,19 +26,19 @@ export interface BrokerParts {
   readonly brokerId: number
   /** The settings, with the dynamic changes of the current image. */
   config(): BrokerConfig
-  /** The newest image that is published in this broker. */
+  /** The latest metadata image published on this broker. */
   image(): MetadataImage
   /**
-   * Resolves with an image that has everything committed before the call, or with the current image if the store does not
-   * answer in time.
+   * Resolves with an image that contains everything committed before the call, or with the current image if the metadata store does not
+   * respond in time.
    */
   newestImage(): Promise<MetadataImage>
   readonly deletedTopics: DeletedTopics
   /** The feature levels that this version of the broker supports. */
   readonly features: readonly SupportedFeature[]
-  /** The cluster's controller, on this broker or another, for what the client of this request asks for. */
+  /** A client of the cluster's controller, on this broker or another, that acts on behalf of this request's client. */
   controllerAs(context: Pick<RequestContext, 'principal' | 'clientAddress'>): ControllerClient
-  /** The controller on this broker. It refuses commands while another broker is elected. */
+  /** The controller on this broker. It rejects commands while another broker is the active controller. */
   readonly localController: ControllerClient
   readonly authorizer: Authorizer
   readonly partitions: Partitions
@@ -46,16 +46,16 @@ export interface BrokerParts {
   readonly producerIds: ProducerIds
   readonly groups: GroupCoordinator
   readonly transactions: TransactionCoordinator
-  /** What this broker, as a partition leader, asks the transaction coordinators. */
+  /** Sends this broker's requests, as a partition leader, to the transaction coordinators. */
   readonly leaderTransactions: LeaderTransactions
   readonly shares: ShareCoordinator
   readonly shareOffsets: ShareOffsets
   readonly fetchSessions: FetchSessions
-  /** What share groups get from the partitions that this broker leads. */
+  /** Delivers records to share groups from the partitions that this broker leads. */
   readonly shareDelivery: ShareDelivery
   /** The metrics that clients push. */
   readonly clientTelemetry: ClientTelemetry
-  /** The mirrors of other clusters that this broker leads. */
+  /** The mirror partitions that this broker leads. */
   mirrors(): Iterable<DescribedMirror>
   /** Compares this cluster with the source of a link. Rejects with ProtocolError. */
   verifyLink(request: VerifyRequest): Promise<Verification>
@@ -66,8 +66,8 @@ export interface BrokerParts {
   readonly clock: Clock
   readonly timers: Timers
   readonly random: Random
-  /** The first address of a host. Rejects if it is unknown. */
+  /** Resolves a host name to its first address. Rejects if the host is unknown. */
   readonly addressOf: (host: string) => Promise<string>
-  /** For events that no reply shows. */
+  /** For events that no response reports. */
   readonly logger: Logger
 }

@@ -1,23 +1,26 @@
-/** Who sends requests over one connection, and what one of its requests carries beyond its fields. */
+/** The identity of a connection's client, and the context of each of its requests. */
 import { keptText } from '@ottla/base'
 import { KnownRights } from '../../security/authorization-cache.ts'
 import type { AclOperation, Authorizer, ResourceType } from '../../security/authorizer.ts'
 import type { RequestBytes, RequestContext } from './context.ts'
 import type { ForwardedPrincipal } from './forwarded-principal.ts'
 
-/** Kafka's principal of a client that did not authenticate. */
+/** Kafka's principal for an unauthenticated client. */
 export const ANONYMOUS = 'User:ANONYMOUS'
 
-/** Of each text that a connection keeps of its client. Kafka's protocol allows 32 KB. */
+/** The maximum length of each client-supplied string that a connection retains. Kafka's protocol allows 32 KB. */
 const TEXT_LENGTH_MAX = 256
 const UNCOUNTED: RequestBytes = { takeNow: () => {}, give: () => {} }
 
-/** What a connection knows of its client; the software's name and version come with ApiVersions. */
+/** What a connection knows about its client. The software name and version come from ApiVersions. */
 export class ClientIdentity {
-  /** `type:name`. A listener that authenticates its clients sets it before the dispatcher gets any request but ApiVersions. */
+  /**
+   * In the form `type:name`. A listener that authenticates its clients sets this before the dispatcher receives any request other than
+   * ApiVersions.
+   */
   principal = ANONYMOUS
   readonly listener: string
-  /** That of the other end of the connection, or of the caller on whose behalf a service connects. */
+  /** The address of the peer, or of the caller on whose behalf a service connects. */
   address: string
   readonly port: number
   readonly connectionId: number
@@ -26,17 +29,19 @@ export class ClientIdentity {
   #clientId = ''
   softwareName = 'unknown'
   softwareVersion = 'unknown'
-  /** The broker of this cluster that the client has proven to be. */
+  /** The id of the broker, if the client has proven to be a broker of this cluster. */
   brokerId: number | null = null
-  /** Whether it has logged in with a delegation token. */
+  /** Whether the client authenticated with a delegation token. */
   isTokenAuthenticated = false
-  /** Whether the client sends ApiVersions before its login. */
+  /** Whether the client is sending ApiVersions before it has authenticated. */
   isLoggingIn = false
-  /** Time on the event loop that the client's quota does not have yet, in ms: the connection adds what reading and writing takes. */
+  /**
+   * Event loop time in ms that has not been charged to the client's quota yet. The connection adds the time spent on reading and writing.
+   */
   uncountedMs = 0
-  /** Reads no further request from the client for this time, in ms. The connection sets it. */
+  /** Stops reading requests from the client for this many ms. Set by the connection. */
   pause: ((ms: number) => void) | null = null
-  /** The client's part of the memory for requests. The connection sets it. */
+  /** The client's part of the request memory budget. Set by the connection. */
   memory: RequestBytes = UNCOUNTED
   #closing: AbortController | null = null
   #isClosed = false
@@ -56,14 +61,14 @@ export class ClientIdentity {
     this.#rights = new KnownRights(options.authorizer)
   }
 
-  /** Made when first asked for: most connections never wait. */
+  /** Created lazily, because most connections never wait. */
   get closed(): AbortSignal {
     this.#closing ??= new AbortController()
     if (this.#isClosed) this.#closing.abort()
     return this.#closing.signal
   }
 
-  /** That of the last request, or its beginning. */
+  /** The client id of the last request, truncated if it is too long. */
   get clientId(): string {
     return this.#clientId
   }
@@ -104,9 +109,9 @@ export class ClientRequestContext implements RequestContext {
   readonly clientId: string
   readonly receivedMs: number
   readonly memory: RequestBytes
-  /** Whether the client lacked a right that the request needs, or may need. */
+  /** Whether the client was denied a permission that the request needs or may need. */
   wasDenied = false
-  /** How long the client must pause because of what its request has changed in the cluster. */
+  /** The throttle time that the request has incurred under the controller mutation quota. */
   pauseMs = 0
   hold: Promise<unknown> | null = null
   release: (() => void) | null = null

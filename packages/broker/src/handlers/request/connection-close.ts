@@ -1,4 +1,4 @@
-/** Kafka answers this request by closing the connection. */
+/** Thrown where Kafka closes the connection instead of responding. */
 export class ConnectionCloseError extends Error {
   override readonly name = 'ConnectionCloseError'
 }

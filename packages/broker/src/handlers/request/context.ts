@@ -1,6 +1,6 @@
 /**
- * What a handler is given and what it answers: the contract between `network/connection`, `handlers/dispatch/dispatcher` and
- * each API's file. Owns only types.
+ * A handler's inputs and outputs: the contract between `network/connection`, `handlers/dispatch/dispatcher` and the file of each API.
+ * Contains only types.
  */
 import type { ByteBudget } from '@ottla/base'
 import type { AclOperation, ResourceType } from '../../security/authorizer.ts'
@@ -9,60 +9,63 @@ import type { ForwardedPrincipal } from './forwarded-principal.ts'
 export type RequestBytes = Pick<ByteBudget, 'takeNow' | 'give'>
 
 export interface RequestContext {
-  /** `User:ANONYMOUS` where the listener does not authenticate. */
+  /** `User:ANONYMOUS` if the listener does not authenticate. */
   readonly principal: string
-  /** Whether the client has logged in with a delegation token. */
+  /** Whether the client authenticated with a delegation token. */
   readonly isTokenAuthenticated: boolean
-  /** The name of the listener by which the client came, for example `PLAINTEXT`: replies name its addresses. */
+  /** The name of the listener that the client connected to, for example `PLAINTEXT`. Responses contain this listener's addresses. */
   readonly listener: string
   readonly clientAddress: string
-  /** 0 if it is not known. */
+  /** 0 if unknown. */
   readonly clientPort: number
   readonly clientId: string
-  /** From ApiVersions v3 and later; `unknown` before. */
+  /** Set by ApiVersions v3 and later; `unknown` until then. */
   readonly clientSoftwareName: string
   readonly clientSoftwareVersion: string
   readonly apiVersion: number
   readonly connectionId: number
   /** Monotonic milliseconds at which the request's last byte was read. */
   readonly receivedMs: number
-  /** Aborts when the client's connection has closed, so that nothing waits for this client any longer. */
+  /** Aborts when the client's connection closes, which cancels any wait on behalf of this client. */
   readonly closed: AbortSignal
-  /** ApiVersions v3 and later name the client's software. */
+  /** Records the client software name and version, which ApiVersions v3 and later contain. */
   identify(softwareName: string, softwareVersion: string): void
-  /** The client is a service of a broker, and connects on behalf of this caller. */
+  /** Records that the client is a broker's service that connects on behalf of this caller. */
   speakFor(caller: ForwardedPrincipal): void
-  /** Reads no further request from the client for this time after the reply, in ms. The reply says so. */
+  /** Throttles the client: no further request is read for this many ms after the response, which reports the throttle time. */
   pauseFor(ms: number): void
-  /** The connection starts no request until this has settled, not even a pipelined one. Called before the handler returns. */
+  /**
+   * Prevents the connection from starting any request, even a pipelined one, until the promise has settled. Must be called before the
+   * handler returns.
+   */
   holdNext(until: Promise<unknown>): void
-  /** `release` is called once when the reply's bytes have left or the connection has closed: their memory may be used again. */
+  /** `release` is called once, when the response has been sent or the connection has closed, so its memory may be reused. */
   releaseAfterSend(release: () => void): void
-  /** Another thread has worked so long for this request, in ms. The client's request quota includes this time. */
+  /** Charges the time in ms that another thread has worked on this request to the client's request quota. */
   charge(ms: number): void
-  /** The client's part of the memory for requests. A handler counts here what it copies of a request and keeps for long. */
+  /** The client's part of the request memory budget. A handler charges to it any request data that it copies and retains for long. */
   readonly memory: RequestBytes
-  /** The id of the broker of this cluster that the client has proven to be. Null: it is none, or has not said so. */
+  /** The id of the broker, if the client has proven to be a broker of this cluster; otherwise null. */
   readonly brokerId: number | null
-  /** The client has proven that it is this broker of the cluster. From now on it may do everything. */
+  /** Records that the client has proven to be this broker of the cluster. From then on it is authorized for all operations. */
   acceptBroker(brokerId: number): void
-  /** Decided at once, from the metadata image. */
+  /** Decided synchronously, from the metadata image. */
   authorize(operation: AclOperation, type: ResourceType, name: string): boolean
-  /** Whether there is, or can come to be, a resource of this type with which the client may do the operation. */
+  /** Whether the client may perform the operation on any existing or future resource of this type. */
   authorizeSomewhere(operation: AclOperation, type: ResourceType): boolean
 }
 
 /**
- * The response's fields, now or later; null means that Kafka sends none (Produce with acks=0). The connection's next request starts when
- * they are known, except for the pairs of dispatch/pipelined-requests.ts.
+ * The response's fields, or a promise of them; null where Kafka sends no response (Produce with acks=0). The connection's next request
+ * starts once they are known, except for the APIs in dispatch/pipelined-requests.ts.
  */
 export type Handled<Response> = Response | Promise<Response | null> | null
 
 /**
- * Byte fields of a request are views of the connection's read buffer, valid until the handler returns: a handler that
- * keeps them for later copies them.
+ * The bytes fields of a request are views into the connection's read buffer, and are valid only until the handler returns. A handler must
+ * copy them to retain them.
  */
 export type Handler<Request, Response> = (context: RequestContext, request: Request) => Handled<Response>
 
-/** A reply, or a part of it, that its handler has not completed yet. */
+/** A response, or a part of one, that its handler has not completed yet. */
 export type Draft<Reply> = { -readonly [K in keyof Reply]: Reply[K] }

@@ -1,4 +1,7 @@
-/** Who may create which topic. Asked by the broker that has the client's request, and again by the controller for a forwarded one. */
+/**
+ * Authorizes topic creation. Checked by the broker that receives the client's request, and again by the controller if the request is
+ * forwarded.
+ */
 
 import { ATTACHMENT } from '@ottla/config'
 import type { CreateTopic } from '../../cluster/commands/controller-client.ts'
@@ -9,8 +12,8 @@ export function mayCreateTopic(
   access: Pick<RequestContext, 'authorize'>,
   { name, configs }: Pick<CreateTopic, 'name' | 'configs'>,
 ): boolean {
-  // A mirror has the records that the login of its link may read in the other cluster, also if the link copies other topics.
-  // An attached topic has the records of whichever folder of the object store it names.
+  // A mirror topic exposes any records that its link's credentials can read in the other cluster, even if the link mirrors other topics. An
+  // attached topic exposes the records in whichever object store folder it specifies.
   const hasRecords = configs.some((setting) => setting.name === 'mirror.link' || setting.name === ATTACHMENT)
   if (hasRecords && !access.authorize('alterConfigs', 'cluster', CLUSTER_RESOURCE_NAME)) return false
   return access.authorize('create', 'cluster', CLUSTER_RESOURCE_NAME) || access.authorize('create', 'topic', name)

@@ -1,4 +1,4 @@
-/** What ConsumerGroupDescribe and ShareGroupDescribe have in common. */
+/** Shared by ConsumerGroupDescribe and ShareGroupDescribe. */
 import { errorCode, ProtocolError } from '@ottla/protocol'
 import { undescribedGroup } from '../../coordinator/group/group-admin.ts'
 import { authorizedOperations } from './admin-replies.ts'
@@ -15,11 +15,11 @@ interface DescribedGroup {
 
 interface Kind<Group> {
   readonly ask: (groupId: string) => Promise<Group>
-  /** The names of the topics that the description shows. */
+  /** The names of the topics that the description reveals. */
   readonly topicsOf: (group: Group) => Iterable<string>
 }
 
-/** If a group has a topic that the client may not describe, the whole group is refused. */
+/** If a group has a topic that the client may not describe, access to the whole group is denied. */
 export async function describedGroups<Group extends DescribedGroup>(
   context: RequestContext,
   request: { readonly groupIds: readonly string[]; readonly includeAuthorizedOperations: boolean },

@@ -1,17 +1,17 @@
 /**
- * The caller on whose behalf a service connects. A service has a client for each of its callers, and ACLs and the log must see the
- * caller's address and certificate, not those of the service. So the client forwards them in a field of ApiVersions that only Ottla knows:
+ * The caller on whose behalf a service connects. A service has a client for each of its callers, and ACLs and the log must see the caller's
+ * address and certificate, not those of the service. The client therefore forwards them in an Ottla-specific field of ApiVersions:
  *
  *   { v, broker, address, principal, proof }   principal: null if the caller authenticates with SASL, or not at all
- *                                              proof: HMAC-SHA256 in base64url over address and principal, with the incarnation of
- *                                              `broker` as the key. Only the metadata store has it, so nobody else can name a caller.
+ *                                              proof: HMAC-SHA256 in base64url over address and principal, keyed with the incarnation
+ *                                              of `broker`. Only the metadata store has the key, so clients cannot forge a caller.
  */
 import { createHmac } from 'node:crypto'
 import type { MetadataImage } from '@ottla/metadata'
 import { fieldsOf, isProof } from '../../cluster/commands/introduction.ts'
 
 const VERSION = 1
-/** A principal may be long: the subject of a certificate. Strangers can send anything. */
+/** The size limit of the field. A principal can be as long as a certificate subject, and unauthenticated clients can send anything. */
 const BYTES_MAX = 8192
 
 export interface ForwardedPrincipal {
@@ -21,7 +21,7 @@ export interface ForwardedPrincipal {
 
 type Brokers = Pick<MetadataImage, 'brokers'>
 
-/** Null if the broker is not registered. */
+/** Returns null if the broker is not registered. */
 export function signPrincipal(
   image: Brokers,
   broker: number,
@@ -32,7 +32,7 @@ export function signPrincipal(
   return proof && Buffer.from(JSON.stringify(signed))
 }
 
-/** Null if no broker of the cluster has signed it. */
+/** Returns null unless a broker of the cluster has signed the bytes. */
 export function verifyPrincipal(image: Brokers, bytes: Buffer): ForwardedPrincipal | null {
   const { broker, address, principal, proof } = fieldsOf(bytes, BYTES_MAX)
   if (typeof broker !== 'number' || typeof address !== 'string' || typeof proof !== 'string') return null

@@ -7,7 +7,7 @@ import type { RequestContext } from './context.ts'
 /** The result for one group of a request. Other groups of the same request may have other results. */
 export type GroupOutcome<Reply> = { readonly groupId: string; readonly outcome: Reply | ProtocolError }
 
-/** A client may name thousands of groups, and the stack of an error takes longer than everything else for a group. */
+/** A request may list thousands of groups, and capturing an error's stack trace costs more than all other work per group. */
 const DENIED = errorWithoutStack('GROUP_AUTHORIZATION_FAILED')
 
 export function callerOf(context: RequestContext): Caller {
@@ -21,20 +21,20 @@ export function callerOf(context: RequestContext): Caller {
   }
 }
 
-/** The error of a request from a member, or from a client that wants to be one, if no group may be asked. */
+/** Returns the error for a request from a current or prospective member that must not reach the group, or null. */
 export function memberRefusal(context: RequestContext, groupId: string): ErrorName | null {
   if (!context.authorize('read', 'group', groupId)) return 'GROUP_AUTHORIZATION_FAILED'
   return groupId === '' ? 'INVALID_GROUP_ID' : null
 }
 
-/** Rejects where the request is to be answered as a whole: the dispatcher then answers with `failedReply` of the API. */
+/** Fails the request as a whole. The dispatcher then responds with the API's `failedReply`. */
 export function refuse(error: ErrorName | ProtocolError): Promise<never> {
   return Promise.reject(error instanceof ProtocolError ? error : new ProtocolError(error))
 }
 
 /**
- * Calls `ask` once for each group that the client may access. Returns the results of all groups in the order of the
- * request. An error of one group does not affect the others.
+ * Calls `ask` once for each group that the client may access. Returns the results of all groups in request order. An error in one group
+ * does not affect the others.
  */
 export async function askPermitted<Reply>(
   { context, operation }: { context: RequestContext; operation: AclOperation },

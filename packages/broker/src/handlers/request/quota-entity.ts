@@ -1,11 +1,11 @@
-/** Whose quota for changes counts what a request creates and deletes. */
+/** The quota entity whose controller mutation quota is charged for what a request creates and deletes. */
 import type { Payer } from '../../cluster/commands/mutation-quota.ts'
 import { userOf } from '../../quotas/client-quotas.ts'
 import type { RequestContext } from './context.ts'
 
 /**
- * Older versions of a request know no error for a client beyond its quota. For them the controller carries the request out, and the
- * client pauses afterwards.
+ * Older request versions have no error for an exceeded quota. For those, the controller executes the request, and the client is throttled
+ * afterwards.
  */
 export function payerOf(context: RequestContext, { strictSince }: { strictSince: number }): Payer {
   const { principal, clientId, apiVersion } = context

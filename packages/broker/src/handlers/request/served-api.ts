@@ -1,11 +1,11 @@
 /**
- * What an API's file gives to the list of served APIs (dispatch/served.ts): its table, its handler, and its reply to a
- * request that failed as a whole.
+ * What an API's file provides to the list of served APIs (dispatch/served.ts): its table, its handler, and its response to a request that
+ * failed as a whole.
  */
 import type { AnyApi, RequestOf, ResponseInputOf, VersionRange } from '@ottla/protocol'
 import type { Handled, Handler, RequestContext } from './context.ts'
 
-/** The size of requests that produce counts, and that of replies that fetch. */
+/** The producer quota is charged with the size of requests, and the consumer quota with the size of responses. */
 export type BytesQuota = 'producer_byte_rate' | 'consumer_byte_rate'
 
 /** Why a request failed as a whole. */
@@ -20,18 +20,18 @@ export interface ServedApi<A extends AnyApi = AnyApi> {
   readonly api: A
   readonly versions: VersionRange
   handle(context: RequestContext, request: RequestOf<A>): Handled<ResponseInputOf<A>>
-  /** The reply that reports the failure in every error field that this API has for it. */
+  /** Builds the response that reports the failure in every applicable error field of this API. */
   failedReply(request: RequestOf<A>, failure: Failure): ResponseInputOf<A>
   /**
-   * Whose bytes count for which client quota. Undefined for APIs that move no records. Null for what brokers ask each other:
-   * they have no quotas at all.
+   * Returns the byte rate quota that the request is charged to. Undefined for APIs that transfer no records. Null for inter-broker
+   * requests, which are exempt from all quotas.
    */
   readonly bytesQuota?: (request: RequestOf<A>) => BytesQuota | null | undefined
-  /** Whether the log looks for refusals in this reply. Quick, because it is asked for each reply. */
+  /** Whether to search this response for errors to log. This must be fast, because it is called for every response. */
   mayHaveRefusals(reply: ResponseInputOf<A>): boolean
 }
 
-/** An API of which only the table is loaded at the start. Its file is loaded with the first request. */
+/** An API whose table is loaded at startup, and whose handler is loaded on the first request. */
 export interface LateApi<A extends AnyApi = AnyApi> {
   readonly api: A
   readonly versions: VersionRange
@@ -52,8 +52,8 @@ export function serve<A extends AnyApi>(
 }
 
 /**
- * For APIs whose errors are a normal part of their use, such as a deleted offset, an expired session or a coordinator that
- * loads: these are not logged. A missing right always is.
+ * For APIs whose errors are part of normal operation, such as a deleted offset, an expired session or a loading coordinator. These errors
+ * are not logged, but authorization failures always are.
  */
 export function neverLogged(): boolean {
   return false

@@ -1,9 +1,9 @@
-/** Shared by the requests of brokers to the share coordinator: the right that they need, and the reply when they fail as a whole. */
+/** Shared by the inter-broker APIs of the share coordinator: their authorization, and the response when a request fails as a whole. */
 import { type AnyApi, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import { type ServedApi, serve } from './served-api.ts'
 
-/** `none`: the fields of a result that has failed. */
+/** `none` contains the fields of a failed result. */
 export function serveBrokers<A extends AnyApi>(
   api: A,
   answer: (request: RequestOf<A>) => Promise<ResponseInputOf<A>>,

@@ -1,4 +1,4 @@
-/** What the requests about delegation tokens (38 to 41) share. */
+/** Shared by the delegation token APIs (38 to 41). */
 import { timingSafeEqual } from 'node:crypto'
 import type { BrokerConfig } from '@ottla/config'
 import type { MetadataImage, TokenImage } from '@ottla/metadata'
@@ -9,7 +9,7 @@ import type { BrokerParts } from './broker-parts.ts'
 import { ANONYMOUS } from './client-identity.ts'
 import type { RequestContext } from './context.ts'
 
-/** These are answered by the broker that gets the request, with other times than those of the controller. */
+/** Errors that the receiving broker returns itself. Their responses contain different timestamps than the controller's. */
 const ERRORS_OF_BROKERS: ReadonlySet<number> = new Set(
   (
     [
@@ -20,12 +20,12 @@ const ERRORS_OF_BROKERS: ReadonlySet<number> = new Set(
   ).map(errorCode),
 )
 
-/** The time in a reply that has none, as in Kafka. */
+/** The placeholder timestamp in an error response, as in Kafka. */
 export function timeOfFailure(code: number): number {
   return ERRORS_OF_BROKERS.has(code) ? -1 : 0
 }
 
-/** A client manages tokens only if it has logged in, and not by a token. Throws DELEGATION_TOKEN_REQUEST_NOT_ALLOWED. */
+/** A client may manage tokens only if it has authenticated, and not with a token. Throws DELEGATION_TOKEN_REQUEST_NOT_ALLOWED. */
 export function checkTokenClient(context: RequestContext, config: BrokerConfig): void {
   const listener = config.listeners.find(({ name }) => name === context.listener)
   const isNobody = listener?.securityProtocol === 'SSL' && context.principal === ANONYMOUS
@@ -43,7 +43,7 @@ export function secretKeyOf(config: BrokerConfig): string {
   return secretKey
 }
 
-/** What the owners of tokens keep. Each takes some 10 µs to compute, and there may be thousands of tokens. */
+/** A cache of token HMACs, the secrets that token owners hold. Each takes about 10 µs to compute, and there may be thousands of tokens. */
 export class TokenHmacs {
   readonly #known = new WeakMap<TokenImage, Buffer>()
 
@@ -54,7 +54,7 @@ export class TokenHmacs {
   }
 }
 
-/** Renews or expires the token that the client knows by its HMAC, and answers when it expires. Rejects with ProtocolError. */
+/** Renews or expires the token that the client identifies by its HMAC, and resolves with its expiry time. Rejects with ProtocolError. */
 export async function alterToken(
   parts: Pick<BrokerParts, 'config' | 'image' | 'newestImage' | 'controllerAs'>,
   context: RequestContext,
@@ -67,7 +67,7 @@ export async function alterToken(
   const secretKey = secretKeyOf(parts.config())
   const idIn = ({ tokens }: MetadataImage): string | undefined =>
     tokens.values().find((token) => isSame(hmacs.of(token, secretKey), hmac))?.id
-  // Another broker may just have created it.
+  // The token may just have been created through another broker.
   const id = idIn(parts.image()) ?? idIn(await parts.newestImage())
   if (id === undefined) throw new ProtocolError('DELEGATION_TOKEN_NOT_FOUND')
   const outcome = await parts.controllerAs(context).alterToken({ id, requester: context.principal, ...change })

@@ -1,6 +1,6 @@
 /**
- * Lets the answers to CreateTopics and CreatePartitions wait until this broker has opened the logs of the new partitions.
- * So a client can produce to a topic as soon as it has the answer.
+ * Delays the responses to CreateTopics and CreatePartitions until this broker has opened the logs of the new partitions, so that a client
+ * can produce to a topic as soon as it receives the response.
  */
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
 import type { Partitions } from '../../partition/partitions.ts'

@@ -1,10 +1,10 @@
-/** The acknowledgements in a request of a share consumer, for each partition: checked, and taken by the share partition. */
+/** Validates the acknowledgements in a share consumer's request, and passes them to each share-partition. */
 import { type ErrorName, errorCode, errorMessage } from '@ottla/protocol'
 import { ACK_TYPES, type AcknowledgedBatch } from '../../share-partition/acknowledged-batches.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 import type { RequestContext } from '../request/context.ts'
 
-/** From this version on a consumer may renew its locks. */
+/** The first version in which a consumer may renew its acquisition locks. */
 const RENEWALS_FROM = 2
 const [RELEASE_OR_REJECT_MAX, RENEW] = [3, 4]
 
@@ -27,13 +27,13 @@ export interface AcknowledgeResult {
   readonly topicId: string
   readonly partitionIndex: number
   readonly errorCode: number
-  /** As in Kafka, only for errors of the share partition. */
+  /** As in Kafka, set only for errors from the share-partition. */
   readonly errorMessage: string | null
 }
 
 type Parts = Pick<BrokerParts, 'image' | 'shareDelivery'>
 
-/** All share partitions have the acknowledgements when this returns. Resolves when they are stored. */
+/** Passes the acknowledgements to all share-partitions before it returns. The promise resolves when they are persisted. */
 export function acknowledgeAll(
   parts: Parts,
   asked: Acknowledging,
@@ -57,7 +57,7 @@ interface AcknowledgedPartition {
   readonly batches: readonly AcknowledgedBatch[]
 }
 
-/** In Kafka's order of checks. */
+/** The checks run in Kafka's order. */
 function refusalOf(
   { image }: Parts,
   asked: Acknowledging,

@@ -1,4 +1,4 @@
-/** Shared by ShareFetch and ShareAcknowledge: who may ask, and who leads a partition that is not here. */
+/** Shared by ShareFetch and ShareAcknowledge: authorization, and leader hints for partitions that this broker does not lead. */
 
 import type { MetadataImage } from '@ottla/metadata'
 import { type ErrorName, errorCode } from '@ottla/protocol'
@@ -10,11 +10,11 @@ const MEMBER_ID_LENGTH_MAX = 36
 const UNKNOWN_PARTITIONS_MAX = 4_000
 const LED_ELSEWHERE = new Set([errorCode('NOT_LEADER_OR_FOLLOWER'), errorCode('FENCED_LEADER_EPOCH')])
 
-/** What a partition without an error has. Clients read the leader only after an error. */
+/** The leader field of a partition without an error. Clients read this field only after an error. */
 export const NO_LEADER = { leaderId: 0, leaderEpoch: 0 }
 /**
- * For an error that does not ask for another leader. Kafka has 0 here, too, which can be the id of a broker: franz-go takes it for the
- * leader, and never fetches the partition again.
+ * The leader field for an error that does not redirect to another leader. Kafka sends 0 here too, but 0 can be a broker id: franz-go treats
+ * it as the leader, and never fetches the partition again.
  */
 const UNKNOWN_LEADER = { leaderId: -1, leaderEpoch: -1 }
 
@@ -36,7 +36,7 @@ export function refusalOf(
   return isMember && !namesTooMany(image(), topics) ? null : 'INVALID_REQUEST'
 }
 
-/** Whether most of the partitions cannot exist. A request may name very many, and each takes its time. */
+/** Whether most of the requested partitions cannot exist. A request may list very many, and each takes time to handle. */
 function namesTooMany({ topicsById }: MetadataImage, topics: ShareRequest['topics']): boolean {
   let [named, known] = [0, 0]
   for (const { topicId, partitions } of topics) {
@@ -52,7 +52,7 @@ interface Row {
   currentLeader: { leaderId: number; leaderEpoch: number }
 }
 
-/** Groups the rows by topic, and names the leaders of partitions that are led elsewhere. */
+/** Groups the results by topic, and adds the leaders of partitions that other brokers lead. */
 export function replyOf<R extends Row>(
   { image }: Pick<BrokerParts, 'image'>,
   { listener }: RequestContext,

@@ -1,4 +1,4 @@
-/** What the requests of client telemetry (71, 72) say of their client. */
+/** Extracts the client's attributes from a client telemetry request (71, 72). */
 import type { TelemetryClient } from '../../telemetry/client-telemetry.ts'
 import type { RequestContext } from '../request/context.ts'
 

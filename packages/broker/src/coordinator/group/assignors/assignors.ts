@@ -1,6 +1,6 @@
 /**
- * The interface of the assignors of consumer groups: the input is the subscriptions and the last assignment of all members, the result
- * the new assignment.
+ * The interface of consumer group assignors. An assignor computes a new assignment from the subscriptions and the previous assignment of
+ * all members.
  */
 import type { Uuid } from '@ottla/metadata'
 import type { TopicPartitions } from './topic-partitions.ts'
@@ -8,22 +8,19 @@ import type { TopicPartitions } from './topic-partitions.ts'
 export interface SubscribedMember {
   readonly instanceId: string | null
   /**
-   * Existing topics, each once. Members with the same subscription must share one array: the assignors rely on that for
-   * speed.
+   * The subscribed topics that exist, without duplicates. Members with the same subscription must share one array: the assignors rely on
+   * that for speed.
    */
   readonly topicIds: readonly Uuid[]
-  /** The last assignment. It may have partitions that the member must not keep. */
+  /** The previous assignment. It may contain partitions that the member must not keep. */
   readonly assigned: TopicPartitions
 }
 
 export interface AssignorInput {
-  /** By member id. */
+  /** Keyed by member id. */
   readonly members: ReadonlyMap<string, SubscribedMember>
   partitionCount(topicId: Uuid): number
 }
 
-/**
- * Each partition of a subscribed topic is assigned to exactly one of the topic's subscribers. The result names every
- * member.
- */
+/** Assigns each partition of a subscribed topic to exactly one of the topic's subscribers. The result has an entry for every member. */
 export type Assignor = (input: AssignorInput) => Map<string, TopicPartitions>

@@ -1,8 +1,8 @@
 /**
- * The assignor "range". Each subscriber of a topic gets one run of neighbouring partitions. If the partitions cannot be
- * divided evenly, the first subscribers get one more. So topics with the same partition count and the same subscribers
- * are divided in the same way. The last assignment is not used. Assignments are still stable, because members are
- * ordered by id, static members first, by instance id.
+ * The "range" assignor. Each subscriber of a topic receives one contiguous range of partitions. If the partitions cannot be divided evenly,
+ * the first subscribers receive one more. Topics with the same partition count and the same subscribers are therefore co-partitioned. The
+ * previous assignment is not used. Assignments are still stable, because members are sorted by id, with static members first, sorted by
+ * instance id.
  */
 import type { Uuid } from '@ottla/metadata'
 import type { AssignorInput, SubscribedMember } from './assignors.ts'
@@ -18,7 +18,7 @@ export function assignRanges({ members, partitionCount }: AssignorInput): Map<st
   return new Map(Array.from(ranges, ([id, range]) => [id, kept(members.get(id)!.assigned, range)]))
 }
 
-/** The subscribers of each topic, in the order in which they get their ranges. */
+/** The subscribers of each topic, in the order in which ranges are assigned to them. */
 function subscribersOf(members: AssignorInput['members']): Map<Uuid, string[]> {
   const subscribers = new Map<Uuid, string[]>()
   for (const [memberId, { topicIds }] of [...members].sort(byInstanceThenId)) {

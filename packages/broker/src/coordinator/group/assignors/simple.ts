@@ -1,29 +1,30 @@
 /**
- * The assignor of share groups. Several members may work on one partition, so each partition gets the same number of members: as many
- * as it takes that no member is idle. Members differ by at most one partition, and keep what they had where that allows it.
+ * The assignor of share groups. Several members may consume one partition, so each partition is assigned to the same number of members:
+ * just enough that no member is idle. The partition counts of members differ by at most one, and members keep their previous partitions
+ * where that balance allows it.
  *
- * As in Kafka's assignor of the same name, the partitions of all topics are spread together if all members subscribe to the same
- * topics. Otherwise each topic is spread by itself among its subscribers. Kafka's may leave a partition with one member less; this one
- * exchanges partitions between two members then. Pure.
+ * As in Kafka's assignor of the same name, the partitions of all topics are distributed together if all members subscribe to the same
+ * topics. Otherwise each topic is distributed separately among its subscribers. Kafka's assignor may leave a partition one member short; in
+ * that case this assignor swaps partitions between two members. It has no side effects.
  */
 import type { Uuid } from '@ottla/metadata'
 import { addTo, type TopicPartitions } from './topic-partitions.ts'
 
 export interface SharingMember {
-  /** Each once. Members with the same subscription must share one array. */
+  /** Contains no duplicates. Members with the same subscription must share one array. */
   readonly topicIds: readonly Uuid[]
-  /** The last assignment. It may have partitions that the member must not keep. */
+  /** The previous assignment. It may contain partitions that the member must not keep. */
   readonly assigned: TopicPartitions
 }
 
 export interface SharingInput {
-  /** By member id. */
+  /** Keyed by member id. */
   readonly members: ReadonlyMap<string, SharingMember>
   /** The partitions of the topic that may be assigned. */
   partitionsOf(topicId: Uuid): Iterable<number>
 }
 
-/** The result names every member. */
+/** The result has an entry for every member. */
 export function assignShares({ members, partitionsOf }: SharingInput): Map<string, TopicPartitions> {
   const result = new Map(Array.from(members.keys(), (memberId) => [memberId, new Map<Uuid, Set<number>>()]))
   const subscribers = new Map<readonly Uuid[], string[]>()
@@ -127,7 +128,7 @@ function keptBy(assigned: TopicPartitions, places: readonly Place[]): Place[] {
   return assigned.size === 0 ? [] : places.filter(({ topicId, index }) => assigned.get(topicId)?.has(index) === true)
 }
 
-/** Where not all can have the same number, those that had most get one more. */
+/** If the partitions do not divide evenly, the members that previously had the most receive one more. */
 function setQuotas(
   sharers: readonly Sharer[],
   { total, had }: { readonly total: number; readonly had: (sharer: Sharer) => number },
@@ -139,8 +140,8 @@ function setQuotas(
 }
 
 /**
- * Each member that could take another partition has this one already. So it takes one from a member that lacks this one, and that
- * member gets this one.
+ * Handles the case where every member below its quota already has this partition. One such member takes over a partition from a member that
+ * lacks this partition, and that member receives this partition instead.
  */
 function exchange(place: Place, sharers: readonly Sharer[]): void {
   const open = sharers.find(({ isFull }) => !isFull)!

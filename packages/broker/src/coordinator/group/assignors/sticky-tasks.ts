@@ -1,27 +1,28 @@
 /**
- * Assigns the tasks of a Kafka Streams application (Kafka's assignor "sticky"). A task stays where it is, or goes where its state is, as
- * long as members have equal shares. The others go to the process with the fewest tasks for each of its members. Pure.
+ * Assigns the tasks of a Kafka Streams application (Kafka's "sticky" assignor). A task stays on its member, or moves to a member that has
+ * its state, as long as the members remain balanced. The remaining tasks go to the process with the fewest tasks per member. The assignor
+ * has no side effects.
  *
- * Standby tasks follow in the same way. A process has each task once at most, because a copy beside the task would protect nothing. So
- * there may be fewer standby tasks than asked for.
+ * Standby tasks are then assigned in the same way. A process hosts each task at most once, because a standby in the same process as the
+ * active task adds no fault tolerance. There may therefore be fewer standby tasks than configured.
  */
 import { has, type TopicPartitions } from './topic-partitions.ts'
 
-/** By subtopology, in the form in which topic-partitions.ts has partitions. */
+/** Task ids by subtopology, in the representation that topic-partitions.ts uses for partitions. */
 type TaskIds = TopicPartitions
 
 export interface MemberWithTasks {
   readonly processId: string
   readonly active: TaskIds
   readonly standby: TaskIds
-  /** How far the state goes that the member has on its disk, by subtopology and partition: a sum of offsets. */
+  /** The position of the member's local state, as a sum of offsets, by subtopology and partition. */
   readonly stateOffsets: ReadonlyMap<string, ReadonlyMap<number, number>>
 }
 
 export interface TasksInput {
-  /** By member id. */
+  /** Keyed by member id. */
   readonly members: ReadonlyMap<string, MemberWithTasks>
-  /** By id. */
+  /** Keyed by subtopology id. */
   readonly subtopologies: ReadonlyMap<string, { readonly taskCount: number; readonly isStateful: boolean }>
   readonly standbyReplicas: number
 }
@@ -47,7 +48,7 @@ interface Member extends AssignedTasks {
   count: number
 }
 
-/** The result names every member. */
+/** The result has an entry for every member. */
 export function assignTasks(input: TasksInput): Map<string, AssignedTasks> {
   const members = placesFor(input.members)
   if (members.size === 0) return members
@@ -70,7 +71,7 @@ function taskOf(subtopologyId: string, partition: number): Task {
 function placesFor(input: TasksInput['members']): Map<string, Member> {
   const processes = new Map<string, Process>()
   const members = new Map<string, Member>()
-  // In the order of ids, so that the result does not depend on the order in which members joined.
+  // Sort by member id, so that the result does not depend on the order in which members joined.
   for (const [memberId, { processId }] of [...input].sort(([left], [right]) => (left < right ? -1 : 1))) {
     const process = processes.get(processId) ?? { members: [], tasks: new Set() }
     processes.set(processId, process)
@@ -81,10 +82,10 @@ function placesFor(input: TasksInput['members']): Map<string, Member> {
   return members
 }
 
-/** Where each task, or its state, was before. */
+/** The members that previously hosted each task or its state. */
 class PreviousHolders {
   readonly #active = new Map<string, Member>()
-  /** First the members with a standby task, then those with other state; of these the furthest first. */
+  /** Members with a standby task come first, then members with other local state; among these, the most caught-up comes first. */
   readonly #state = new Map<string, Member[]>()
 
   constructor(input: TasksInput['members'], members: ReadonlyMap<string, Member>) {
@@ -118,7 +119,7 @@ class PreviousHolders {
     return this.#active.get(key)
   }
 
-  /** Of the members with state of the task, the least loaded one whose process does not have the task yet. */
+  /** Returns the least loaded member that has state for the task and whose process does not host the task yet. */
   withStateOf({ key }: Task): Member | undefined {
     let least: Member | undefined
     for (const member of this.#state.get(key) ?? []) {
@@ -168,7 +169,7 @@ function assignStandby(
   giveToLeastLoaded(rest.sort(bySubtopology).reverse(), members, (member, task) => quota.give(member, task, 'standby'))
 }
 
-/** How many tasks a member may get for the sake of its state: the share of the members that have room, rounded up. */
+/** The maximum number of tasks that a member may receive for stickiness: an even share among the members below their quota, rounded up. */
 class Quota {
   #tasks: number
   #members: number
@@ -195,7 +196,10 @@ class Quota {
   }
 }
 
-/** To the member with the fewest tasks in the least loaded process that does not have the task. Without such a process it is left out. */
+/**
+ * Assigns each task to the member with the fewest tasks in the least loaded process that does not host the task. If there is no such
+ * process, the task stays unassigned.
+ */
 function giveToLeastLoaded(
   tasks: readonly Task[],
   members: ReadonlyMap<string, Member>,
@@ -237,7 +241,7 @@ function compare(left: string, right: string): number {
   return left === right ? 0 : left < right ? -1 : 1
 }
 
-/** Hands out items in the order of their load: a binary heap. An item that was taken is put back with its new load. */
+/** A binary min-heap of items, ordered by load. The caller reinserts an item with its new load after taking it. */
 class LeastFirst<Item> {
   readonly #items: Item[] = []
   readonly #isLess: (left: Item, right: Item) => boolean

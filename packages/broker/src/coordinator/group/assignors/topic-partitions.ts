@@ -1,13 +1,10 @@
-/**
- * Sets of partitions of several topics: pure functions, and the conversion from and to the lists in records and
- * replies.
- */
+/** Sets of partitions across topics: pure functions, and conversions to and from the lists in records and responses. */
 import type { Uuid } from '@ottla/metadata'
 
-/** Immutable. A topic without partitions is left out. */
+/** Immutable. Topics without partitions are omitted. */
 export type TopicPartitions = ReadonlyMap<Uuid, ReadonlySet<number>>
 
-/** The form that messages use. */
+/** The representation used in protocol messages. */
 export type TopicPartitionList = readonly { readonly topicId: Uuid; readonly partitions: readonly number[] }[]
 
 export const NO_PARTITIONS: TopicPartitions = new Map()
@@ -45,7 +42,7 @@ export function areSame(left: TopicPartitions, right: TopicPartitions): boolean 
   return left === right || (left.size === right.size && countOf(left) === countOf(right) && includesAll(left, right))
 }
 
-/** Whether `all` has every partition of `some`. */
+/** Whether `all` contains every partition of `some`. */
 function includesAll(all: TopicPartitions, some: TopicPartitions): boolean {
   for (const [topicId, partitions] of some) {
     const others = all.get(topicId)

@@ -1,14 +1,13 @@
 /**
- * The assignor "uniform": spreads the partitions as evenly as the subscriptions allow, and moves as few partitions as
- * possible.
+ * The "uniform" assignor. It distributes the partitions as evenly as the subscriptions allow, and moves as few partitions as possible.
  *
- * Topics with the same subscribers form a class. First, members keep the partitions that they may keep. Then each
- * partition without an owner goes to its least loaded subscriber. Then, class by class, the most loaded member that has
- * a partition of the class gives one to the least loaded member, until their loads differ by one at most.
+ * Topics with the same subscribers form a class. First, members retain the partitions that they are allowed to keep. Then each unassigned
+ * partition goes to its least loaded subscriber. Then, class by class, the most loaded member that owns a partition of the class transfers
+ * one to the least loaded member, until their loads differ by at most one.
  *
- * If all members subscribe to the same topics, there is one class, and the result is optimal in both respects. With
- * several classes, one class may disturb another. So they are repeated, at most ROUNDS_MAX times. The time grows with
- * the number of partitions plus the members of each class.
+ * If all members subscribe to the same topics, there is one class, and the result is optimal in both respects. With several classes,
+ * balancing one class may unbalance another, so the last step is repeated, at most ROUNDS_MAX times. The running time grows with the number
+ * of partitions plus the number of members of each class.
  */
 
 import { assert } from '@ottla/base'
@@ -16,11 +15,11 @@ import type { Uuid } from '@ottla/metadata'
 import type { AssignorInput } from './assignors.ts'
 import { addTo, type TopicPartitions } from './topic-partitions.ts'
 
-/** Needed only for classes that share members. Each round roughly halves the remaining difference. */
+/** Several rounds are needed only for classes that share members. Each round roughly halves the remaining imbalance. */
 const ROUNDS_MAX = 16
 const NOBODY = -1
 
-/** Members and partitions are numbers here. The partitions of a topic have consecutive numbers. */
+/** Members and partitions are represented as indexes here. The partitions of a topic have consecutive indexes. */
 interface Topic {
   readonly id: Uuid
   readonly first: number
@@ -47,7 +46,7 @@ class Distribution {
   readonly #classes: readonly TopicClass[]
   readonly #owners: Int32Array
   readonly #loads: Int32Array
-  /** For each member: 1 if its partitions differ from the last assignment. */
+  /** For each member, 1 if its partitions differ from the previous assignment. */
   readonly #changed: Uint8Array
 
   constructor(input: AssignorInput) {
@@ -112,8 +111,8 @@ class Distribution {
   }
 
   /**
-   * False if the member must not keep the partition: it does not exist any more, the member does not subscribe to it,
-   * or another member has it.
+   * Returns false if the member must not keep the partition: the partition no longer exists, the member does not subscribe to its topic, or
+   * another member owns it.
    */
   #keepOne(member: number, topic: Topic | undefined, partition: number): boolean {
     if (topic === undefined || partition >= topic.count) return false
@@ -148,8 +147,8 @@ class Distribution {
 }
 
 /**
- * The partitions of a class by owner, in ascending order. Each member has one run of an array and gives away its last
- * partitions.
+ * The partitions of a class by owner, in ascending order. Each member has a contiguous range of one array, and partitions are taken from
+ * the end of that range.
  */
 class HeldPartitions {
   readonly #partitions: Int32Array
@@ -197,10 +196,7 @@ function topicsOf({ members, partitionCount }: AssignorInput): Map<Uuid, Topic> 
   return topics
 }
 
-/**
- * Classes whose subscribers have the most partitions to get come first. Of equal classes, the one with fewer
- * subscribers comes first.
- */
+/** Classes with the most partitions per subscriber come first. On a tie, the class with fewer subscribers comes first. */
 function classesOf({ members }: AssignorInput, topics: ReadonlyMap<Uuid, Topic>): TopicClass[] {
   const alike = membersBySubscription(members)
   const subscriptionsOf = new Map<Uuid, number[]>(Array.from(topics.keys(), (id) => [id, []]))
@@ -256,7 +252,7 @@ class LoadLevels {
   #count: number
 
   constructor(members: readonly number[], loads: Int32Array) {
-    assert(members.length > 0, 'There are members to order')
+    assert(members.length > 0, 'The member list is not empty')
     this.#least = Number.MAX_SAFE_INTEGER
     this.#most = 0
     this.#count = members.length

@@ -1,6 +1,6 @@
 /**
- * A classic group in the log: one record of type GroupMetadata has all of it. The log does not show a rebalance in
- * progress. After a fail-over the group is Stable in the last generation that was written, or Empty.
+ * The stored form of a classic group: one GroupMetadata record contains the whole group. The log does not record a rebalance in progress.
+ * After a failover, the group is either Stable in the last generation that was written, or Empty.
  */
 import { assert } from '@ottla/base'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
@@ -9,7 +9,7 @@ import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, Members, type MemberTerms, metadataFor, newMember } from './classic-members.ts'
 import { subscribedTopicsOf } from './classic-subscriptions.ts'
 
-/** The members, the leader and the assignments for the record. The rest comes from the group. */
+/** The members, leader and assignments to write to the record. The other fields come from the group. */
 export interface Membership {
   readonly members: Iterable<ClassicMember>
   readonly leaderId: string | null
@@ -43,9 +43,9 @@ export function emptyGroupRecord(group: ClassicGroupState): CoordinatorRecord {
   return groupMetadataRecord(group, { members: [], leaderId: null, assignmentOf: ({ assignment }) => assignment })
 }
 
-/** Replaces the whole state of the group. No request may wait in it. */
+/** Replaces the whole state of the group. The group must have no pending requests. */
 export function loadGroupMetadata(group: ClassicGroupState, value: GroupRecordValue<'groupMetadata'>): void {
-  assert(group.members.waitingCount === 0, `No member waits in group "${group.groupId}" while it is loaded`)
+  assert(group.members.waitingCount === 0, `Group "${group.groupId}" has no pending JoinGroup while it is loaded`)
   group.members = new Members()
   group.leaderId = null
   group.phase = value.members.length === 0 ? 'Empty' : 'Stable'
@@ -55,15 +55,15 @@ export function loadGroupMetadata(group: ClassicGroupState, value: GroupRecordVa
   group.protocol = value.members.length === 0 ? value.protocol : (value.protocol ?? '')
   for (const row of value.members) group.add(memberOf(row, group.protocol ?? ''), value.protocolType)
   group.isRebalanceDue = value.members.length > 0 && value.leader === null
-  // Older versions of Ottla may have written a leader that is not a member. The first member leads then.
+  // Older versions of Ottla may have written a leader that is not a member. In that case the first member is the leader.
   if (value.leader !== null && group.members.get(value.leader) !== undefined) group.leaderId = value.leader
   group.protocolType = value.protocolType === '' ? null : value.protocolType
   group.knownTopics = subscribedTopicsOf(group)
 }
 
 /**
- * The group's tombstone is in the log. Timers of this group must do nothing from now on, because another group may use
- * its id.
+ * Called when the group's tombstone is in the log. From now on the group's timers must have no effect, because another group may reuse the
+ * group id.
  */
 export function endGroup(group: ClassicGroupState): void {
   group.members = new Members()
@@ -89,7 +89,7 @@ function memberRow(member: ClassicMember, protocol: string | null, { assignmentO
   }
 }
 
-/** The record has only the protocol in use, not the other protocols of the member. */
+/** The record contains only the selected protocol, not the member's other protocols. */
 function memberOf(row: MemberRow, protocol: string): ClassicMember {
   const terms: MemberTerms = {
     rebalanceTimeoutMs: row.rebalanceTimeout === -1 ? row.sessionTimeout : row.rebalanceTimeout,

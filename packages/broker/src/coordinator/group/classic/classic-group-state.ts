@@ -1,5 +1,5 @@
 /**
- * Owns what a classic group keeps between two events, and the changes from one phase to the next.
+ * The state that a classic group holds between events, and the transitions between its phases.
  *
  * ```
  * Empty ──> PreparingRebalance ──> CompletingRebalance ──> Stable        from each phase ──> Dead
@@ -12,8 +12,8 @@ import type { GroupEnvironment } from '../group.ts'
 import { type ClassicMember, Members } from './classic-members.ts'
 
 /**
- * Kafka's names of the group states. PreparingRebalance is the join phase. In CompletingRebalance the members wait for the SyncGroup of
- * the group leader. Dead: the group was unloaded or removed from the log.
+ * Kafka's names for the group states. PreparingRebalance is the join phase. In CompletingRebalance, the members wait for the group leader's
+ * SyncGroup. Dead means that the group was unloaded or removed from the log.
  */
 export type Phase = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable' | 'Dead'
 
@@ -30,25 +30,25 @@ export class ClassicGroupState {
   readonly environment: GroupEnvironment
   phase: Phase = 'Empty'
   previousPhase: Phase = 'Dead'
-  /** Wall clock of the last change of phase; -1 if it is not known. */
+  /** Wall-clock time of the last phase transition, or -1 if unknown. */
   phaseSinceMs = -1
   protocolType: string | null = null
   /** The protocol of the current generation. */
   protocol: string | null = null
   generation = 0
-  /** The group leader. Null exactly if there are no members. */
+  /** The group leader. Null if and only if the group has no members. */
   leaderId: string | null = null
   members = new Members()
-  /** The topics of all members of the generation. Null if they are not known. */
+  /** The topics that the members of the generation subscribe to, or null if unknown. */
   knownTopics: ReadonlySet<string> | null = null
   /** Whether a member has joined during the current delay of the first join phase. */
   hasNewcomer = false
-  /** The log has the group with members but without a leader. So a rebalance is due, also for the next coordinator. */
+  /** Whether the log contains the group with members but without a leader. The group must then rebalance, even on the next coordinator. */
   isRebalanceDue = false
-  /** What remains to be done when the record of the present step is in the log. Null if no record is being written. */
+  /** The callback to run once the record of the current step is appended. Null if no record is being written. */
   #whenAppended: (() => void) | null = null
 
-  /** A group without members. */
+  /** Creates a group without members. */
   constructor(groupId: string, environment: GroupEnvironment) {
     this.groupId = groupId
     this.environment = environment
@@ -67,7 +67,7 @@ export class ClassicGroupState {
     this.leaderId ??= member.memberId
   }
 
-  /** If the leader leaves, the member that joined first among the others leads. */
+  /** If the leader leaves, the remaining member that joined first becomes the leader. */
   remove(member: ClassicMember): void {
     this.members.remove(member)
     if (this.leaderId !== member.memberId) return
@@ -75,9 +75,9 @@ export class ClassicGroupState {
     this.leaderId = next?.memberId ?? null
   }
 
-  /** Gives the member a new id. It keeps everything else, also the lead. */
+  /** Gives the member a new id. The member keeps all other state, including group leadership. */
   replace(member: ClassicMember, successor: ClassicMember): void {
-    assert(member.groupInstanceId !== null, 'Only a static member gets a new id')
+    assert(member.groupInstanceId !== null, 'Only a static member is assigned a new id')
     assert(member.groupInstanceId === successor.groupInstanceId, 'A static member keeps its instance id')
     const leads = this.leaderId === member.memberId
     this.members.remove(member)
@@ -86,26 +86,32 @@ export class ClassicGroupState {
   }
 
   moveTo(phase: Phase, nowMs: number): void {
-    assert(COMES_FROM[phase].includes(this.phase), `Group "${this.groupId}" does not go from ${this.phase} to ${phase}`)
+    assert(
+      COMES_FROM[phase].includes(this.phase),
+      `Invalid state transition of group "${this.groupId}" from ${this.phase} to ${phase}`,
+    )
     this.previousPhase = this.phase
     this.phase = phase
     this.phaseSinceMs = nowMs
   }
 
-  /** The present step has a record of this group. In the same turn the log takes it, and `apply` is called, or refuses it. */
+  /**
+   * Marks that the current step writes a record of this group. In the same event loop turn, the log either appends the record, and `apply`
+   * is called, or rejects it.
+   */
   beginWrite(whenAppended: () => void = () => {}): void {
     assert(this.#whenAppended === null, `Group "${this.groupId}" writes one record at a time`)
     this.#whenAppended = whenAppended
   }
 
-  /** Returns the function of `beginWrite`. Null if this coordinator has not written the record: it replays the log. */
+  /** Returns the callback passed to `beginWrite`. Returns null if this coordinator did not write the record and is replaying the log. */
   endWrite(): (() => void) | null {
     const whenAppended = this.#whenAppended
     this.#whenAppended = null
     return whenAppended
   }
 
-  /** For tests: asserts what must be true between two events. */
+  /** For tests: asserts the invariants that hold between events. */
   verify(): void {
     this.members.verify()
     const members = [...this.members.all()]
@@ -114,17 +120,20 @@ export class ClassicGroupState {
     assert((leaderId === null) === (members.length === 0), 'A group with members has a leader')
     assert(leaderId === null || this.members.get(leaderId) !== undefined, 'The leader is a member')
     assert((phase !== 'Empty' && phase !== 'Dead') || members.length === 0, `${phase} has no members`)
-    assert(phase === 'PreparingRebalance' || this.members.waitingCount === 0, `No member waits for a join in ${phase}`)
+    assert(phase === 'PreparingRebalance' || this.members.waitingCount === 0, `No JoinGroup is pending in ${phase}`)
     const syncing = members.filter(({ waitingSync }) => waitingSync !== null)
-    assert(phase === 'CompletingRebalance' || syncing.length === 0, `No member waits for a sync in ${phase}`)
+    assert(phase === 'CompletingRebalance' || syncing.length === 0, `No SyncGroup is pending in ${phase}`)
     for (const { memberId } of syncing)
-      assert(!this.members.awaitedSyncs.has(memberId), 'A member that waits for a sync has sent one')
+      assert(
+        !this.members.awaitedSyncs.has(memberId),
+        'A member with a pending SyncGroup is not expected to send another',
+      )
     const settled = phase === 'CompletingRebalance' || phase === 'Stable'
     for (const { isNew, terms } of settled ? members : []) {
       assert(!isNew, `No member is new in ${phase}`)
       assert(
         terms.protocols.some(({ name }) => name === this.protocol),
-        'All support the protocol of the generation',
+        'All members support the protocol of the generation',
       )
     }
   }

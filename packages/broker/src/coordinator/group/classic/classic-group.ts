@@ -1,10 +1,10 @@
 /**
- * A group of the classic protocol: the members join, agree on a generation, and the group leader assigns the
- * partitions. This class is the group as the coordinator sees every kind of group. The requests that change it are in `join-group.ts`,
+ * A group that uses the classic protocol: the members join and agree on a generation, and the group leader assigns the partitions. This
+ * class implements the coordinator's interface for all group types. The requests that change the group are handled in `join-group.ts`,
  * `sync-group.ts`, `classic-heartbeat.ts` and `leave-group.ts`.
  *
- * The log has only generations (`classic-group-record.ts`). A rebalance in progress is known to this coordinator alone. If
- * the coordinator changes, the members get NOT_COORDINATOR and join again.
+ * The log contains only generations (`classic-group-record.ts`). A rebalance in progress exists only in this coordinator's memory. If the
+ * coordinator changes, the members receive NOT_COORDINATOR and rejoin.
  */
 import { assert } from '@ottla/base'
 import type { CoordinatorRecord, Step } from '../../runtime/state-machine.ts'
@@ -22,15 +22,13 @@ import { beginJoinPhase, startSession } from './rebalance.ts'
 export class ClassicGroup extends ClassicGroupState implements Group {
   readonly kind = 'classic'
 
-  /**
-   * In normal operation it completes what the step has begun. In a replay the group is loaded from the record alone.
-   */
+  /** In normal operation, completes the change that the step began. During replay, loads the group from the record alone. */
   apply(record: GroupRecord): void {
     assert(record.type === 'groupMetadata', 'A classic group has one type of record')
     if (record.value === null) return endGroup(this)
     const whenAppended = this.endWrite()
     if (whenAppended === null) return loadGroupMetadata(this, record.value)
-    assert(record.value.generation === this.generation, 'A group writes its present generation')
+    assert(record.value.generation === this.generation, 'A group writes its current generation')
     whenAppended()
   }
 
@@ -41,8 +39,8 @@ export class ClassicGroup extends ClassicGroupState implements Group {
   loaded(nowMs: number): Step {
     return buildStep(this, nowMs, (context) => {
       for (const member of this.members.all()) startSession(context, member)
-      // If the limit was lowered, the members must join again, and the last ones are refused. Before that all members
-      // can commit their offsets.
+      // If the maximum group size was lowered, the members must rejoin, and the last ones to join are rejected. Until then, all members can
+      // commit their offsets.
       const isTooLarge = this.members.count > this.environment.settings(this.groupId).maxSize
       if (isTooLarge || this.isRebalanceDue) beginJoinPhase(context)
     })
@@ -72,12 +70,12 @@ export class ClassicGroup extends ClassicGroupState implements Group {
     return checkCommit(this, request)
   }
 
-  /** Members of the classic protocol do not say which generation they fetch offsets for. */
+  /** Classic members do not send a generation with OffsetFetch, so there is nothing to validate. */
   checkFetch(): null {
     return null
   }
 
-  /** Null also if the members are consumers whose subscriptions cannot be read: they may read any topic. */
+  /** Also returns null if the members are consumers whose subscriptions cannot be parsed, because they may consume any topic. */
   subscribedTopics(): ReadonlySet<string> | null {
     return this.knownTopics
   }
@@ -90,7 +88,7 @@ export class ClassicGroup extends ClassicGroupState implements Group {
   }
 }
 
-/** Answers all waiting requests and cancels all timers. */
+/** Completes all pending requests and cancels all timers. */
 function dissolve(context: ClassicContext): void {
   const { group, step, nowMs } = context
   for (const key of timerKeys(group)) step.cancel(key)

@@ -1,4 +1,4 @@
-/** Heartbeat to a classic group, and the check of OffsetCommit, which renews the session too. */
+/** Handles Heartbeat for a classic group, and validates OffsetCommit, which also renews the session. */
 import { type ErrorName, errorCode } from '@ottla/protocol'
 import type { Step } from '../../runtime/state-machine.ts'
 import type { CommitCheck, CommitRequest } from '../group.ts'
@@ -13,7 +13,7 @@ export function heartbeat(group: ClassicGroupState, { request, ticket }: Heartbe
   })
 }
 
-/** Returns the error of the reply. REBALANCE_IN_PROGRESS tells the member to join again. */
+/** Returns the error for the response. REBALANCE_IN_PROGRESS makes the member rejoin. */
 function renewSession(context: ClassicContext, request: HeartbeatCall['request']): ErrorName {
   const { group } = context
   const { memberId, groupInstanceId, generationId } = request
@@ -33,7 +33,7 @@ export function checkCommit(group: ClassicGroupState, request: CommitRequest): C
   return { error, timers: [expiryTimer(group, memberId, terms.sessionTimeoutMs)] }
 }
 
-/** Producers before KIP-447 do not send the member, so less is checked for a transaction. */
+/** Producers older than KIP-447 do not send the member id, so transactional commits are validated less strictly. */
 function commitError(group: ClassicGroupState, request: CommitRequest): ErrorName | null {
   const { memberId, groupInstanceId, generationOrEpoch, isTransactional } = request
   if (generationOrEpoch < 0 && group.phase === 'Empty') return null

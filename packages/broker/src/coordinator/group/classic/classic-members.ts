@@ -1,8 +1,8 @@
 /**
- * The members of a classic group: what the coordinator knows of each, and `Members`, which has them in the order in which they joined.
- * It keeps all counts over them, so that a join or a sync takes the same time in a large group. So fields that it counts must be
- * changed through it alone. It also owns the member ids that were given out and not used yet (KIP-394), and the list of members that have
- * not sent SyncGroup.
+ * The members of a classic group: the coordinator's state for each member, and `Members`, which holds them in join order. `Members`
+ * maintains all aggregate counts incrementally, so that a join or sync is no slower in a large group. The fields that it counts must
+ * therefore be changed only through it. It also tracks pending member ids, which were issued but not used yet (KIP-394), and the members
+ * that have not sent SyncGroup.
  */
 import { assert } from '@ottla/base'
 import type { ErrorName, RequestOf, ResponseInputOf } from '@ottla/protocol'
@@ -19,7 +19,7 @@ export interface MemberProtocol {
   readonly metadata: Buffer
 }
 
-/** A JoinGroup that waits for the end of the join phase. Its version decides on the form of the reply. */
+/** A JoinGroup that waits for the end of the join phase. Its version determines the format of the response. */
 export interface WaitingJoin {
   readonly ticket: Ticket<ResponseInputOf<typeof JoinGroup>>
   readonly apiVersion: number
@@ -33,7 +33,7 @@ export interface MemberIdentity {
   readonly clientHost: string
 }
 
-/** What a member may change with each JoinGroup. */
+/** The fields that a member may change with each JoinGroup. */
 export interface MemberTerms {
   readonly rebalanceTimeoutMs: number
   readonly sessionTimeoutMs: number
@@ -43,14 +43,14 @@ export interface MemberTerms {
 
 export interface ClassicMember extends MemberIdentity {
   terms: MemberTerms
-  /** Empty until the group leader assigns something. Never a view of a request's memory. */
+  /** Empty until the group leader sends an assignment. Never a view into a request buffer. */
   assignment: Buffer
   /**
-   * The member waits in its first join phase. It has no generation yet, so it cannot send heartbeats, but it can
+   * Whether the member is waiting in its first join phase. Such a member has no generation yet, so it cannot send heartbeats, but it can
    * expire.
    */
   isNew: boolean
-  /** Changed by `Members.beginWait` and `Members.endWait` alone, which count the waiting members. */
+  /** Changed only by `Members.beginWait` and `Members.endWait`, which count the waiting members. */
   waitingJoin: WaitingJoin | null
   waitingSync: Ticket<ResponseInputOf<typeof SyncGroup>> | null
 }
@@ -63,9 +63,9 @@ export class Members {
   /** How many members support each protocol. */
   readonly #support = new Counter<string>()
   #waitingCount = 0
-  /** Member ids that clients got with MEMBER_ID_REQUIRED and have not used yet. */
+  /** Member ids that were returned with MEMBER_ID_REQUIRED and have not been used yet. */
   readonly pending = new Set<string>()
-  /** Those of them that a join phase waits for. */
+  /** The pending member ids that a join phase waits for. */
   readonly #awaitedIds = new Set<string>()
   /** Members of the generation that have not sent SyncGroup. */
   readonly awaitedSyncs = new Set<string>()
@@ -74,7 +74,7 @@ export class Members {
     return this.#byId.size
   }
 
-  /** Members whose JoinGroup waits. */
+  /** The number of members with a pending JoinGroup. */
   get waitingCount(): number {
     return this.#waitingCount
   }
@@ -91,7 +91,7 @@ export class Members {
     return this.#idByInstance.get(groupInstanceId)
   }
 
-  /** The error of a request that names this member, or null. */
+  /** Returns the error for a request from this member, or null if the member is valid. */
   check(memberId: string, groupInstanceId: string | null): ErrorName | null {
     if (groupInstanceId !== null) {
       const holder = this.#idByInstance.get(groupInstanceId)
@@ -114,26 +114,26 @@ export class Members {
     this.forget(memberId)
   }
 
-  /** A client gets the id, and is to use it. */
+  /** Registers a pending member id, which its client is expected to join with. */
   expect(memberId: string): void {
     this.pending.add(memberId)
     this.#awaitedIds.add(memberId)
   }
 
-  /** The client may use its id later, but no join phase waits for it any more. */
+  /** Stops join phases from waiting for the pending id. The client may still use the id later. */
   expectNoMore(memberId: string): void {
     this.#awaitedIds.delete(memberId)
   }
 
-  /** Whether the id was one that its client has not used yet. */
+  /** Removes a pending member id. Returns whether the id was pending. */
   forget(memberId: string): boolean {
     this.#awaitedIds.delete(memberId)
     return this.pending.delete(memberId)
   }
 
-  /** The waiting requests of the member must have been answered. */
+  /** The member's pending requests must already be completed. */
   remove(member: ClassicMember): void {
-    assert(member.waitingJoin === null && member.waitingSync === null, 'No ticket leaves with its member')
+    assert(member.waitingJoin === null && member.waitingSync === null, 'A removed member has no pending request')
     const removed = this.#byId.delete(member.memberId)
     assert(removed, `Member "${member.memberId}" is in the group`)
     countProtocols(this.#support, member.terms.protocols, -1)
@@ -147,7 +147,7 @@ export class Members {
     member.terms = terms
   }
 
-  /** The member's JoinGroup waits for the end of the join phase. Returns an earlier one, which the caller must answer. */
+  /** Parks the member's JoinGroup until the join phase ends. Returns the member's earlier JoinGroup, which the caller must complete. */
   beginWait(member: ClassicMember, waiting: WaitingJoin): WaitingJoin | null {
     const before = this.endWait(member)
     member.waitingJoin = waiting
@@ -155,7 +155,7 @@ export class Members {
     return before
   }
 
-  /** Returns the request that has waited. The caller must answer it. */
+  /** Returns the member's pending JoinGroup, which the caller must complete. */
   endWait(member: ClassicMember): WaitingJoin | null {
     const { waitingJoin } = member
     if (waitingJoin === null) return null
@@ -174,32 +174,32 @@ export class Members {
     return false
   }
 
-  /** The longest timeout of all members. */
+  /** The longest rebalance timeout among the members. */
   rebalanceTimeoutMs(): number {
     let longestMs = 0
     for (const { terms } of this.#byId.values()) longestMs = Math.max(longestMs, terms.rebalanceTimeoutMs)
     return longestMs
   }
 
-  /** For tests: compares all counts with the members. */
+  /** For tests: checks all counts against the members. */
   verify(): void {
     const members = [...this.#byId.values()]
     const waiting = members.filter(({ waitingJoin }) => waitingJoin !== null)
-    assert(waiting.length === this.#waitingCount, 'Waiting members are counted')
+    assert(waiting.length === this.#waitingCount, 'The count of waiting members is correct')
     const names = new Set(members.flatMap(({ terms }) => terms.protocols.map(({ name }) => name)))
     assert(names.size === this.#support.size, 'Only protocols of members are counted')
     for (const name of names) {
       const supporters = members.filter(({ terms }) => terms.protocols.some((protocol) => protocol.name === name))
-      assert(supporters.length === this.#support.count(name), `The supporters of "${name}" are counted`)
+      assert(supporters.length === this.#support.count(name), `The count of members that support "${name}" is correct`)
     }
     const statics = members.filter(({ groupInstanceId }) => groupInstanceId !== null)
     assert(statics.length === this.#idByInstance.size, 'Each instance id has a member')
     for (const { memberId, groupInstanceId } of statics) {
-      assert(this.#idByInstance.get(groupInstanceId!) === memberId, `Instance "${groupInstanceId}" leads to its member`)
+      assert(this.#idByInstance.get(groupInstanceId!) === memberId, `Instance "${groupInstanceId}" maps to its member`)
     }
     for (const memberId of this.awaitedSyncs) assert(this.#byId.has(memberId), 'Only members are expected to sync')
-    for (const memberId of this.pending) assert(!this.#byId.has(memberId), 'A member is not pending any more')
-    assert(this.#awaitedIds.isSubsetOf(this.pending), 'Only unused ids are awaited')
+    for (const memberId of this.pending) assert(!this.#byId.has(memberId), 'The id of a member is not pending')
+    assert(this.#awaitedIds.isSubsetOf(this.pending), 'Only pending ids are awaited')
   }
 }
 
@@ -222,14 +222,12 @@ export function newMember(
   }
 }
 
-/**
- * Whether the member waits for a reply of ours, so that it need not send heartbeats. New members expire all the same.
- */
+/** Whether the member is waiting for a response, and so need not send heartbeats. New members can still expire. */
 export function mayBeSilent(member: ClassicMember): boolean {
   return !member.isNew && (member.waitingJoin !== null || member.waitingSync !== null)
 }
 
-/** Removes duplicate names. The first entry of a name counts. */
+/** Removes duplicate names, keeping the first entry of each. */
 export function distinctProtocols(protocols: readonly MemberProtocol[]): MemberProtocol[] {
   const byName = new Map<string, MemberProtocol>()
   for (const protocol of protocols) if (!byName.has(protocol.name)) byName.set(protocol.name, protocol)
@@ -245,7 +243,7 @@ export function sameProtocols(left: readonly MemberProtocol[], right: readonly M
   })
 }
 
-/** The protocols of a JoinGroup, copied out of the request's memory. */
+/** The protocols of a JoinGroup, copied out of the request buffer. */
 export function protocolsOf({ protocols }: Pick<RequestOf<typeof JoinGroup>, 'protocols'>): MemberProtocol[] {
   return distinctProtocols(protocols).map(({ name, metadata }) => ({ name, metadata: ownCopy(metadata) }))
 }
@@ -255,10 +253,7 @@ export function metadataFor(member: ClassicMember, protocol: string | null): Buf
   return member.terms.protocols.find(({ name }) => name === protocol)?.metadata ?? null
 }
 
-/**
- * A copy with memory of its own. A small copy made by `Buffer.from` would keep one of Node's shared memory blocks
- * alive.
- */
+/** Returns a copy with its own backing memory. A small copy made by `Buffer.from` would keep one of Node's pooled buffers alive. */
 export function ownCopy(bytes: Buffer): Buffer {
   if (bytes.length === 0) return NO_BYTES
   const copy = Buffer.allocUnsafeSlow(bytes.length)
@@ -271,9 +266,9 @@ function countProtocols(support: Counter<string>, protocols: readonly MemberProt
 }
 
 /**
- * The protocol for a generation, from the protocols of each member. Each member votes for the first of its protocols that all
- * members support. The protocol with the most votes wins; of equal ones, the one that was voted for first. There must be a
- * member and a common protocol: a JoinGroup that would leave no common protocol was refused.
+ * Selects the protocol of a generation from the protocols of each member. Each member votes for the first of its protocols that all members
+ * support. The protocol with the most votes wins; on a tie, the one that was voted for first. Requires at least one member and a common
+ * protocol: a JoinGroup that would leave no common protocol has already been rejected.
  */
 export function selectProtocol(choices: readonly (readonly MemberProtocol[])[]): string {
   const support = new Counter<string>()

@@ -1,4 +1,4 @@
-/** The requests of the classic protocol as types, the replies to JoinGroup and SyncGroup, and the answers to requests that wait. */
+/** The request types of the classic protocol, the responses to JoinGroup and SyncGroup, and the completion of pending requests. */
 import { assert } from '@ottla/base'
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
@@ -31,7 +31,7 @@ export function joinRefusal(apiVersion: number, error: ErrorName, memberId = '')
   return { errorCode: errorCode(error), protocolName, leader: '', memberId, members: [] }
 }
 
-/** The current generation, for one member. The group leader also gets all members. */
+/** The JoinGroup response of the current generation for one member. The group leader's response also lists all members. */
 export function joinReply(group: ClassicGroupState, memberId: string): JoinReply {
   assert(group.protocol !== null && group.leaderId !== null, 'A generation has a protocol and a leader')
   return {

@@ -1,6 +1,6 @@
 /**
- * A static member that comes back without its member id (KIP-345). It gets a new id and replaces its old self, which is
- * fenced. If the group is stable and its assignment still fits, there is no rebalance; only the new id is written.
+ * Handles a static member that rejoins without its member id (KIP-345). The member receives a new id and replaces its previous incarnation,
+ * which is fenced. If the group is stable and its assignment is still valid, there is no rebalance; only the new id is written.
  */
 import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
@@ -19,13 +19,13 @@ import { type ClassicContext, stopMemberTimer } from './classic-step.ts'
 import { haveSameTopics, isAllAssigned } from './classic-subscriptions.ts'
 import { beginJoinPhase, endJoinPhaseIfComplete, rebalance, startSession } from './rebalance.ts'
 
-/** From this version on the reply can tell a leader to keep the present assignment (KIP-814). */
+/** The first version in which the response can instruct the leader to keep the current assignment (KIP-814). */
 const JOIN_VERSION_WITH_SKIP_ASSIGNMENT = 9
 
 interface Return {
   /** The member under its old id. */
   readonly member: ClassicMember
-  /** The new id. */
+  /** The new member id. */
   readonly memberId: string
   readonly terms: MemberTerms
 }
@@ -33,26 +33,25 @@ interface Return {
 export function replaceStaticMember(context: ClassicContext, call: JoinCall, returning: Return): void {
   const { group } = context
   const { member, memberId, terms } = returning
-  // As in Kafka, the client id and host of the first join are kept.
+  // As in Kafka, the member keeps the client id and host of its first join.
   const successor = newMember({ ...member, memberId }, { terms, assignment: member.assignment })
   stopMemberTimer(context, member.memberId)
   startSession(context, successor)
-  // The record of a replacement in place names a leader. If a rebalance is due, the next coordinator would not know of
-  // it.
+  // The record of an in-place replacement contains a leader. If a rebalance is due, that record would hide it from the next coordinator.
   if (group.phase === 'Stable' && !group.isRebalanceDue && keepsAssignment(context, member, successor))
     return replaceInPlace(context, call, { member, successor })
   fence(context, member)
   group.replace(member, successor)
   group.members.beginWait(successor, { ticket: call.ticket, apiVersion: call.caller.apiVersion })
-  // The leader may be computing an assignment for the old id now, so this generation is given up.
+  // The leader may be computing an assignment for the old member id, so this generation is abandoned.
   if (group.phase === 'CompletingRebalance') beginJoinPhase(context)
   else if (group.phase === 'Stable') rebalance(context)
   else endJoinPhaseIfComplete(context)
 }
 
 /**
- * The program may have been started with other topics. And a leader that was away has not seen which partitions were added meanwhile; it
- * only looks for later ones.
+ * The application may have restarted with different topics. Also, a leader that was offline has missed the partitions added in the
+ * meantime; it only detects later additions.
  */
 function keepsAssignment({ group }: ClassicContext, member: ClassicMember, successor: ClassicMember): boolean {
   const hasSeenAll = group.leaderId !== member.memberId || isAllAssigned(group)
@@ -71,7 +70,7 @@ function replaceInPlace(
 ): void {
   const { group, step } = context
   const { apiVersion } = call.caller
-  assert(member.waitingJoin === null && member.waitingSync === null, 'No member waits in a stable group')
+  assert(member.waitingJoin === null && member.waitingSync === null, 'No request is pending in a stable group')
   const isLeader = group.leaderId === member.memberId
   const members = [...[...group.members.all()].filter((each) => each !== member), successor]
   const leaderId = isLeader ? successor.memberId : group.leaderId!
@@ -80,8 +79,8 @@ function replaceInPlace(
   step.answer(call.ticket, replyInPlace())
 
   /**
-   * Before KIP-814 a returning leader could not be told to keep the assignment. It gets its old id as the leader, so
-   * that it does not assign.
+   * Before KIP-814, the response could not instruct a rejoining leader to keep the assignment. The response names the member's old id as
+   * the leader, so that the member does not compute an assignment.
    */
   function replyInPlace() {
     const reply = joinReply(group, successor.memberId)

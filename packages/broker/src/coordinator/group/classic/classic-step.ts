@@ -1,6 +1,6 @@
 /**
- * How an event at a classic group, for example a request or the end of a timer, becomes a step for the runner. `buildStep` calls the
- * function that handles the event. The function changes the group, and puts answers, timers and at most one record into `context.step`.
+ * Turns an event of a classic group, such as a request or an expired timer, into a step for the runner. `buildStep` calls the event's
+ * handler, which changes the group and adds responses, timers and at most one record to `context.step`.
  */
 import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
@@ -17,7 +17,7 @@ import type { ClassicGroupState } from './classic-group-state.ts'
 
 export interface ClassicContext {
   readonly group: ClassicGroupState
-  /** Wall clock. */
+  /** Wall-clock time. */
   readonly nowMs: number
   readonly step: StepBuilder
 }
@@ -31,18 +31,18 @@ export function buildStep(group: ClassicGroupState, nowMs: number, act: (context
 interface Write {
   readonly record: CoordinatorRecord
   /**
-   * Called when the runner has appended the record, through `ClassicGroup.apply` and in the same turn: changes the group's state to what
-   * the record says.
+   * Updates the group's state to match the record. Called through `ClassicGroup.apply`, in the event loop turn in which the runner appends
+   * the record.
    */
   readonly appended?: () => void
   /**
-   * Called when the log has refused the record. The rest of the event's step is dropped, and the function makes a new
-   * step. Null: the step is executed without its record.
+   * Called if the log rejects the record. The rest of the event's step is discarded, and this function builds a new step. If null, the step
+   * is executed without its record.
    */
   readonly refused: ((context: ClassicContext, error: ErrorName) => void) | null
 }
 
-/** Collects the parts of a step. The last call for a timer counts. */
+/** Collects the parts of a step. For each timer, the last call takes precedence. */
 class StepBuilder {
   readonly #answers: Answer[] = []
   readonly #timers = new Map<string, TimerStart>()
@@ -62,15 +62,15 @@ class StepBuilder {
     this.#cancelled.add(key)
   }
 
-  /** One record for each event is enough, because it has the whole group. */
+  /** One record per event is enough, because the record contains the whole group. */
   write(write: Write): void {
     assert(this.#write === null, 'An event writes the group once')
     this.#write = write
   }
 
   finish({ group, nowMs }: ClassicContext): Step {
-    // The answers wait only for the records of this group to be committed, not for those of all groups in the partition. A step without
-    // answers and timers has nothing that waits.
+    // The responses wait only for this group's records to be committed, not for those of all groups in the partition. A step without
+    // responses or timers has nothing to wait for.
     const isSilent = this.#answers.length === 0 && this.#timers.size === 0
     const effects = step({
       answers: this.#answers,
@@ -80,7 +80,7 @@ class StepBuilder {
     })
     if (this.#write === null) return effects
     const { record, appended, refused } = this.#write
-    // `appended` runs when the log has taken the record, and the group applies it (`ClassicGroup.apply`).
+    // `appended` runs when the log has appended the record and the group applies it (`ClassicGroup.apply`).
     group.beginWrite(appended)
     const onRefused = (error: ErrorName) => {
       group.endWrite()
@@ -91,18 +91,19 @@ class StepBuilder {
 }
 
 /**
- * A timer of the whole group. `initialJoin` is the first join phase of an empty group, `join` a later one, and `sync` the time in which
+ * A group-level timer. `initialJoin` limits the first join phase of an empty group, `join` a later join phase, and `sync` the time in which
  * the members must send SyncGroup.
  */
 interface GroupTimer {
   readonly kind: 'initialJoin' | 'join' | 'sync'
   readonly afterMs: number
-  /** Called when the time is over. */
+  /** Called when the timer expires. */
   readonly expired: (context: ClassicContext) => void
 }
 
 export function startGroupTimer({ group, step }: ClassicContext, { kind, afterMs, expired }: GroupTimer): void {
-  // Members must first learn that they have to join or to send SyncGroup. Those of an initial join have joined already.
+  // The timer must not start before the members can learn that they have to rejoin or send SyncGroup. In an initial join, the members have
+  // already joined.
   const startsOnceCommitted = kind !== 'initialJoin'
   const key = groupKey(group.groupId, kind === 'sync' ? 'sync' : 'join')
   step.start({ key, afterMs, startsOnceCommitted, fire: fire(group, expired) })
@@ -113,7 +114,7 @@ export function stopGroupTimer({ group, step }: ClassicContext, kind: 'join' | '
   step.cancel(groupKey(group.groupId, kind))
 }
 
-/** The timer of a member, or of a member id that no client has used yet. */
+/** The timer of a member or of a pending member id. */
 export function memberTimer(
   group: ClassicGroupState,
   memberId: string,
@@ -126,7 +127,7 @@ export function stopMemberTimer({ group, step }: ClassicContext, memberId: strin
   step.cancel(memberKey(group.groupId, memberId))
 }
 
-/** The keys of all timers that may run. */
+/** The keys of all timers that may be running. */
 export function timerKeys({ groupId, members }: ClassicGroupState): string[] {
   const memberIds = [...[...members.all()].map(({ memberId }) => memberId), ...members.pending]
   return [

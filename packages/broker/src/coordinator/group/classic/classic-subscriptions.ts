@@ -1,7 +1,4 @@
-/**
- * The topics that a classic group of consumers reads. They come from the subscriptions that the members sent with
- * JoinGroup.
- */
+/** Derives the topics that a classic group consumes from the subscriptions that its members sent in JoinGroup. */
 
 import type { Uuid } from '@ottla/metadata'
 import { ConsumerProtocolSubscription, DecodeError, Reader } from '@ottla/protocol'
@@ -13,7 +10,7 @@ import { type ClassicMember, metadataFor } from './classic-members.ts'
 /** The protocol type of groups whose members are consumers. */
 export const CONSUMER_PROTOCOL_TYPE = 'consumer'
 
-/** Null if the topics are not known: the group is not one of consumers, or a subscription cannot be read. */
+/** Returns null if the topics are unknown: the members are not consumers, or a subscription cannot be parsed. */
 export function subscribedTopicsOf(group: ClassicGroupState): ReadonlySet<string> | null {
   if (group.protocolType !== CONSUMER_PROTOCOL_TYPE) return null
   const topics = new Set<string>()
@@ -25,7 +22,7 @@ export function subscribedTopicsOf(group: ClassicGroupState): ReadonlySet<string
   return topics
 }
 
-/** Whether the two read the same topics, as far as that is known. */
+/** Whether the two members subscribe to the same topics, as far as their subscriptions are known. */
 export function haveSameTopics(
   { protocolType, protocol }: ClassicGroupState,
   left: ClassicMember,
@@ -36,7 +33,7 @@ export function haveSameTopics(
   return !ours || !theirs || new Set(ours).symmetricDifference(new Set(theirs)).size === 0
 }
 
-/** Whether each partition of the topics of the group is assigned to somebody. True if the topics or an assignment are not known. */
+/** Whether every partition of the group's topics is assigned to a member. Returns true if the topics or an assignment are unknown. */
 export function isAllAssigned({ knownTopics, members, environment }: ClassicGroupState): boolean {
   const image = environment.image()
   const taken = new Map<Uuid, Set<number>>()
@@ -50,10 +47,7 @@ export function isAllAssigned({ knownTopics, members, environment }: ClassicGrou
   )
 }
 
-/**
- * Every version of the subscription begins with the fields of version 0, which include the topics. So the rest is not
- * read.
- */
+/** Every version of the subscription begins with the fields of version 0, which include the topics, so the rest is not parsed. */
 function topicsIn(metadata: Buffer | null): readonly string[] | null {
   if (metadata === null) return null
   try {

@@ -1,19 +1,16 @@
-/** A classic group in the form of DescribeGroups. */
+/** Describes a classic group for DescribeGroups. */
 
 import { errorCode, type ResponseInputOf } from '@ottla/protocol'
 import type { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
 import { metadataFor, NO_BYTES } from './classic-members.ts'
 
-/** Without the authorized operations, which the handler adds. */
+/** Excludes the authorized operations, which the handler adds. */
 export type DescribedGroup = ResponseInputOf<typeof DescribeGroups>['groups'][number]
 
 const DESCRIBE_VERSION_WITH_NOT_FOUND = 6
 
-/**
- * During a rebalance the protocol is not shown, because it may change. The old assignments are still valid and are
- * shown.
- */
+/** During a rebalance, the protocol is omitted because it may change. The previous assignments are still valid and are included. */
 export function describeGroup(group: ClassicGroupState): DescribedGroup {
   const isStable = group.phase === 'Stable'
   const members = Array.from(group.members.all(), (member) => {

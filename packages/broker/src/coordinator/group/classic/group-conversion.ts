@@ -1,7 +1,7 @@
 /**
- * Converts a classic group to a consumer group and back (KIP-848): what a classic group tells of its members, and how a
- * classic group is made from the members of a consumer group. `consumer/upgrade-group.ts` and `consumer/downgrade-group.ts` decide
- * when a group is converted.
+ * Supports the conversion between classic groups and consumer groups (KIP-848): exports the members of a classic group, and builds a
+ * classic group from the members of a consumer group. `consumer/upgrade-group.ts` and `consumer/downgrade-group.ts` decide when a group is
+ * converted.
  */
 import { assert } from '@ottla/base'
 import { answer, type CoordinatorRecord, type Step, step } from '../../runtime/state-machine.ts'
@@ -24,12 +24,9 @@ import { beginJoinPhase, startSession } from './rebalance.ts'
 export interface ConvertibleMember extends MemberIdentity {
   readonly rebalanceTimeoutMs: number
   readonly sessionTimeoutMs: number
-  /** In the member's order of preference. After a fail-over only the protocol in use is known. */
+  /** In the member's order of preference. After a failover, only the selected protocol is known. */
   readonly protocols: readonly MemberProtocol[]
-  /**
-   * The metadata for the protocol of the generation. Without such a protocol, the metadata for the member's first
-   * choice.
-   */
+  /** The metadata for the generation's protocol or, if there is none, for the member's preferred protocol. */
   readonly subscription: Buffer
   /** Empty if the member has no assignment yet. */
   readonly assignment: Buffer
@@ -45,9 +42,8 @@ export function convertibleMembers(group: ClassicGroup): ConvertibleMember[] {
 }
 
 /**
- * The step to execute with the records that replace the group: it cancels the timers and tells waiting members to join
- * again. It does not change the group. So the group can continue if the log refuses the records; otherwise the caller
- * drops it.
+ * Returns the step to execute with the records that replace the group. The step cancels the timers and makes waiting members rejoin. It
+ * does not change the group, so the group can continue if the log rejects the records; otherwise the caller discards the group.
  */
 export function whenReplaced(group: ClassicGroup): Step {
   const answers = [...group.members.all()].flatMap(({ memberId, waitingJoin, waitingSync }) => {
@@ -63,22 +59,22 @@ export interface ClassicGroupParts {
   readonly groupId: string
   readonly environment: GroupEnvironment
   readonly generation: number
-  /** At least one member. All members must support a common protocol. The first member becomes the group leader. */
+  /** Must not be empty, and all members must support a common protocol. The first member becomes the group leader. */
   readonly members: readonly Omit<ConvertibleMember, 'subscription'>[]
 }
 
 export interface MadeClassicGroup {
   readonly group: ClassicGroup
-  /** The record of the whole group. When it is applied to `group`, the group may be used. */
+  /** The record of the whole group. `group` may be used once this record is applied to it. */
   readonly record: CoordinatorRecord
   /**
-   * Must be called after the record was applied. Starts the sessions and a rebalance, because a member of the new
+   * Must be called after the record is applied. Starts the sessions, and starts a rebalance because a member that used the consumer
    * protocol has left.
    */
   startRebalancing(nowMs: number): Step
 }
 
-/** A stable group of consumers. It knows all protocols of its members; the record has only one of them. */
+/** Builds a stable group of consumers. The group holds all protocols of its members; the record contains only one. */
 export function classicGroupOf(parts: ClassicGroupParts, nowMs: number): MadeClassicGroup {
   assert(parts.members.length > 0, 'A group that is converted has members')
   const group = new ClassicGroup(parts.groupId, parts.environment)
@@ -94,15 +90,14 @@ export function classicGroupOf(parts: ClassicGroupParts, nowMs: number): MadeCla
   group.phaseSinceMs = nowMs
   group.knownTopics = subscribedTopicsOf(group)
   group.beginWrite()
-  // The record names no leader. So a coordinator that loads the group before its next generation starts the missing
-  // rebalance.
+  // The record has no leader, so a coordinator that loads the group before its next generation starts the outstanding rebalance.
   const record = groupMetadataRecord(group, {
     members: group.members.all(),
     leaderId: null,
     assignmentOf: ({ assignment }) => assignment,
   })
-  // The group may have changed since its record was written: new members have a timer already, a rebalance may have
-  // begun, or all members may have left.
+  // The group may have changed since its record was written: new members already have a timer, a rebalance may have begun, or all members
+  // may have left.
   const startRebalancing = (startMs: number) =>
     buildStep(group, startMs, (context) => {
       for (const member of group.members.all()) if (!member.isNew) startSession(context, member)

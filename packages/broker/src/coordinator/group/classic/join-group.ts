@@ -1,8 +1,7 @@
 /**
- * JoinGroup to a classic group. A new member joins here, and every member joins again for each generation. A new
- * dynamic member that uses version 4 or later needs two requests: the first one only gets a member id (KIP-394). A
- * member that joins again without a change gets the present generation. Static members that come back without their
- * member id are handled in `classic-static-members.ts`.
+ * Handles JoinGroup for a classic group. New members join here, and every member rejoins for each generation. A new dynamic member that
+ * uses version 4 or later needs two requests: the first only obtains a member id (KIP-394). A member that rejoins without changes receives
+ * the current generation. Static members that rejoin without their member id are handled in `classic-static-members.ts`.
  */
 import type { ErrorName } from '@ottla/protocol'
 import type { Step } from '../../runtime/state-machine.ts'
@@ -18,12 +17,12 @@ const JOIN_VERSION_WITH_REBALANCE_TIMEOUT = 1
 const JOIN_VERSION_THAT_REQUIRES_MEMBER_ID = 4
 
 /**
- * A new member waits in its first JoinGroup and has no generation yet. So it cannot send heartbeats, and this time is
- * used instead of its session timeout. It removes clients that have gone; a client that is still there joins again.
+ * A new member that waits in its first JoinGroup has no generation yet and cannot send heartbeats, so this timeout replaces its session
+ * timeout. It removes clients that have disappeared; a live client rejoins.
  */
 const NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
 
-/** Member ids that were given out and not used yet. Only clients that never come back can reach this number. */
+/** The maximum number of member ids that were issued but not used yet. Only clients that never rejoin can reach this limit. */
 export const PENDING_IDS_MAX = 10_000
 
 export function joinGroup(group: ClassicGroupState, call: JoinCall, nowMs: number): Step {
@@ -31,14 +30,14 @@ export function joinGroup(group: ClassicGroupState, call: JoinCall, nowMs: numbe
 }
 
 /**
- * The first JoinGroup for a group id. The record lets the next coordinator know the group, but not the member id that was given out.
- * If the log refuses the record, nobody keeps the group, and the next join creates another one.
+ * Handles the first JoinGroup for a group id. The record preserves the group for the next coordinator, but not the issued member id. If the
+ * log rejects the record, the group is discarded, and the next join creates a new one.
  */
 export function createGroup(group: ClassicGroupState, call: JoinCall, nowMs: number): Step {
   const { caller, ticket } = call
   return buildStep(group, nowMs, (context) => {
     join(context, call)
-    // A join that only gets a member id, or is refused, leaves the group Empty. It is so since now.
+    // A join that only obtains a member id, or is rejected, leaves the group Empty. That phase starts now.
     if (group.phaseSinceMs === -1) group.phaseSinceMs = nowMs
     context.step.write({
       record: newGroupRecord(group),
@@ -49,7 +48,7 @@ export function createGroup(group: ClassicGroupState, call: JoinCall, nowMs: num
 
 function join(context: ClassicContext, call: JoinCall): void {
   const { memberId, groupInstanceId } = call.request
-  // A static member that comes back takes its own place.
+  // A rejoining static member reuses its own slot.
   const holder =
     memberId === '' && groupInstanceId !== null ? context.group.members.idOfInstance(groupInstanceId) : null
   if (!hasRoomFor(context, holder ?? memberId)) turnAway(context, call)
@@ -58,8 +57,8 @@ function join(context: ClassicContext, call: JoinCall): void {
 }
 
 /**
- * In a join phase only the members that have joined are counted. So if the limit was lowered, the last ones are
- * refused.
+ * During a join phase, only the members that have joined are counted. If the limit was lowered, the last ones to join are therefore
+ * rejected.
  */
 function hasRoomFor({ group }: ClassicContext, memberId: string): boolean {
   const { members, phase } = group
@@ -70,7 +69,7 @@ function hasRoomFor({ group }: ClassicContext, memberId: string): boolean {
   return (member !== undefined && member.waitingJoin !== null) || members.waitingCount < maxSize
 }
 
-/** Refuses the join, and removes the member or its unused id, so that a join phase does not wait for it. */
+/** Rejects the join, and removes the member or its pending id, so that a join phase does not wait for it. */
 function turnAway(context: ClassicContext, call: JoinCall): void {
   const { members } = context.group
   const { memberId } = call.request
@@ -82,7 +81,7 @@ function turnAway(context: ClassicContext, call: JoinCall): void {
   endJoinPhaseIfComplete(context)
 }
 
-/** A new member, or a static member that comes back without its member id. */
+/** Handles a new member, or a static member that rejoins without its member id. */
 function joinUnnamed(context: ClassicContext, call: JoinCall): void {
   const { group } = context
   const { request, caller, ticket } = call
@@ -101,7 +100,7 @@ function joinUnnamed(context: ClassicContext, call: JoinCall): void {
   context.step.answer(ticket, joinRefusal(caller.apiVersion, 'MEMBER_ID_REQUIRED', memberId))
 }
 
-/** A new member that has got its id with MEMBER_ID_REQUIRED, or a member that joins again. */
+/** Handles a new member that received its id with MEMBER_ID_REQUIRED, or a member that rejoins. */
 function joinNamed(context: ClassicContext, call: JoinCall): void {
   const { group } = context
   const { memberId, groupInstanceId } = call.request
@@ -117,9 +116,8 @@ function joinNamed(context: ClassicContext, call: JoinCall): void {
 }
 
 /**
- * Whether the member joins with what the current generation already knows: then it only missed a reply. The leader of a
- * stable group is an exception. It joins again when the partitions of a topic have changed, and its metadata does not
- * show that.
+ * Whether the member rejoins with the same metadata as in the current generation, which means that it only missed a response. The leader of
+ * a stable group is an exception: it rejoins when the partitions of a topic have changed, which its metadata does not show.
  */
 function knowsAll({ group }: ClassicContext, member: ClassicMember, terms: MemberTerms): boolean {
   if (group.phase === 'PreparingRebalance') return false
@@ -127,7 +125,7 @@ function knowsAll({ group }: ClassicContext, member: ClassicMember, terms: Membe
   return sameProtocols(member.terms.protocols, terms.protocols)
 }
 
-/** The member gets its reply at the end of the join phase, by `announceGeneration` in `rebalance.ts`. */
+/** The member receives its response at the end of the join phase, from `announceGeneration` in `rebalance.ts`. */
 function addMember(context: ClassicContext, call: JoinCall, memberId: string): void {
   const { group } = context
   const { groupInstanceId, protocolType } = call.request
@@ -149,15 +147,14 @@ function joinAgain(
   const { members } = context.group
   members.changeTerms(member, terms)
   const before = members.beginWait(member, waitingOf(call))
-  // The member does not wait for its earlier request any more; its connection may be closed. The newer request gets the
-  // reply.
+  // The member no longer waits for its earlier request, whose connection may be closed. The newer request receives the response.
   if (before !== null) {
     context.step.answer(before.ticket, joinRefusal(before.apiVersion, 'REBALANCE_IN_PROGRESS', member.memberId))
   }
   rebalance(context)
 }
 
-/** Whether all present members support one of the protocols. */
+/** Whether all current members support one of the protocols. */
 function fits({ group }: ClassicContext, { request: { protocolType, protocols } }: JoinCall): boolean {
   if (group.phase === 'Empty') return protocolType !== '' && protocols.length > 0
   return group.protocolType === protocolType && group.members.commonWith(protocols.map(({ name }) => name))

@@ -1,6 +1,6 @@
 /**
- * LeaveGroup to a classic group. Up to version 2 a request names one member. Later versions name several, each with an
- * error of its own. Administrators remove static members by their instance id alone.
+ * Handles LeaveGroup for a classic group. Up to version 2, a request contains one member. Later versions contain several, each with its own
+ * error code. Administrators remove static members by instance id alone.
  */
 import { type ErrorName, errorCode } from '@ottla/protocol'
 import type { Step } from '../../runtime/state-machine.ts'
@@ -20,14 +20,14 @@ export function leaveGroup(group: ClassicGroupState, call: LeaveCall, nowMs: num
   return buildStep(group, nowMs, (context) => {
     const countBefore = group.members.count
     const reply = leaveEach(call, (leaver) => remove(context, leaver))
-    // Only unused member ids were removed. A join phase may have waited for them.
+    // Only pending member ids were removed. A join phase may have been waiting for them.
     if (group.members.count === countBefore) endJoinPhaseIfComplete(context)
     else rebalance(context)
     context.step.answer(call.ticket, reply)
   })
 }
 
-/** Calls `leave` for each member of the request, and returns the reply in the form of the request's version. */
+/** Calls `leave` for each member in the request, and returns the response in the format of the request's version. */
 export function leaveEach(
   { request, caller }: Pick<LeaveCall, 'request' | 'caller'>,
   leave: (leaver: Leaver) => ErrorName,

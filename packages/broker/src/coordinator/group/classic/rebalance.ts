@@ -1,11 +1,11 @@
 /**
- * A rebalance of a classic group: the join phase, from its beginning to the reply that each member gets for its JoinGroup.
- * After it the members send SyncGroup (`sync-group.ts`). The functions stand in the order in which they run. Below them are
- * the sessions and the removal of members, which can begin or end a join phase.
+ * The rebalance of a classic group: the join phase, from its start to each member's JoinGroup response. The members then send SyncGroup
+ * (`sync-group.ts`). The functions appear in the order in which they run, followed by session handling and member removal, which can start
+ * or end a join phase.
  *
- * The join phase ends when all members have joined and all member ids that were just given out are in use, or after the
- * largest rebalance timeout of the members. Dynamic members that have not joined are removed then. Static members stay
- * until their session expires (KIP-345), or until the time for SyncGroup is over.
+ * The join phase ends when all members have joined and all recently issued member ids are in use, or after the longest rebalance timeout of
+ * the members. Dynamic members that have not joined are then removed. Static members remain until their session expires (KIP-345), or until
+ * the SyncGroup timeout expires.
  */
 import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
@@ -17,7 +17,7 @@ import { joinReply, refuseWaitingJoin, refuseWaitingSync } from './classic-repli
 import { type ClassicContext, memberTimer, startGroupTimer, stopGroupTimer, stopMemberTimer } from './classic-step.ts'
 import { subscribedTopicsOf } from './classic-subscriptions.ts'
 
-/** A client joins with its new member id as soon as it has got it. */
+/** How long a join phase waits for a pending member id. A client rejoins as soon as it receives its id. */
 const NEW_ID_AWAITED_MS = 5_000
 
 /** Must be called when the members or their protocols differ from the current generation. */
@@ -53,7 +53,7 @@ function waitForFirstMembers(context: ClassicContext): void {
   waitForNewcomers(context, { delayMs, leftMs: Math.max(group.members.rebalanceTimeoutMs() - delayMs, 0) })
 }
 
-/** `leftMs` is the time by which the delay can still be extended. */
+/** `leftMs` is how much longer the delay can be extended. */
 function waitForNewcomers(context: ClassicContext, { delayMs, leftMs }: { delayMs: number; leftMs: number }): void {
   context.group.hasNewcomer = false
   startGroupTimer(context, { kind: 'initialJoin', afterMs: delayMs, expired: extendOrEnd })
@@ -63,7 +63,7 @@ function waitForNewcomers(context: ClassicContext, { delayMs, leftMs }: { delayM
     if (group.phase !== 'PreparingRebalance') return
     if (!group.hasNewcomer || leftMs === 0) return endJoinPhase(later)
     const nextMs = Math.min(group.environment.settings(group.groupId).initialRebalanceDelayMs, leftMs)
-    // As in Kafka, the delay that has just ended is taken from the time that is left.
+    // As in Kafka, the delay that has just elapsed is subtracted from the remaining time.
     waitForNewcomers(later, { delayMs: nextMs, leftMs: Math.max(leftMs - delayMs, 0) })
   }
 }
@@ -96,7 +96,7 @@ function endJoinPhase(context: ClassicContext): void {
   beginGeneration(context)
 }
 
-/** If the leader has not joined, the first member that has joined becomes the leader. False if no member has joined. */
+/** If the leader has not joined, the first member that has joined becomes the leader. Returns false if no member has joined. */
 function electJoinedLeader(group: ClassicGroupState): boolean {
   const leader = group.members.get(group.leaderId!)
   if (leader?.waitingJoin) return true
@@ -108,7 +108,7 @@ function electJoinedLeader(group: ClassicGroupState): boolean {
   return false
 }
 
-/** The group now waits for SyncGroup (CompletingRebalance), or is empty. */
+/** Moves the group to CompletingRebalance, where it waits for SyncGroup, or to Empty. */
 function beginGeneration(context: ClassicContext): void {
   const { group, nowMs } = context
   const choices = Array.from(group.members.all(), ({ terms }) => terms.protocols)
@@ -119,12 +119,11 @@ function beginGeneration(context: ClassicContext): void {
   group.members.awaitedSyncs.clear()
   group.moveTo(choices.length === 0 ? 'Empty' : 'CompletingRebalance', nowMs)
   if (choices.length > 0) return announceGeneration(context)
-  // If the log refuses the record, the group is empty all the same. A fail-over would then bring back the last
-  // generation, and its members would expire.
+  // The group is empty even if the log rejects the record. A failover would then restore the last generation, and its members would expire.
   context.step.write({ record: emptyGroupRecord(group), refused: null })
 }
 
-/** Answers the JoinGroup of each member. Then all of them must send SyncGroup in time. */
+/** Responds to the JoinGroup of each member. All members must then send SyncGroup before the timeout. */
 function announceGeneration(context: ClassicContext): void {
   const { group } = context
   for (const member of group.members.all()) {
@@ -140,7 +139,7 @@ function announceGeneration(context: ClassicContext): void {
   startGroupTimer(context, { kind: 'sync', afterMs: group.members.rebalanceTimeoutMs(), expired })
 }
 
-/** Some members of the generation may not have sent SyncGroup in time. */
+/** Removes the members of the generation that have not sent SyncGroup in time. */
 function removeUnsynced(context: ClassicContext, generation: number): void {
   const { group } = context
   if (generation !== group.generation) return
@@ -150,7 +149,7 @@ function removeUnsynced(context: ClassicContext, generation: number): void {
   beginJoinPhase(context)
 }
 
-/** Requests of the member may still wait, perhaps on another connection. They get UNKNOWN_MEMBER_ID. */
+/** The member may still have pending requests, possibly on another connection. They fail with UNKNOWN_MEMBER_ID. */
 export function removeMember(context: ClassicContext, member: ClassicMember): void {
   refuseWaitingJoin(context, member, { error: 'UNKNOWN_MEMBER_ID', memberId: '' })
   refuseWaitingSync(context, member, 'UNKNOWN_MEMBER_ID')
@@ -163,12 +162,15 @@ export function startSession({ group, step }: ClassicContext, { memberId, terms 
   step.start(expiryTimer(group, memberId, terms.sessionTimeoutMs))
 }
 
-/** The timer after which a member is removed, or a member id that no client has used. */
+/** The timer that removes a member or a pending member id. */
 export function expiryTimer(group: ClassicGroupState, memberId: string, afterMs: number): TimerStart {
   return memberTimer(group, memberId, { afterMs, expired: (later) => expire(later, memberId) })
 }
 
-/** A join phase waits for a new member id only for the first part of its time: the client may have died, or may never have got it. */
+/**
+ * A join phase waits for a pending member id only during the first part of the id's lifetime, because the client may have crashed or may
+ * never have received the id.
+ */
 export function unusedIdTimer(group: ClassicGroupState, memberId: string, lifeMs: number): TimerStart {
   const afterMs = Math.min(lifeMs, NEW_ID_AWAITED_MS)
   const expired = (later: ClassicContext): void => {
@@ -179,7 +181,7 @@ export function unusedIdTimer(group: ClassicGroupState, memberId: string, lifeMs
   return memberTimer(group, memberId, { afterMs, expired })
 }
 
-/** A member has sent no heartbeat in time, or a client has not used its new member id. */
+/** Called when a member has missed its heartbeat deadline, or a pending member id has expired. */
 function expire(context: ClassicContext, memberId: string): void {
   const { members } = context.group
   const member = members.get(memberId)
@@ -187,14 +189,12 @@ function expire(context: ClassicContext, memberId: string): void {
   if (member !== undefined) removeMember(context, member)
   else if (!members.forget(memberId)) return
   if (context.group.phase === 'PreparingRebalance') {
-    // This also ends an initial delay: the group waits for no other client.
+    // This also ends the initial rebalance delay, because the group waits for no other client.
     if (members.allJoined()) endJoinPhase(context)
   } else if (member !== undefined) beginJoinPhase(context)
 }
 
-/**
- * Answers all waiting SyncGroup requests with an error. The members stay in the group, and must send heartbeats again.
- */
+/** Fails all pending SyncGroup requests. The members stay in the group and must resume heartbeats. */
 export function refuseAllSyncs(context: ClassicContext, error: ErrorName): void {
   for (const member of context.group.members.all()) {
     if (member.waitingSync === null) continue

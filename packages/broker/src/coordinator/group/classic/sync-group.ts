@@ -1,6 +1,6 @@
 /**
- * SyncGroup to a classic group. The group leader sends the assignments of all members. The coordinator writes them with
- * the generation. When the record is in the log, the group is stable. When it is committed, all waiting members get their assignments.
+ * Handles SyncGroup for a classic group. The group leader sends the assignments of all members, and the coordinator writes them with the
+ * generation. The group is stable once the record is appended. Once the record is committed, all waiting members receive their assignments.
  * Members that send SyncGroup later do not wait for the group leader.
  */
 import { assert } from '@ottla/base'
@@ -30,7 +30,7 @@ function sync(context: ClassicContext, { request, ticket }: SyncCall): void {
     return step.answer(ticket, syncReply(group, member.assignment))
   }
   assert(group.phase === 'CompletingRebalance', 'A member waits for its assignment only until the group is stable')
-  // The member does not wait for its earlier request any more. The newer request gets the assignment.
+  // The member no longer waits for its earlier request. The newer request receives the assignment.
   refuseWaitingSync(context, member, 'REBALANCE_IN_PROGRESS')
   member.waitingSync = ticket
   if (group.leaderId === member.memberId) assign(context, request.assignments)
@@ -55,7 +55,7 @@ function markSynced(context: ClassicContext, member: ClassicMember): void {
   if (awaitedSyncs.size === 0) stopGroupTimer(context, 'sync')
 }
 
-/** Members that the leader has left out get an empty assignment. Assignments to unknown members are ignored. */
+/** Members that the leader omitted receive an empty assignment. Assignments for unknown members are ignored. */
 function assign(context: ClassicContext, assignments: Request['assignments']): void {
   const { group, step } = context
   const byMember = new Map<string, Buffer>()
@@ -70,7 +70,7 @@ function assign(context: ClassicContext, assignments: Request['assignments']): v
   const record = groupMetadataRecord(group, { members, leaderId: group.leaderId, assignmentOf })
   step.write({ record, appended: settle, refused: giveUp })
 
-  /** Not before the record is in the log: if the log refuses it, `giveUp` answers the members that wait. */
+  /** Runs only after the record is appended. If the log rejects the record, `giveUp` responds to the waiting members. */
   function settle(): void {
     for (const member of members) {
       member.assignment = assignmentOf(member)
@@ -80,7 +80,7 @@ function assign(context: ClassicContext, assignments: Request['assignments']): v
   }
 }
 
-/** The log refused the record. All waiting members get the error and must join again. */
+/** Called if the log rejects the record. All waiting members receive the error and must rejoin. */
 function giveUp(context: ClassicContext, error: ErrorName): void {
   refuseAllSyncs(context, error)
   rebalance(context)

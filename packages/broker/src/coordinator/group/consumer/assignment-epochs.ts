@@ -1,11 +1,11 @@
 /**
- * Since which member epoch a member owns each of its partitions (KIP-1251). The member may commit offsets of a partition with
- * that epoch or a later one: its commit may be on the way while the group has given it a new epoch.
+ * Tracks the member epoch at which each partition was assigned to a member (KIP-1251). The member may commit offsets for a partition with
+ * that epoch or a later one, because a commit may be in flight while the group bumps the member's epoch.
  */
 import type { Uuid } from '@ottla/metadata'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
 
-/** Partitions that the member got with its present epoch are left out. */
+/** Omits partitions that were assigned in the member's current epoch. */
 export type AssignmentEpochs = ReadonlyMap<Uuid, ReadonlyMap<number, number>>
 
 interface Owner {
@@ -23,7 +23,7 @@ export function assignmentEpoch(owner: Owner, topicId: Uuid, partition: number):
   return isOwned ? (owner.since.get(topicId)?.get(partition) ?? owner.epoch) : null
 }
 
-/** For the partitions that the member keeps while it gets a new epoch or gives others up. */
+/** Returns the assignment epochs of the partitions that the member keeps when it moves to a new epoch or revokes other partitions. */
 export function keptEpochs(owner: Owner, next: Omit<Owner, 'since'>): AssignmentEpochs {
   const since = new Map<Uuid, Map<number, number>>()
   for (const [topicId, partitions] of [...next.assigned, ...next.revoking]) {
@@ -40,7 +40,7 @@ export function keptEpochs(owner: Owner, next: Omit<Owner, 'since'>): Assignment
 type EpochsList = readonly {
   readonly topicId: Uuid
   readonly partitions: readonly number[]
-  /** One for each partition. Null or empty before Kafka 4.3, and if all of them are the member's present epoch. */
+  /** One epoch per partition. Null or empty before Kafka 4.3, and if all epochs equal the member's current epoch. */
   readonly assignmentEpochs: readonly number[] | null
 }[]
 
@@ -56,7 +56,7 @@ export function epochsFromList(lists: EpochsList, memberEpoch: number): Assignme
   return since
 }
 
-/** The epochs of the partitions, in their order; empty if all of them are the member's present epoch. */
+/** The assignment epochs of the partitions, in the same order; empty if all equal the member's current epoch. */
 export function epochsOf(owner: Owner, topicId: Uuid, partitions: readonly number[]): number[] {
   const epochs = owner.since.get(topicId)
   return epochs === undefined ? [] : partitions.map((partition) => epochs.get(partition) ?? owner.epoch)

@@ -1,8 +1,7 @@
 /**
- * Requests of members that still use the classic protocol in a consumer group (KIP-848, online migration). Their
- * generation is the member epoch. The coordinator computes the assignment. So a JoinGroup is answered at once, there is
- * no group leader, and a SyncGroup only fetches the assignment. A heartbeat tells the member to join again if it has to
- * revoke partitions or can get new ones.
+ * Handles requests from members of a consumer group that still use the classic protocol (KIP-848, online migration). Their generation is
+ * the member epoch. The coordinator computes the assignment, so JoinGroup returns immediately, there is no group leader, and SyncGroup only
+ * fetches the assignment. A heartbeat response makes the member rejoin if it has to revoke partitions or can receive new ones.
  */
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
 import { answer, type Step, step, type TimerStart, together } from '../../runtime/state-machine.ts'
@@ -30,7 +29,7 @@ import { updateMember } from './member-update.ts'
 const JOIN_VERSION_WITH_REBALANCE_TIMEOUT = 1
 const JOIN_VERSION_THAT_REQUIRES_MEMBER_ID = 4
 
-/** A member joins, or joins again for a new epoch. */
+/** Handles a member that joins, or rejoins for a new epoch. */
 export function classicJoin(context: GroupContext, call: JoinCall, nowMs: number): Step {
   const { request, caller, ticket } = call
   try {
@@ -64,12 +63,12 @@ function join(context: GroupContext, call: JoinCall, nowMs: number): Step {
   const update = { before, updated, owned: subscription.owned, isUpToDate: true, caller }
   const { member, work } = updateMember(context, draft, update, nowMs)
   const joined = step({ records: draft.records, work, ...told(context, call, member) })
-  // The member has replaced the last member that used the new protocol.
+  // The member has replaced the last member that used the consumer protocol.
   const isLast = before.classic === null && draft.members().every(({ classic }) => classic !== null)
   return isLast ? together([joined, downgradeSoon(context)]) : joined
 }
 
-/** A new dynamic member first gets its member id and has to join again with it (KIP-394). */
+/** A new dynamic member first receives its member id and must rejoin with it (KIP-394). */
 function mustComeBack({ request, caller }: JoinCall): boolean {
   const isUnnamed = request.memberId === '' && request.groupInstanceId === null
   return isUnnamed && caller.apiVersion >= JOIN_VERSION_THAT_REQUIRES_MEMBER_ID
@@ -81,7 +80,7 @@ function checkProtocols({ state }: GroupContext, request: JoinCall['request']): 
   if (protocolType !== CONSUMER_PROTOCOL_TYPE || !isCommon) throw notSupported(request)
 }
 
-/** The metadata of all protocols has the same subscription, so the first one is enough. */
+/** The metadata of every protocol contains the same subscription, so the first is enough. */
 function subscriptionIn({ environment }: GroupContext, request: JoinCall['request']): ClassicSubscription {
   const subscription = readSubscription(request.protocols[0]!.metadata, environment.image())
   if (subscription === null) throw notSupported(request)
@@ -188,8 +187,7 @@ function syncOutcome(context: GroupContext, request: SyncCall['request']): SyncO
   if (typeof member === 'string') return { error: member, timers: [] }
   const error = generationError(member, request.generationId) ?? protocolError(member, request)
   if (error !== null) return { error, timers: [] }
-  // A member that has to revoke partitions has joined for the new epoch already. It sends SyncGroup to learn which
-  // partitions it keeps.
+  // A member that has to revoke partitions has already joined for the new epoch. It sends SyncGroup to learn which partitions it keeps.
   const isBehind = context.state.groupEpoch > member.epoch && member.state !== 'unrevoked'
   return isBehind ? { error: 'REBALANCE_IN_PROGRESS', timers: awaitJoin(context, member) } : { member }
 }
@@ -204,7 +202,7 @@ function classicMember(
   throw new ProtocolError('UNKNOWN_MEMBER_ID', `Member ${member.memberId} does not use the classic protocol.`)
 }
 
-/** Members of either protocol can leave in this way: administrators have no other request to remove a member. */
+/** Members of either protocol can leave this way, because administrators have no other request to remove a member. */
 function leaver(context: GroupContext, memberId: string, groupInstanceId: string | null): Member {
   if (groupInstanceId === null) return knownMember(context, memberId)
   const holder = context.state.staticMembers.get(groupInstanceId)
@@ -223,10 +221,7 @@ function protocolError({ classic }: Member, request: SyncCall['request']): Error
   return isOther ? 'INCONSISTENT_GROUP_PROTOCOL' : null
 }
 
-/**
- * Whether all partitions that the member waits for are free. If only some were free, the member would have to join
- * again for the others.
- */
+/** Whether all partitions that the member waits for are released. If only some were, the member would have to rejoin again for the rest. */
 function canHaveMore({ state }: GroupContext, member: Member): boolean {
   if (member.state !== 'unreleased') return false
   for (const [topicId, partitions] of state.targetOf(member.memberId)) {
@@ -238,7 +233,7 @@ function canHaveMore({ state }: GroupContext, member: Member): boolean {
   return true
 }
 
-/** Starts the time in which the member must join again. The time begins when the member is told for the first time. */
+/** Starts the timeout within which the member must rejoin. The timeout runs from the first time that the member is notified. */
 function awaitJoin(context: GroupContext, member: Member): TimerStart[] {
   const { joinsAwaited } = context.soft
   if (joinsAwaited.has(member.memberId)) return []
@@ -246,7 +241,7 @@ function awaitJoin(context: GroupContext, member: Member): TimerStart[] {
   return [memberTimer(context, member, { purpose: 'join', afterMs: member.rebalanceTimeoutMs })]
 }
 
-/** Returns the error code, because these replies have no field for a message. */
+/** Returns only the error code, because these responses have no error message field. */
 function caught<T>(find: () => T): T | ErrorName {
   try {
     return find()

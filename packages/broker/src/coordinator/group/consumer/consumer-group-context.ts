@@ -1,6 +1,6 @@
 /**
- * What the files of this folder need to handle an event: the group's state, the machine's environment, and the little
- * state that is not in the log and may be lost with this coordinator.
+ * The context in which this folder handles an event: the group's state, the state machine's environment, and a little soft state that is
+ * not in the log and may be lost on failover.
  */
 import type { Step, TimerStart } from '../../runtime/state-machine.ts'
 import type { ClassicGroup } from '../classic/classic-group.ts'
@@ -11,12 +11,12 @@ import type { GroupState } from './consumer-group-state.ts'
 import type { Member } from './consumer-member.ts'
 import type { TopicWatch } from './topic-watch.ts'
 
-/** `join` and `sync`: the member uses the classic protocol, and has to send this request. */
+/** `join` and `sync` are the deadlines by which a classic member must send JoinGroup or SyncGroup. */
 type TimerPurpose = 'session' | 'rebalance' | 'join' | 'sync'
 
 const PURPOSES: readonly TimerPurpose[] = ['session', 'rebalance', 'join', 'sync']
 
-/** Also for the members of streams groups. */
+/** Also used for the members of streams groups. */
 export function timerKey(groupId: string, memberId: string, purpose: TimerPurpose): string {
   return JSON.stringify(['consumer', groupId, memberId, purpose])
 }
@@ -26,10 +26,10 @@ export function allTimerKeys(groupId: string, memberId: string): string[] {
 }
 
 export interface SoftState {
-  /** A subscribed topic may have changed since the last epoch. The next heartbeat checks it. */
+  /** Whether a subscribed topic may have changed since the last epoch. The next heartbeat checks the topics. */
   areTopicsStale: boolean
   isResolving: boolean
-  /** Members of the classic protocol that were told to join again and have not done so. */
+  /** Classic members that were asked to rejoin and have not done so yet. */
   readonly joinsAwaited: Set<string>
   readonly connections: MemberConnections
 }
@@ -48,9 +48,9 @@ export interface GroupContext {
   readonly watch: TopicWatch
   readonly soft: SoftState
   readonly settings: () => GroupSettings
-  /** Called when the time for a member is over. */
+  /** Called when a member's timer expires. */
   readonly expired: (expiry: Expiry, nowMs: number) => Step
-  /** Names the classic group that replaces this one when the records of the present step are applied. */
+  /** Registers the classic group that replaces this group when the records of the current step are applied. */
   readonly keepOnceWritten: (successor: ClassicGroup) => void
 }
 

@@ -1,4 +1,4 @@
-/** The changes that one event makes to a consumer group: to its members, and to the expressions that they subscribe by. */
+/** The changes that one event makes to a consumer group: to its members, and to their subscribed regular expressions. */
 import type { Uuid } from '@ottla/metadata'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
 import { type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
@@ -30,7 +30,7 @@ export class GroupDraft extends MembersDraft<Member, TopicPartitions> {
     this.state = state
   }
 
-  /** Null: no member subscribes by this expression any more. */
+  /** Pass null if no member subscribes to this regular expression any more. */
   putRegex(regularExpression: string, resolved: ResolvedRegex | null): void {
     this.#regexes.set(regularExpression, resolved)
     const key = { groupId: this.state.groupId, regularExpression }
@@ -42,7 +42,7 @@ export class GroupDraft extends MembersDraft<Member, TopicPartitions> {
     this.records.push(groupRecord('consumerGroupRegularExpression', key, value))
   }
 
-  /** Removes those of the expressions that no member subscribes by any more. */
+  /** Removes each of the given regular expressions that no member subscribes to any more. */
   dropUnusedRegexes(regexes: readonly string[]): void {
     const used = this.regexes()
     for (const regex of new Set(regexes)) {
@@ -66,7 +66,7 @@ export class GroupDraft extends MembersDraft<Member, TopicPartitions> {
     return regexes
   }
 
-  /** The names of all subscribed topics, by name or by expression. The topics need not exist. */
+  /** The names of all topics subscribed to by name or by regular expression. The topics need not exist. */
   topicNames(): Set<string> {
     const subscriptions = this.state.subscriptions.copy()
     this.#countChanges((subscription, change) => subscriptions.add(this.state.interned(subscription), change))
@@ -85,7 +85,7 @@ export class GroupDraft extends MembersDraft<Member, TopicPartitions> {
     return votes
   }
 
-  /** Whether no other member owns the partition. A member that is removed by this event does not count. */
+  /** Whether no other member owns the partition. A member that this event removes is ignored. */
   isFree(memberId: string, topicId: Uuid, partition: number): boolean {
     const owner = this.state.owners.ownerOf(topicId, partition)
     return owner === undefined || owner === memberId || this.isRemoved(owner)
@@ -103,7 +103,10 @@ export class GroupDraft extends MembersDraft<Member, TopicPartitions> {
   }
 }
 
-/** The records that remove a whole group from the log. The group itself comes last. So a reader of an incomplete log never finds members without their group. */
+/**
+ * The tombstones that remove a whole group from the log. The group's own tombstone comes last, so that a reader of an incomplete log never
+ * finds members without their group.
+ */
 export function groupTombstones({
   groupId,
   members,

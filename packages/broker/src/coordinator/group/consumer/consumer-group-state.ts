@@ -1,6 +1,6 @@
 /**
- * The state of a consumer group that is in the log. `apply` alone changes it, in normal operation and in a replay.
- * After compaction the records of a member can come in any order, so no record relies on another one.
+ * The persistent state of a consumer group. Only `apply` changes it, both in normal operation and during replay. After compaction, the
+ * records of a member can appear in any order, so no record depends on another.
  */
 import { assert } from '@ottla/base'
 import type { Uuid } from '@ottla/metadata'
@@ -54,15 +54,15 @@ export class GroupState {
   readonly subscriptions = new Counter<Subscription>()
   readonly regexes = new Counter<string>()
   readonly assignorVotes = new Counter<string>()
-  /** How many different subscriptions and resolved expressions name each topic. */
+  /** For each topic, the number of distinct subscriptions and resolved regular expressions that include it. */
   readonly topics = new Counter<string>()
   groupEpoch = FIRST_EPOCH
   /** The hash of the subscribed topics' metadata at the group's epoch. */
   metadataHash = 0n
   assignmentEpoch = FIRST_EPOCH
   /**
-   * The log has a record about partitions, as Kafka wrote it before 4.1. It is removed with the group. The metadata
-   * image has newer facts.
+   * Whether the log contains a partition metadata record, which Kafka wrote before 4.1. The record is removed with the group. The metadata
+   * image supersedes it.
    */
   hasPartitionMetadata = false
   classicMemberCount = 0
@@ -81,7 +81,7 @@ export class GroupState {
     return memberId === undefined ? undefined : this.members.get(memberId)
   }
 
-  /** The shared object of an equal subscription, or the given object. */
+  /** Returns the shared instance of an equal subscription, or the given object if there is none. */
   interned(subscription: Subscription): Subscription {
     return this.#interned.get(subscriptionKey(subscription)) ?? subscription
   }
@@ -116,8 +116,8 @@ export class GroupState {
   }
 
   /**
-   * For tests and the simulator: asserts what must be true between two events. Looks at every partition of every member. A log
-   * that another version has written may differ.
+   * For tests and the simulator: asserts the invariants that hold between events. Checks every partition of every member. A log written by
+   * another version may violate them.
    */
   verify(): void {
     assert(this.assignmentEpoch <= this.groupEpoch, 'The target assignment is not ahead of the group')
@@ -126,7 +126,7 @@ export class GroupState {
       assert(epoch <= this.groupEpoch, `Member "${memberId}" is not ahead of the group`)
       assert(
         instanceId === null || this.staticMembers.get(instanceId) === memberId,
-        'An instance id leads to its member',
+        'An instance id maps to its member',
       )
       if (classic !== null) classicCount++
       for (const [topicId, partition] of [...placesIn(assigned), ...placesIn(revoking)]) {
@@ -137,9 +137,9 @@ export class GroupState {
         )
       }
     }
-    assert(classicCount === this.classicMemberCount, 'Members of the classic protocol are counted')
+    assert(classicCount === this.classicMemberCount, 'The count of classic members is correct')
     for (const memberId of this.staticMembers.values())
-      assert(this.members.has(memberId), 'A static member is a member')
+      assert(this.members.has(memberId), 'Each static member id belongs to a member')
   }
 
   #applyMetadata({ key: { memberId }, value }: GroupRecordOf<'consumerGroupMemberMetadata'>): void {
@@ -188,7 +188,7 @@ export class GroupState {
     else this.resolved.set(regularExpression, now)
   }
 
-  /** A member whose assignment came in the log before its metadata. */
+  /** Creates a placeholder for a member whose assignment precedes its metadata in the log. */
   #placeholder(memberId: string): Member {
     const member = newMember(memberId)
     const counted = { ...member, subscription: this.interned(member.subscription) }
@@ -236,7 +236,7 @@ export class GroupState {
     this.members.delete(member.memberId)
   }
 
-  /** Another member may have the instance id by now. */
+  /** The instance id may belong to another member by now. */
   #unmap({ instanceId, memberId }: Member): void {
     if (instanceId !== null && this.staticMembers.get(instanceId) === memberId) this.staticMembers.delete(instanceId)
   }
@@ -255,7 +255,7 @@ function resolvedOf(value: NonNullable<GroupRecordOf<'consumerGroupRegularExpres
   return { topics: new Set(value.topics), version: value.version, timestampMs: value.timestamp }
 }
 
-/** The owner of each partition in a group: the member that has it assigned or has not revoked it yet. */
+/** The owner of each partition in a group: the member to which it is assigned, or that has not revoked it yet. */
 export class PartitionOwners {
   readonly #owners = new Map<Uuid, Map<number, string>>()
 
@@ -263,7 +263,7 @@ export class PartitionOwners {
     return this.#owners.get(topicId)?.get(partition)
   }
 
-  /** The member becomes the owner, whichever member was the owner before: the last record in the log counts. */
+  /** Makes the member the owner, regardless of the previous owner: the last record in the log takes precedence. */
   take(memberId: string, all: TopicPartitions): void {
     for (const [topicId, partitions] of all) {
       const owners = this.#owners.get(topicId) ?? new Map<number, string>()
@@ -272,7 +272,7 @@ export class PartitionOwners {
     }
   }
 
-  /** Only partitions that the member still owns become free. */
+  /** Releases only the partitions that the member still owns. */
   release(memberId: string, all: TopicPartitions): void {
     for (const [topicId, partitions] of all) {
       const owners = this.#owners.get(topicId)

@@ -1,10 +1,9 @@
 /**
- * A group of the consumer protocol (KIP-848): the coordinator computes the target assignment, and the replies to
- * heartbeats lead each member to it. `group-machine.ts` calls this class. `consumer-heartbeat.ts` and `leave-consumer-group.ts` handle the
- * requests, with the help of `member-update.ts` and `reconcile-member.ts`. `classic-requests.ts` handles members that use the
- * classic protocol.
+ * A group that uses the consumer protocol (KIP-848): the coordinator computes the target assignment, and heartbeat responses reconcile each
+ * member with it. `group-machine.ts` calls this class. `consumer-heartbeat.ts` and `leave-consumer-group.ts` handle the requests, using
+ * `member-update.ts` and `reconcile-member.ts`. `classic-requests.ts` handles members that use the classic protocol.
  *
- * Everything that members are told is in the log. So a new coordinator continues where the old one stopped.
+ * All state that is sent to members is in the log, so a new coordinator resumes where the previous one stopped.
  */
 import { type CoordinatorRecord, type RecordOrigin, type Step, step } from '../../runtime/state-machine.ts'
 import type { ClassicGroup } from '../classic/classic-group.ts'
@@ -35,12 +34,11 @@ import type { TopicWatch, TopicWatcher } from './topic-watch.ts'
 export interface ConsumerGroupParts {
   readonly groupId: string
   readonly environment: GroupEnvironment
-  /** Belongs to the machine. It tells the groups when their topics change. */
+  /** Notifies groups when their topics change. Owned by the state machine. */
   readonly watch: TopicWatch
   /**
-   * Called while a step is built that converts this group to a classic group. The last record of the step is for
-   * `successor`, which replaces this group when the group's tombstone is applied. If the log refuses the records,
-   * nothing changes.
+   * Called while building a step that converts this group to a classic group. The last record of the step belongs to `successor`, which
+   * replaces this group when the group's tombstone is applied. If the log rejects the records, nothing changes.
    */
   readonly keepOnceWritten: (successor: ClassicGroup) => void
 }
@@ -50,12 +48,12 @@ export class ConsumerGroup implements Group, TopicWatcher {
   readonly protocolType = 'consumer'
   readonly groupId: string
   readonly #context: GroupContext & { state: GroupState }
-  /** Computed when it is first needed, and kept until the topics change. */
+  /** Computed lazily, and cached until the topics change. */
   #topics: ReadonlySet<string> | null = null
-  /** Wall clock of the last epoch. A group without members became empty then. */
+  /** Wall-clock time of the last epoch bump. For a group without members, this is when it became empty. */
   #epochSinceMs = 0
 
-  /** A group that is not in the log yet: for the heartbeat of its first member, or to `apply` records of the log. */
+  /** Creates a group that is not in the log yet, to handle the heartbeat of its first member or to `apply` records from the log. */
   constructor(parts: ConsumerGroupParts) {
     const { groupId, environment } = parts
     this.groupId = groupId
@@ -74,8 +72,8 @@ export class ConsumerGroup implements Group, TopicWatcher {
   }
 
   /**
-   * Handles an event at a group whose records belong to the same step and are not in the log yet. `handle` sees the group
-   * as if `records` were applied. Afterwards the group is empty again, and gets its state when they are applied.
+   * Handles an event for a group whose records belong to the same step and are not in the log yet. `handle` sees the group as if `records`
+   * were applied. Afterwards the group is empty again, and receives its state when the records are actually applied.
    */
   static anticipating(
     parts: ConsumerGroupParts,
@@ -110,7 +108,7 @@ export class ConsumerGroup implements Group, TopicWatcher {
     return this.#state.members.size === 0
   }
 
-  /** ConsumerGroupHeartbeat: a member joins, stays or leaves. */
+  /** Handles ConsumerGroupHeartbeat, with which a member joins, stays or leaves. */
   heartbeat(call: ConsumerHeartbeatCall, nowMs: number): Step {
     return answeringErrors(call.ticket, () =>
       call.request.memberEpoch < 0
@@ -119,7 +117,7 @@ export class ConsumerGroup implements Group, TopicWatcher {
     )
   }
 
-  /** JoinGroup of a member that speaks the classic protocol. The next three methods serve such members too. */
+  /** Handles JoinGroup from a member that uses the classic protocol. The next three methods also serve such members. */
   join(call: JoinCall, nowMs: number): Step {
     return classicJoin(this.#context, call, nowMs)
   }
@@ -151,8 +149,8 @@ export class ConsumerGroup implements Group, TopicWatcher {
   }
 
   /**
-   * Topics that a member names, and topics that matched an expression when it was last resolved. Null while there is an expression
-   * that was not resolved yet.
+   * The topics that members subscribe to by name, and those that matched a regular expression when it was last resolved. Returns null while
+   * any regular expression is unresolved.
    */
   subscribedTopics(): ReadonlySet<string> | null {
     const { regexes, resolved } = this.#state
@@ -169,7 +167,7 @@ export class ConsumerGroup implements Group, TopicWatcher {
     this.#state.apply(record)
     if (record.type !== 'consumerGroupMetadata') return
     this.#epochSinceMs = timestampMs
-    // A new epoch takes the present topics into account.
+    // A new epoch reflects the current topic metadata.
     this.#context.soft.areTopicsStale = false
   }
 
@@ -186,7 +184,7 @@ export class ConsumerGroup implements Group, TopicWatcher {
     return step({ timers: [...sessions, ...owing.map((member) => rebalanceTimer(this.#context, member))] })
   }
 
-  /** Every request is answered at once, so no request waits. */
+  /** Every request is completed immediately, so none is pending. */
   unloaded(): Step {
     return step()
   }
@@ -207,7 +205,7 @@ export class ConsumerGroup implements Group, TopicWatcher {
     })
   }
 
-  /** Removes the member, unless it has done in time what the timer was for. */
+  /** Removes the member, unless it has met the timer's deadline. */
   #expired({ memberId, purpose, epoch }: Expiry, nowMs: number): Step {
     const member = this.#state.members.get(memberId)
     if (member === undefined) return step()

@@ -1,6 +1,7 @@
 /**
- * ConsumerGroupHeartbeat of a member that joins or stays (KIP-848). Finds out which member it is, and what the request tells of it.
- * `member-update.ts` decides what this changes. All changes are in a draft: the group itself changes when the log has the draft's records.
+ * Handles ConsumerGroupHeartbeat from a member that joins or stays (KIP-848). Identifies the member and extracts its metadata from the
+ * request; `member-update.ts` decides what changes as a result. All changes go into a draft: the group itself changes when the draft's
+ * records are appended.
  */
 
 import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -28,7 +29,7 @@ import {
 } from './consumer-member.ts'
 import { updateMember } from './member-update.ts'
 
-/** Between two heartbeats of a member that waits for partitions, in ms. */
+/** The heartbeat interval of a member that waits for partitions, in ms. */
 const WAITING_INTERVAL_MS = 500
 
 export type HeartbeatRequest = RequestOf<typeof ConsumerGroupHeartbeat>
@@ -50,7 +51,7 @@ export function heartbeat(
   const before = memberOf(context, draft, request)
   const isLate = context.soft.connections.isLateCopy(before.memberId, caller, context.state.members)
   const updated = isLate ? before : withMetadata(before, request, caller)
-  // The member may have switched from the classic protocol. It need not send the JoinGroup that was expected.
+  // The member may have switched from the classic protocol, so it no longer needs to send the expected JoinGroup.
   context.soft.joinsAwaited.delete(before.memberId)
   const isUpToDate = !isLate && (request.memberEpoch === 0 || request.memberEpoch === before.epoch)
   const update = { before, updated, owned, isUpToDate, caller }
@@ -64,7 +65,8 @@ export function heartbeat(
     assignment: isTold ? { topicPartitions: toList(member.assigned) } : null,
   }
   const answers = [answer(ticket, reply)]
-  // If the log refuses the records, the member gets the error. It has shown that it is alive, so its session is renewed all the same.
+  // If the log rejects the records, the member receives the error. Its session is still renewed, because the heartbeat shows that it is
+  // alive.
   const isKnown = context.state.members.has(member.memberId)
   return step({
     records: draft.records,
@@ -77,8 +79,8 @@ export function heartbeat(
 }
 
 /**
- * Whether the request has all fields. A consumer sends such a request first, and again whenever it does not know what
- * the coordinator has received.
+ * Whether the request contains all fields. A consumer sends a full request first, and again whenever it does not know what the coordinator
+ * has received.
  */
 function isFullRequest(request: HeartbeatRequest): boolean {
   const { rebalanceTimeoutMs, topicPartitions, subscribedTopicNames, subscribedTopicRegex } = request
@@ -87,8 +89,9 @@ function isFullRequest(request: HeartbeatRequest): boolean {
 }
 
 /**
- * A member that waits for partitions of others asks again soon. Nobody reads these partitions from the moment when they are
- * given up, and in Kafka that takes up to the whole interval. A large group sends at most a thousand heartbeats a second.
+ * A member that waits for other members' partitions uses a short heartbeat interval. No member consumes these partitions between their
+ * revocation and this member's next heartbeat, which in Kafka takes up to the whole interval. A large group sends at most 1,000 heartbeats
+ * per second.
  */
 function intervalMs({ settings, state: { members } }: GroupContext, { state }: Member): number {
   const { consumerHeartbeatIntervalMs: usualMs } = settings()
@@ -107,7 +110,7 @@ function memberOf(context: GroupContext, draft: GroupDraft, request: HeartbeatRe
   const holder = instanceId === null ? undefined : context.state.staticMember(instanceId)
   if (holder === undefined) return context.state.members.get(memberId) ?? newMember(memberId)
   if (holder.classic === null && holder.epoch !== STATIC_LEAVE_EPOCH) {
-    // The member did not get the reply to its join, or it was fenced. It joins again, as a dynamic member may.
+    // The member did not receive the response to its join, or was fenced. It rejoins, as a dynamic member can.
     if (holder.memberId === memberId) return holder
     throw instanceInUse(holder, { memberId, instanceId })
   }
@@ -137,10 +140,7 @@ function subscribed(before: Subscription, request: HeartbeatRequest): Subscripti
   return now.regex === before.regex && areSameNames(now.names, before.names) ? before : now
 }
 
-/**
- * The timers of a member that this one replaces, or the timers of the classic protocol if the member has switched from
- * it.
- */
+/** The timers of the member that this member replaces, or the classic protocol's timers if the member has switched protocols. */
 function obsoleteTimers(
   { state, groupId }: GroupContext,
   before: Member,

@@ -1,33 +1,30 @@
-/**
- * A member of a consumer group as the log has it, as an immutable value. Owns the conversion between records and
- * values.
- */
+/** A consumer group member as stored in the log, represented as an immutable value. This file also converts between records and values. */
 import { areSame, fromList, NO_PARTITIONS, type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
 import { distinctProtocols } from '../classic/classic-members.ts'
 import type { GroupRecordValue } from '../group-records.ts'
 import { type AssignmentEpochs, epochsFromList, epochsOf, NO_EPOCHS } from './assignment-epochs.ts'
 
-/** The topics that a member wants to read: those that it names, and those that match its expression. */
+/** The topics that a member subscribes to, by name or by regular expression. */
 export interface Subscription {
   /** Sorted, without duplicates. */
   readonly names: readonly string[]
-  /** In RE2's syntax. Empty if there is none. */
+  /** The regular expression in RE2 syntax, or empty if there is none. */
   readonly regex: string
 }
 
 export const NO_SUBSCRIPTION: Subscription = { names: [], regex: '' }
 
 /**
- * How far the member is on its way to the target assignment. `stable`: it has its target, or was not told of a new one
- * yet. `unrevoked`: it has to revoke partitions first. `unreleased`: it has the epoch of the target and waits for
- * partitions that other members still own. `unknown`: a newer version of the software wrote the state.
+ * The member's progress towards its target assignment. `stable`: the member has its target, or has not been notified of a new one yet.
+ * `unrevoked`: it has to revoke partitions first. `unreleased`: it is at the target epoch and waits for partitions that other members still
+ * own. `unknown`: a newer version wrote the state.
  */
 export type MemberState = 'stable' | 'unrevoked' | 'unreleased' | 'unknown'
 
-/** For members that use the classic protocol. */
+/** The additional metadata of a member that uses the classic protocol. */
 export type ClassicTerms = NonNullable<GroupRecordValue<'consumerGroupMemberMetadata'>['classicMemberMetadata']>
 
-/** What a member tells of itself. */
+/** The metadata that a member reports about itself. */
 export interface MemberMetadata {
   readonly instanceId: string | null
   readonly rackId: string | null
@@ -36,17 +33,17 @@ export interface MemberMetadata {
   readonly subscription: Subscription
   readonly rebalanceTimeoutMs: number
   readonly serverAssignor: string | null
-  /** Null for a member that uses the new protocol. */
+  /** Null for a member that uses the consumer protocol. */
   readonly classic: ClassicTerms | null
 }
 
-/** The assignment that a member was told. */
+/** The assignment that was sent to a member. */
 export interface CurrentAssignment {
   readonly epoch: number
-  /** Accepted in place of `epoch`, because the reply with the new epoch may have been lost. */
+  /** Accepted in place of `epoch`, because the response with the new epoch may have been lost. */
   readonly previousEpoch: number
   readonly state: MemberState
-  /** The partitions that the member may read. */
+  /** The partitions that the member may consume. */
   readonly assigned: TopicPartitions
   /** The partitions that the member has to revoke. It owns them until it reports that it has done so. */
   readonly revoking: TopicPartitions
@@ -57,7 +54,7 @@ export interface Member extends MemberMetadata, CurrentAssignment {
   readonly memberId: string
 }
 
-/** The epochs that a member sends to leave: for good, or, as a static member, for a short time. */
+/** The epochs that a member sends to leave the group permanently or, as a static member, temporarily. */
 export const LEAVE_EPOCH = -1
 export const STATIC_LEAVE_EPOCH = -2
 
@@ -108,10 +105,7 @@ export function isSameMetadata(left: MemberMetadata, right: MemberMetadata): boo
   )
 }
 
-/**
- * The previous epoch is not compared: a change of it alone needs no record, because a request with that epoch changes
- * nothing.
- */
+/** Ignores the previous epoch. A change to that field alone needs no record, because a request with that epoch changes nothing. */
 export function isSameAssignment(left: CurrentAssignment, right: CurrentAssignment): boolean {
   return (
     left.epoch === right.epoch &&
@@ -131,7 +125,7 @@ export function metadataOf(value: MetadataValue): MemberMetadata {
   return { instanceId, rackId, clientId, clientHost, rebalanceTimeoutMs, serverAssignor, subscription, classic }
 }
 
-/** The log may have a protocol as often as the member has listed it. */
+/** The log may contain a protocol more than once, if the member listed it more than once. */
 function distinctTerms(terms: ClassicTerms): ClassicTerms {
   return { ...terms, supportedProtocols: distinctProtocols(terms.supportedProtocols) }
 }

@@ -1,6 +1,6 @@
 /**
- * The embedded consumer protocol: the subscriptions and assignments that members of the classic protocol exchange as
- * bytes. It names topics, not topic ids. Topics that do not exist are left out.
+ * The embedded consumer protocol: the serialized subscriptions and assignments that classic members exchange. It identifies topics by name,
+ * not by id. Topics that do not exist are omitted.
  */
 
 import type { MetadataImage, Uuid } from '@ottla/metadata'
@@ -19,7 +19,7 @@ export interface ClassicSubscription {
   readonly owned: TopicPartitions
 }
 
-/** Null if the bytes are not a subscription. */
+/** Returns null if the bytes are not a valid subscription. */
 export function readSubscription(metadata: Buffer, image: MetadataImage): ClassicSubscription | null {
   return readable(() => {
     const read = decodeVersioned(ConsumerProtocolSubscription, metadata, { newer: 'clamped' })
@@ -29,11 +29,11 @@ export function readSubscription(metadata: Buffer, image: MetadataImage): Classi
 
 export interface ClassicAssignment {
   readonly assigned: TopicPartitions
-  /** A custom assignor of the client has added data of its own, which the coordinator cannot read. */
+  /** Whether a custom client-side assignor has added user data, which the coordinator cannot interpret. */
   readonly hasUserData: boolean
 }
 
-/** Null if the bytes are not an assignment. Empty bytes are an empty assignment. */
+/** Returns null if the bytes are not a valid assignment. An empty buffer is an empty assignment. */
 export function readAssignment(assignment: Buffer, image: MetadataImage): ClassicAssignment | null {
   if (assignment.length === 0) return { assigned: new Map(), hasUserData: false }
   return readable(() => {
@@ -42,7 +42,7 @@ export function readAssignment(assignment: Buffer, image: MetadataImage): Classi
   })
 }
 
-/** In the version that the member used for its subscription. */
+/** Serializes the assignment in the version that the member used for its subscription. */
 export function writeAssignment(assigned: TopicPartitions, metadata: Buffer, image: MetadataImage): Buffer {
   const assignedPartitions = toList(assigned).flatMap(({ topicId, partitions }) => {
     const topic = image.topicsById.get(topicId)?.name

@@ -1,4 +1,4 @@
-/** A consumer group as ConsumerGroupDescribe shows it, and the state that its epochs and members make. */
+/** Describes a consumer group for ConsumerGroupDescribe, and derives the group state from its epochs and members. */
 
 import type { MetadataImage } from '@ottla/metadata'
 import { errorCode, type ResponseInputOf } from '@ottla/protocol'
@@ -9,7 +9,7 @@ import type { GroupState } from './consumer-group-state.ts'
 import type { Member } from './consumer-member.ts'
 import { preferredAssignor } from './target-assignment.ts'
 
-/** Without the operations that the caller is authorized to, which the handler adds. */
+/** Excludes the authorized operations, which the handler adds. */
 export type DescribedConsumerGroup = ResponseInputOf<typeof ConsumerGroupDescribe>['groups'][number]
 type DescribedMember = DescribedConsumerGroup['members'][number]
 
@@ -50,14 +50,14 @@ function describedMember(state: GroupState, member: Member, image: MetadataImage
     clientHost,
     subscribedTopicNames: [...subscription.names],
     subscribedTopicRegex: subscription.regex,
-    // A member works on a partition until it has given it up.
+    // A member consumes a partition until it has revoked it.
     assignment: described(union(member.assigned, member.revoking), image),
     targetAssignment: described(state.targetOf(memberId), image),
     memberType: member.classic === null ? CONSUMER : CLASSIC,
   }
 }
 
-/** Deleted topics are left out, because their names are not known any more. */
+/** Deleted topics are omitted, because their names are no longer known. */
 function described(all: TopicPartitions, image: MetadataImage): DescribedMember['assignment'] {
   const topicPartitions = toList(all).flatMap(({ topicId, partitions }) => {
     const topicName = image.topicsById.get(topicId)?.name

@@ -1,7 +1,6 @@
 /**
- * Converts a consumer group back to a classic group (KIP-848): when the last member that uses the new protocol leaves
- * and all others use the classic one. The generation of the classic group is the epoch of the consumer group, and the
- * group rebalances.
+ * Converts a consumer group back to a classic group (KIP-848) when the last member that uses the consumer protocol leaves and all remaining
+ * members use the classic protocol. The consumer group's epoch becomes the classic group's generation, and the group rebalances.
  */
 import { type Step, step } from '../../runtime/state-machine.ts'
 import { classicGroupOf } from '../classic/group-conversion.ts'
@@ -10,7 +9,7 @@ import { groupTombstones } from './consumer-group-draft.ts'
 import type { Member } from './consumer-member.ts'
 import { writeAssignment } from './consumer-protocol.ts'
 
-/** Null: the group is not converted. The leaving members are still in it. */
+/** Returns null if the group is not converted. The leaving members are still in the group when this is called. */
 export function downgrade(context: GroupContext, leaving: readonly Member[], nowMs: number): Step | null {
   if (!isDue(context, leaving)) return null
   const { state, groupId, environment } = context
@@ -28,7 +27,7 @@ export function downgrade(context: GroupContext, leaving: readonly Member[], now
   return step({
     records: [...groupTombstones(state), made.record],
     cancelled: [...state.members.keys()].flatMap((memberId) => allTimerKeys(groupId, memberId)),
-    // The rebalance begins when the records of this step are in the log.
+    // The rebalance starts once the records of this step are appended.
     timers: [{ key: downgradeKey(groupId), afterMs: 0, fire: (startMs) => made.startRebalancing(startMs) }],
   })
 }
@@ -41,18 +40,18 @@ function isDue({ state, settings }: GroupContext, leaving: readonly Member[]): b
   return isAllowed && staying > 0 && staying === stayingClassic && staying <= maxSize
 }
 
-/** For the case that a member of the classic protocol replaces the last member of the new one. */
+/** Schedules the downgrade after a classic member has replaced the last member that used the consumer protocol. */
 export function downgradeSoon(context: GroupContext): Step {
   const key = downgradeKey(context.groupId)
   return step({ timers: [{ key, afterMs: 0, fire: (nowMs) => downgrade(context, [], nowMs) ?? step() }] })
 }
 
-/** The key of the timer for the rest of the conversion. It is cancelled if the group is converted again. */
+/** The key of the timer that completes the conversion. The timer is cancelled if the group is converted again. */
 export function downgradeKey(groupId: string): string {
   return JSON.stringify(['consumer', groupId, 'downgrade'])
 }
 
-/** The member's present assignment, not its target. */
+/** Uses the member's current assignment, not its target. */
 function classicMember({ environment }: GroupContext, member: Member) {
   const { memberId, instanceId, clientId, clientHost, rebalanceTimeoutMs, classic, assigned } = member
   const { sessionTimeoutMs, supportedProtocols } = classic!

@@ -24,9 +24,7 @@ export function leaveByHeartbeat(
   return { ...gone, answers: [...gone.answers, answer(ticket, reply)] }
 }
 
-/**
- * A static member leaves for a short time. Its session goes on, and its assignment is kept until the session expires.
- */
+/** Handles a static member that leaves temporarily. Its session continues, and it retains its assignment until the session expires. */
 function leaveForNow({ state }: GroupContext, member: Member): Step {
   const draft = new GroupDraft(state)
   draft.putAssignment({ ...member, epoch: STATIC_LEAVE_EPOCH, revoking: NO_PARTITIONS })
@@ -34,7 +32,7 @@ function leaveForNow({ state }: GroupContext, member: Member): Step {
 }
 
 /**
- * Removes all members in one epoch. If they are the last ones that use the new protocol, the group becomes a classic
+ * Removes all given members in one epoch. If they are the last members that use the consumer protocol, the group is downgraded to a classic
  * group.
  */
 export function removeMembers(context: GroupContext, members: readonly Member[], nowMs: number): Step {

@@ -1,7 +1,7 @@
 /**
- * Handles what a heartbeat, or a JoinGroup of the classic protocol, tells of a member. Writes the member's metadata.
- * Raises the group's epoch if the subscription or the topics have changed. Computes a new target assignment for a new
- * epoch. Then moves the member one step towards its target. All changes are in one draft, so one heartbeat is enough.
+ * Applies the member metadata in a heartbeat or a classic JoinGroup. Writes the member's metadata, bumps the group epoch if the
+ * subscription or the topics have changed, computes a new target assignment for a new epoch, and then moves the member one step towards its
+ * target. All changes go into one draft, so one heartbeat is enough.
  */
 import type { BackgroundWork, TimerStart } from '../../runtime/state-machine.ts'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
@@ -16,14 +16,14 @@ import { checkRegex, refreshRegexes } from './topic-patterns.ts'
 
 export interface MemberUpdate {
   readonly before: Member
-  /** The member with the metadata of the request, and still with its old assignment. */
+  /** The member with the metadata from the request, but still with its previous assignment. */
   readonly updated: Member
-  /** The partitions that the member says it owns. Null if it does not say. */
+  /** The partitions that the member reports as owned, or null if the request omits them. */
   readonly owned: TopicPartitions | null
   /**
-   * False if the member sends its previous epoch, or if the request is a late copy. Then the member has not got the
-   * reply with its present epoch yet. Its assignment does not change until it sends that epoch. So the partitions that
-   * it names do not count as proof of a revocation, and a second lost reply cannot leave it two epochs behind.
+   * False if the member sends its previous epoch, or if the request is a stale duplicate. In that case the member has not yet received the
+   * response with its current epoch, and its assignment does not change until it sends that epoch. The partitions that it reports are
+   * therefore not treated as proof of a revocation, and a second lost response cannot leave it two epochs behind.
    */
   readonly isUpToDate: boolean
   readonly caller: Caller
@@ -44,7 +44,7 @@ export function updateMember(
 ): UpdatedMember {
   const haveNamesChanged = writeMetadata(draft, update)
   const regex = updateRegex(context, draft, update)
-  // If an expression is not resolved yet, its resolution raises the epoch.
+  // For an unresolved regular expression, the epoch is bumped when the expression is resolved.
   bumpIfChanged(context, draft, haveNamesChanged || regex === 'resolved' || hasAssignorChanged(context, draft, update))
   if (draft.groupEpoch > draft.assignmentEpoch) {
     updateTarget(draft, context.environment.image(), context.settings().consumerAssignors)
@@ -61,7 +61,7 @@ function writeMetadata(draft: GroupDraft, { before, updated }: MemberUpdate): bo
   return !areSameNames(before.subscription.names, updated.subscription.names)
 }
 
-/** Whether the votes of the members are for another assignor now. */
+/** Whether the members' votes now select a different assignor. */
 function hasAssignorChanged({ state, settings }: GroupContext, draft: GroupDraft, update: MemberUpdate): boolean {
   if (update.before.serverAssignor === update.updated.serverAssignor) return false
   const { consumerAssignors } = settings()
@@ -71,7 +71,7 @@ function hasAssignorChanged({ state, settings }: GroupContext, draft: GroupDraft
   )
 }
 
-/** `resolved`: the topics of the new expression are known. `changed`: they are not known yet. */
+/** Returns `resolved` if the topics of the new regular expression are known, and `changed` if they are not known yet. */
 function updateRegex(
   { state }: GroupContext,
   draft: GroupDraft,
@@ -85,12 +85,12 @@ function updateRegex(
   return state.regexes.count(regex) > 0 && draft.resolved(regex) !== undefined ? 'resolved' : 'changed'
 }
 
-/** Raises the epoch by one for all changes of an event, and not at all if nothing has changed. */
+/** Bumps the epoch once for all changes of an event, and not at all if nothing has changed. */
 function bumpIfChanged({ soft, environment }: GroupContext, draft: GroupDraft, hasChanged: boolean): void {
   if (!hasChanged && !soft.areTopicsStale) return
   const hash = metadataHashOf(draft.topicNames(), environment.image())
   if (hasChanged || hash !== draft.state.metadataHash) draft.bumpGroupEpoch(hash)
-  // If the epoch rises, the flag is reset when the epoch's record is applied.
+  // If the epoch is bumped, the flag is reset when the epoch's record is applied.
   else soft.areTopicsStale = false
 }
 
@@ -115,9 +115,7 @@ function reconcileMember(
   return member
 }
 
-/**
- * The time for a revocation starts again with each new revocation. Members of the classic protocol have other timers.
- */
+/** The revocation timeout restarts with each new revocation. Classic members use other timers. */
 function rebalanceDeadline(
   context: GroupContext,
   updated: Member,

@@ -12,13 +12,13 @@ export interface OffsetMember {
 
 interface Committers<Member> {
   readonly members: ReadonlyMap<string, Member>
-  /** The epoch since which the member owns the partition. Null if it does not own it. */
+  /** Returns the epoch at which the partition was assigned to the member, or null if the member does not own it. */
   readonly ownedSince: (member: Member, topic: CommittedTopic, partition: number) => number | null
 }
 
 /** The first version of OffsetCommit that supports member epochs. */
 const COMMIT_VERSION_WITH_EPOCH = 9
-/** The first version of TxnOffsetCommit that knows STALE_MEMBER_EPOCH. */
+/** The first version of TxnOffsetCommit that supports STALE_MEMBER_EPOCH. */
 const TRANSACTIONAL_VERSION_WITH_STALE_EPOCH = 6
 
 export function checkCommit<Member extends OffsetMember>(
@@ -27,7 +27,7 @@ export function checkCommit<Member extends OffsetMember>(
 ): CommitCheck {
   const { memberId, groupInstanceId, generationOrEpoch: epoch, isTransactional, apiVersion } = request
   const allowed = { error: null, timers: [] }
-  // The client is not a member: an administrator, or a consumer that chooses its partitions itself.
+  // The client is not a member: it is an admin client, or a consumer with manually assigned partitions.
   if (epoch < 0 && members.size === 0) return allowed
   if (isTransactional && epoch === -1 && memberId === '' && groupInstanceId === null) return allowed
   const member = members.get(memberId)
@@ -37,7 +37,7 @@ export function checkCommit<Member extends OffsetMember>(
   if (epoch === member.epoch) return allowed
   const knowsStaleness = !isTransactional || apiVersion >= TRANSACTIONAL_VERSION_WITH_STALE_EPOCH
   const error = knowsStaleness ? staleness(member) : 'ILLEGAL_GENERATION'
-  // Members of the classic protocol commit before they join again, so they have no commits of an older generation.
+  // Classic members commit before they rejoin, so they never commit with an older generation.
   if (isClassic(member) || epoch > member.epoch) return { error, timers: [] }
   return {
     ...allowed,
@@ -55,8 +55,8 @@ export function fetchError(
   if (memberId === null && memberEpoch < 0) return null
   const member = members.get(memberId ?? '')
   if (member === undefined) return 'UNKNOWN_MEMBER_ID'
-  // The member may not have got the reply with its present epoch yet. The partitions that it asks for were assigned to
-  // it in the previous one.
+  // The member may not have received the response with its current epoch yet. The partitions that it requests were assigned to it in the
+  // previous epoch.
   const isKnown = memberEpoch === member.epoch || memberEpoch === member.previousEpoch
   return isKnown ? null : staleness(member)
 }

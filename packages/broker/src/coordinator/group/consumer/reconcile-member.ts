@@ -1,12 +1,12 @@
 /**
- * Moves a member one step towards its target assignment. Pure: returns the next current assignment, or the same member if
- * it cannot move.
+ * Moves a member one step towards its target assignment. A pure function: returns the next current assignment, or the same member if it
+ * cannot make progress.
  *
  * ```
  * kept     = owned partitions that are in the target         the member keeps them in any case
- * revoking = owned partitions that are not in the target     if there are any: `unrevoked`, in the present epoch
- * missing  = the rest of the target                          otherwise the member gets the epoch of the target and the
- *                                                            free ones of these: `stable` with all, else `unreleased`
+ * revoking = owned partitions that are not in the target     if there are any: `unrevoked`, in the current epoch
+ * missing  = the rest of the target                          otherwise the member receives the target epoch and those of these
+ *                                                            that are free: `stable` if all are, else `unreleased`
  * ```
  * A partition has one owner at a time: the member that has it in `assigned` or `revoking` in the log.
  */
@@ -27,9 +27,9 @@ export interface Target {
 }
 
 export interface Report {
-  /** The partitions that the member says it owns. Null if it does not say. */
+  /** The partitions that the member reports as owned, or null if the request omits them. */
   readonly owned: TopicPartitions | null
-  /** Partitions of unsubscribed topics are revoked at once, without a new target. */
+  /** If true, partitions of unsubscribed topics are revoked immediately, without waiting for a new target. */
   readonly hasSubscriptionChanged: boolean
 }
 
@@ -44,8 +44,7 @@ export function reconcile(member: Member, target: Target, report: Report): Membe
     case 'unreleased':
       return towards(member, target, report)
     case 'unknown':
-      // The state was written by a newer version and is not known here. The member has to start again without
-      // partitions.
+      // A newer version wrote a state that this version does not recognize. The member must rejoin without partitions.
       if (report.owned === null || report.owned.size > 0) throw new ProtocolError('FENCED_MEMBER_EPOCH', UNKNOWN_STATE)
       return towards(member, target, report)
   }
@@ -77,7 +76,7 @@ function isWanted(target: Target, topicId: Uuid, partition: number): boolean {
   return has(target.assigned, topicId, partition) && target.isSubscribed(topicId)
 }
 
-/** A member that does not name its partitions still owns all of them. */
+/** A member that does not report its partitions is assumed to still own all of them. */
 function stillOwns(owned: TopicPartitions | null, revoking: TopicPartitions): boolean {
   return revoking.size > 0 && (owned === null || haveCommon(owned, revoking))
 }
@@ -108,8 +107,8 @@ function split(all: TopicPartitions, keeps: Test): { kept: TopicPartitions; give
 }
 
 /**
- * The reply with the new epoch may be lost, so the present epoch becomes the previous one. Older epochs are not needed:
- * a member moves only after it has sent its present epoch.
+ * The response with the new epoch may be lost, so the current epoch becomes the previous epoch. Older epochs are not needed, because a
+ * member advances only after it has sent its current epoch.
  */
 function moved(member: Member, next: Omit<CurrentAssignment, 'previousEpoch' | 'since'>): Member {
   const { epoch, state, assigned, revoking } = next

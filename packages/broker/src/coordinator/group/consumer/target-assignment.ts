@@ -1,4 +1,4 @@
-/** Computes the target assignment of a group with the assignor that most members ask for. */
+/** Computes the target assignment of a group with the assignor that most members prefer. */
 import { assert } from '@ottla/base'
 import type { MetadataImage, Uuid } from '@ottla/metadata'
 import type { Assignor, AssignorInput, SubscribedMember } from '../assignors/assignors.ts'
@@ -8,7 +8,7 @@ import { assignUniformly } from '../assignors/uniform.ts'
 import type { GroupDraft } from './consumer-group-draft.ts'
 import type { Subscription } from './consumer-member.ts'
 
-/** By their names in `group.consumer.assignors`. */
+/** Keyed by the names used in `group.consumer.assignors`. */
 const ASSIGNORS: ReadonlyMap<string, Assignor> = new Map([
   ['uniform', assignUniformly],
   ['range', assignRanges],
@@ -22,11 +22,11 @@ export function assignorNamed(name: string): Assignor | undefined {
 export function preferredAssignor(votes: { most(): string | null }, assignors: readonly string[]): string {
   const voted = votes.most()
   if (voted !== null && assignors.includes(voted)) return voted
-  assert(assignors.length > 0, 'There is an assignor')
+  assert(assignors.length > 0, 'At least one assignor is configured')
   return assignors[0]!
 }
 
-/** Writes only the changed targets, and the epoch last. So a target is complete if its epoch is in the log. */
+/** Writes only the changed targets, and writes the epoch last, so a target assignment is complete if its epoch is in the log. */
 export function updateTarget(draft: GroupDraft, image: MetadataImage, assignors: readonly string[]): void {
   const assign = assignorNamed(preferredAssignor(draft.assignorVotes(), assignors))
   assert(assign !== undefined, 'Configured assignors are known')
@@ -42,7 +42,7 @@ function assignorInput(draft: GroupDraft, image: MetadataImage): AssignorInput {
   for (const { memberId, instanceId, subscription } of draft.members()) {
     let ids = topicIds.get(subscription)
     if (ids === undefined) {
-      // Members in the state share equal subscriptions. A member in the draft may have an equal subscription in another
+      // Members in the state share one instance of equal subscriptions. A member in the draft may have an equal subscription in a different
       // object.
       const shared = draft.state.interned(subscription)
       ids = topicIds.get(shared) ?? subscribedTopicIds(draft, image, shared)
@@ -53,7 +53,7 @@ function assignorInput(draft: GroupDraft, image: MetadataImage): AssignorInput {
   return { members, partitionCount: (topicId) => image.topicsById.get(topicId)!.partitions.length }
 }
 
-/** The ids of the existing topics. An expression that is not resolved yet matches nothing. */
+/** The ids of the subscribed topics that exist. An unresolved regular expression matches nothing. */
 function subscribedTopicIds(draft: GroupDraft, image: MetadataImage, { names, regex }: Subscription): readonly Uuid[] {
   const matched = regex === '' ? undefined : draft.resolved(regex)?.topics
   const all = matched === undefined ? names : new Set([...names, ...matched])

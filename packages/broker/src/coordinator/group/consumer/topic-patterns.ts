@@ -1,7 +1,7 @@
 /**
- * Subscriptions by regular expression. The syntax is RE2's, so matching takes linear time. Expressions are resolved in
- * slices between the turns of the event loop. A topic matches if the expression matches its whole name, it is not
- * internal, and the member whose heartbeat started the resolution may describe it.
+ * Subscriptions by regular expression. The syntax is RE2, so matching takes linear time. Expressions are resolved in time slices, yielding
+ * to the event loop in between. A topic matches if the expression matches its whole name, the topic is not internal, and the member whose
+ * heartbeat triggered the resolution is authorized to describe it.
  */
 
 import { type ClientPattern, clientPattern, patternSize } from '@ottla/config'
@@ -14,16 +14,16 @@ import { GroupDraft } from './consumer-group-draft.ts'
 import type { GroupState, ResolvedRegex } from './consumer-group-state.ts'
 import { metadataHashOf } from './metadata-hash.ts'
 
-/** The shortest time between two resolutions of a group's expressions. */
+/** The minimum interval between two resolutions of a group's regular expressions. */
 const REFRESH_MS_MIN = 10_000
 /**
- * In one slice of work, steps of expressions that are compared with a name. Most matches take microseconds, and few steps. One with
- * thousands of steps may take milliseconds, and is a slice of its own.
+ * The budget of one time slice, in steps of the expressions that are matched against topic names. Most matches take few steps and only
+ * microseconds. A match with thousands of steps may take milliseconds, and fills a slice by itself.
  */
 const STEPS_PER_SLICE = 1000
-/** What every match costs, however short the expression is. */
+/** The fixed cost of a match, however short the expression is. */
 const STEPS_MIN = 12
-/** What may be missing or come again costs more. */
+/** Optional and repeated elements cost more. */
 const STEPS_PER_CHOICE = 5
 
 /**
@@ -46,7 +46,7 @@ export function refreshRegexes(
     {
       key: JSON.stringify(['consumer', groupId, 'regex']),
       *run() {
-        // Set here and not earlier: if the log refuses the records of the heartbeat, this work never starts.
+        // The flag is not set earlier, because this task never starts if the log rejects the heartbeat's records.
         soft.isResolving = true
         const matches = yield* matchTopics({ regexes: all, image, caller })
         return (endMs) => {
@@ -62,7 +62,7 @@ function isDue({ watch, settings }: GroupContext, all: readonly (ResolvedRegex |
   if (all.length === 0) return false
   const resolved = all.filter((each) => each !== undefined)
   const lastMs = resolved.reduce((max, { timestampMs }) => Math.max(max, timestampMs), Number.NEGATIVE_INFINITY)
-  // The last resolution may lie in the future, if the clock was set back or another coordinator has another time.
+  // The last resolution may be in the future, if the clock was set back or the previous coordinator's clock was ahead.
   const isAhead = nowMs < lastMs
   if (!isAhead && nowMs <= lastMs + REFRESH_MS_MIN) return false
   const isIncomplete = resolved.length < all.length
@@ -78,7 +78,7 @@ function regexesResolved(
   const draft = new GroupDraft(state)
   let hasChanged = false
   for (const [regex, topics] of matches) {
-    // Its last subscriber has left in the meantime.
+    // The expression's last subscriber has left in the meantime.
     if (state.regexes.count(regex) === 0) continue
     hasChanged ||= needsNewTarget(state, regex, topics)
     draft.putRegex(regex, { topics, version: image.revision, timestampMs: nowMs })
@@ -93,8 +93,8 @@ function needsNewTarget(state: GroupState, regex: string, topics: ReadonlySet<st
   const before = state.resolved.get(regex)?.topics
   if (before !== undefined) return topics.symmetricDifference(before).size > 0
   if (topics.size > 0) return true
-  // A member that has replaced its expression by this one still has the topics of the old expression in its target.
-  // Other members must get them.
+  // A member that has switched to this expression still has the topics of its old expression in its target. These must be reassigned to
+  // other members.
   return state.members.values().some((member) => {
     return member.subscription.regex === regex && state.targetOf(member.memberId).size > 0
   })
@@ -123,7 +123,7 @@ function* matchTopics({ regexes, image, caller }: RegexTask): Generator<void, Ma
   const matches = new Map<string, Set<string>>()
   let steps = 0
   for (const regex of regexes) {
-    // An earlier version of the library may have accepted an expression that this one refuses. It matches nothing then.
+    // An earlier version of the library may have accepted an expression that this version rejects. Such an expression matches nothing.
     const pattern = compiledOrNull(regex)
     const matched = new Set<string>()
     const { steps: ownSteps, choices } = patternSize(regex)

@@ -1,12 +1,12 @@
 /**
- * Tells the groups of a machine when their topics change. An index by topic finds the groups, so that a change costs
- * nothing for other groups. The groups fill the index when records are applied; it is not in the log.
+ * Notifies the groups of a state machine when their topics change. Groups are indexed by topic, so that a change costs nothing for
+ * unrelated groups. The groups populate the index as records are applied; the index is not stored in the log.
  */
 import type { ImageChange, MetadataImage, TopicChange } from '@ottla/metadata'
 
 /** Implemented by groups. */
 export interface TopicWatcher {
-  /** A subscribed topic was created or deleted, or has a new partition count. */
+  /** Called when a subscribed topic is created or deleted, or its partition count changes. */
   topicsChanged(change: TopicChange): void
 }
 
@@ -19,8 +19,7 @@ export class TopicWatch {
   }
 
   /**
-   * The revision of the last image that had a new topic. Expressions that were resolved before it must be resolved
-   * again.
+   * The revision of the last image that added a topic. Regular expressions that were resolved before this revision must be resolved again.
    */
   get newTopicsVersion(): number {
     return this.#newTopicsVersion

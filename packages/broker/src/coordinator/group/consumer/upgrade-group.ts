@@ -1,8 +1,7 @@
 /**
- * Converts a classic group of consumers to a consumer group (KIP-848), when the first member that uses the new protocol
- * joins. The epoch of the new group is the generation of the old one. The members and their assignments are taken over
- * as they are, and the assignments become the target. The old members are told to join again, and continue with the
- * classic protocol (`classic-requests.ts`).
+ * Converts a classic group of consumers to a consumer group (KIP-848) when the first member that uses the consumer protocol joins. The old
+ * group's generation becomes the new group's epoch. The members and their assignments carry over unchanged, and the assignments become the
+ * target. The existing members are asked to rejoin, and continue with the classic protocol (`classic-requests.ts`).
  */
 import { ProtocolError } from '@ottla/protocol'
 import { answerError, step, together } from '../../runtime/state-machine.ts'
@@ -39,7 +38,7 @@ export function upgrade(
   })
   const records = [...present.tombstones(), ...draft.records]
   const replaced = together([whenReplaced(present), step({ records, cancelled: [downgradeKey(parts.groupId)] })])
-  // The classic group stays, and so do the requests that wait in it.
+  // The classic group and its pending requests remain unchanged.
   const refused = (error: ConstructorParameters<typeof ProtocolError>[0]) =>
     step({ answers: [answerError(call.ticket, new ProtocolError(error))] })
   return { group, step: { ...together([replaced, joined]), refused } }
@@ -64,8 +63,9 @@ function checkedMembers({ environment, groupId }: ConsumerGroupParts, present: C
 }
 
 /**
- * `owned`: what the member had when it joined last. With a cooperative assignor it works on until it hears that it is to give something
- * up, which may not have reached it yet. So these partitions are its own until it joins again.
+ * `owned` contains the partitions that the member owned when it last joined. With a cooperative assignor, the member keeps consuming them
+ * until it is asked to revoke them, and that response may not have arrived yet. The member therefore owns these partitions until it
+ * rejoins.
  */
 function convertedMember(
   { environment, groupId }: Pick<ConsumerGroupParts, 'environment' | 'groupId'>,
@@ -112,10 +112,10 @@ function onlyUntaken(assigned: TopicPartitions, taken: Map<string, Set<number>>)
 }
 
 /**
- * The records that create the group at the epoch of the generation. Their metadata hash is that of no topics. So the
- * heartbeat raises the epoch in any case, even if a static member only replaces itself, and a new target is computed.
- * This is needed because members may have joined or left since the leader assigned the partitions, and partitions may
- * have been added. Otherwise no member would get the partitions that have no owner.
+ * The records that create the group, with the generation as its epoch. Their metadata hash is the hash of no topics, so the heartbeat
+ * always bumps the epoch and a new target is computed, even if a static member only replaces itself. This is needed because members may
+ * have joined or left since the leader assigned the partitions, and partitions may have been added. Otherwise, partitions without an owner
+ * would never be assigned.
  */
 function conversion(
   groupId: string,

@@ -1,4 +1,4 @@
-/** A share group as ShareGroupDescribe shows it. */
+/** Describes a share group for ShareGroupDescribe. */
 
 import type { MetadataImage } from '@ottla/metadata'
 import { errorCode, type ResponseInputOf } from '@ottla/protocol'
@@ -7,7 +7,7 @@ import { toList } from '../assignors/topic-partitions.ts'
 import type { ShareGroupState } from './share-group-state.ts'
 import type { ShareMember } from './share-member.ts'
 
-/** Without the operations that the caller is authorized to, which the handler adds. */
+/** Excludes the authorized operations, which the handler adds. */
 export type DescribedShareGroup = ResponseInputOf<typeof ShareGroupDescribe>['groups'][number]
 
 export const SHARE_ASSIGNOR = 'simple'
@@ -28,7 +28,7 @@ export function describeShareGroup(state: ShareGroupState, image: MetadataImage)
   }
 }
 
-/** Deleted topics are left out, because their names are not known any more. */
+/** Deleted topics are omitted, because their names are no longer known. */
 function describedMember(member: ShareMember, { topicsById }: MetadataImage): DescribedShareGroup['members'][number] {
   const { memberId, rackId, epoch: memberEpoch, clientId, clientHost, topicNames } = member
   const topicPartitions = toList(member.assigned).flatMap(({ topicId, partitions }) => {

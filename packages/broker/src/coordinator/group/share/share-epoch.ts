@@ -1,6 +1,6 @@
 /**
- * The next epoch of a share group: decides whether it begins, computes its target assignment, and finds the partitions for which the share
- * coordinator has to make a state first.
+ * The next epoch of a share group. Decides whether to bump the epoch, computes the target assignment, and finds the partitions whose state
+ * the share coordinator must initialize first.
  */
 import { createdRevisionOf, type MetadataImage, type Uuid } from '@ottla/metadata'
 import { type Answer, answer, type CoordinatorRecord } from '../../runtime/state-machine.ts'
@@ -18,7 +18,7 @@ export function epochRecord(context: ShareContext, epoch: number, metadataHash: 
   return groupRecord('shareGroupMetadata', { groupId: context.groupId }, value)
 }
 
-/** A group of an earlier release counts as created with its next epoch. */
+/** A group written by an earlier release is treated as if it were created at its next epoch. */
 function groupRevision({ state, environment }: ShareContext): number {
   return state.createdRevision < 0 ? environment.image().revision : state.createdRevision
 }
@@ -27,12 +27,12 @@ export function targetEpochRecord(groupId: string, assignmentEpoch: number): Coo
   return groupRecord('shareGroupTargetAssignmentMetadata', { groupId }, { assignmentEpoch })
 }
 
-/** What the group looks like after a heartbeat: its epoch and target, and the states that the share coordinator has to make. */
+/** The group after a heartbeat: its epoch and target assignment, and the states that the share coordinator must initialize. */
 export class NextEpoch {
   readonly records: CoordinatorRecord[] = []
-  /** Begin the initialization of states once the records are committed. */
+  /** These start the initialization of the states once the records are committed. */
   readonly answers: Answer[] = []
-  /** Whether partitions are not assigned yet because they have no state. */
+  /** Whether some partitions are not assigned yet because their state is not initialized. */
   readonly isWaiting: boolean
   readonly #targets = new Map<string, TopicPartitions>()
   readonly #context: ShareContext
@@ -58,12 +58,12 @@ export class NextEpoch {
     if (isRaised) this.records.push(epochRecord(context, epoch, hash))
     if (missing.size > 0) this.#initialize(missing, epoch)
     if (epoch > state.assignmentEpoch) this.#assign(members, epoch)
-    // If the epoch rises, the flag is reset when the epoch's record is applied.
+    // If the epoch is bumped, the flag is reset when the epoch's record is applied.
     if (!isRaised && soft.change === null) soft.isStale = false
     this.isWaiting = missing.size > 0 || soft.change !== null
   }
 
-  /** The member with its target, or the same member if it has that already. */
+  /** Returns the member with its target assignment, or the same member if it already has that assignment. */
   moved(member: ShareMember): ShareMember {
     const epoch = this.#assignmentEpoch
     if (member.epoch === epoch) return member
@@ -117,7 +117,7 @@ export class NextEpoch {
   }
 }
 
-/** The partitions of the topics that have no state yet. */
+/** The partitions of the topics whose state is not initialized yet. */
 function missingStates(state: ShareGroupState, names: Iterable<string>, image: MetadataImage): TopicPartitions {
   const all = [...names].flatMap((name) => {
     const topic = image.topicsByName.get(name)
@@ -127,8 +127,8 @@ function missingStates(state: ShareGroupState, names: Iterable<string>, image: M
 }
 
 /**
- * Partitions that were created after the group: those of younger topics, and those that were added to a topic that it reads. With the
- * default `share.auto.offset.reset=latest`, it would miss the records that are produced before their leader knows of the group.
+ * The partitions that were created after the group: those of newer topics, and those added to a topic that the group consumes. With the
+ * default `share.auto.offset.reset=latest`, the group would miss records produced before the partition leader learns of the group.
  */
 function youngerThanGroup(context: ShareContext, partitions: TopicPartitions): TopicPartitions {
   const { stored } = context.state
@@ -144,7 +144,7 @@ function youngerThanGroup(context: ShareContext, partitions: TopicPartitions): T
   return younger
 }
 
-/** Whether every partition that has a state is in the target of a member. */
+/** Whether every initialized partition is in some member's target assignment. */
 function coversStates(state: ShareGroupState, names: Iterable<string>, image: MetadataImage): boolean {
   const assigned = new Map<Uuid, Set<number>>()
   for (const target of state.targets.values()) {

@@ -1,22 +1,25 @@
-/** What the files of this folder need to handle an event, and the little state that is not in the log. Owns types only. */
+/** The context in which this folder handles an event, including a little soft state that is not in the log. Contains only types. */
 import type { Step } from '../../runtime/state-machine.ts'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
 import type { GroupEnvironment } from '../group.ts'
 import type { ShareGroupState } from './share-group-state.ts'
 
 /**
- * Names one change of the states that the share coordinator has. Only the newest one of a group counts: the end of an earlier one, or
- * of one that an earlier coordinator began, changes nothing.
+ * Identifies one change to the states at the share coordinator. Only a group's latest change takes effect: the completion of an earlier
+ * change, or of one that a previous coordinator began, is ignored.
  */
 export type StateChange = Readonly<Record<string, never>>
 
 export interface Initialization {
   readonly groupId: string
   readonly change: StateChange
-  /** Higher than that of every earlier initialization, so that a late copy of one is refused. */
+  /** Higher than the epoch of every earlier initialization, so that stale duplicates of those are rejected. */
   readonly stateEpoch: number
   readonly partitions: TopicPartitions
-  /** Those that are younger than the group: it reads them from their beginning. For others its settings say where it begins. */
+  /**
+   * The partitions that are newer than the group, which it consumes from the beginning. For other partitions, the group's settings
+   * determine the start offset.
+   */
   readonly younger: TopicPartitions
 }
 
@@ -25,12 +28,12 @@ export interface ShareContext {
   readonly state: ShareGroupState
   readonly environment: GroupEnvironment
   readonly soft: {
-    /** Topics or states may have changed since the last epoch. The next heartbeat looks. */
+    /** Whether topics or states may have changed since the last epoch. The next heartbeat checks them. */
     isStale: boolean
-    /** The change that is under way. */
+    /** The change in progress. */
     change: StateChange | null
   }
-  /** Asks the share coordinator to initialize states. The end is another event. */
+  /** Asks the share coordinator to initialize states. The completion arrives as a separate event. */
   readonly initialize: (initialization: Initialization) => void
   readonly sessionExpired: (memberId: string) => Step
 }

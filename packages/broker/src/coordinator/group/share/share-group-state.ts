@@ -1,6 +1,6 @@
 /**
- * The state of a share group that is in the log. `apply` alone changes it, in normal operation and in a replay. After compaction the
- * records of a member can come in any order, so no record relies on another one.
+ * The persistent state of a share group. Only `apply` changes it, both in normal operation and during replay. After compaction, the records
+ * of a member can appear in any order, so no record depends on another.
  */
 import { assert } from '@ottla/base'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
@@ -24,7 +24,7 @@ export class ShareGroupState {
   groupEpoch = FIRST_EPOCH
   /** The hash of the subscribed topics' metadata at the group's epoch. */
   metadataHash = 0n
-  /** The revision of the cluster's metadata when the group was created. -1: not known. */
+  /** The cluster metadata revision at which the group was created, or -1 if unknown. */
   createdRevision = -1
   assignmentEpoch = FIRST_EPOCH
   readonly #topicsChanged: TopicsListener
@@ -66,7 +66,10 @@ export class ShareGroupState {
     return this.targets.get(memberId) ?? NO_PARTITIONS
   }
 
-  /** The records that remove the group from the log. The group itself comes last: so no reader finds members without it. */
+  /**
+   * The tombstones that remove the group from the log. The group's own tombstone comes last, so that no reader finds members without their
+   * group.
+   */
   tombstones(): CoordinatorRecord[] {
     const { groupId } = this
     return [
@@ -77,7 +80,7 @@ export class ShareGroupState {
     ]
   }
 
-  /** For tests and the simulator. */
+  /** For tests and the simulator: asserts the invariants that hold between events. */
   verify(): void {
     assert(this.assignmentEpoch <= this.groupEpoch, 'The target assignment is not ahead of the group')
     const topics = new Counter<string>()

@@ -1,6 +1,6 @@
 /**
- * A share group (KIP-932): its members work on the same partitions, record by record. The group keeps who they are and which partitions
- * they have. What happens to the records is known to the leaders of the partitions, and stored by the share coordinator.
+ * A share group (KIP-932), whose members consume the same partitions cooperatively, record by record. The group tracks its members and
+ * their assigned partitions. The delivery state of the records is managed by the partition leaders and persisted by the share coordinator.
  * `group-machine.ts` calls this class.
  */
 import type { Uuid } from '@ottla/metadata'
@@ -27,7 +27,7 @@ import {
 export interface ShareGroupParts {
   readonly groupId: string
   readonly environment: GroupEnvironment
-  /** Belongs to the machine. It tells the groups when their topics change. */
+  /** Notifies groups when their topics change. Owned by the state machine. */
   readonly watch: TopicWatch
   readonly initialize: (initialization: Initialization) => void
 }
@@ -39,7 +39,7 @@ export class ShareGroup implements Group, TopicWatcher {
   readonly #state: ShareGroupState
   readonly #context: ShareContext
 
-  /** A group that is not in the log yet: for the heartbeat of its first member, or to `apply` records of the log. */
+  /** Creates a group that is not in the log yet, to handle the heartbeat of its first member or to `apply` records from the log. */
   constructor({ groupId, environment, watch, initialize }: ShareGroupParts) {
     this.groupId = groupId
     this.#state = new ShareGroupState(groupId, (topic, isSubscribed) =>
@@ -53,7 +53,7 @@ export class ShareGroup implements Group, TopicWatcher {
     this.#context = { groupId, state: this.#state, environment, soft, initialize, sessionExpired }
   }
 
-  /** The partitions that have a state at the share coordinator. */
+  /** The partitions whose state is initialized at the share coordinator. */
   get initialized(): TopicPartitions {
     return this.#state.stored.initialized
   }
@@ -101,7 +101,7 @@ export class ShareGroup implements Group, TopicWatcher {
     return { error: 'GROUP_ID_NOT_FOUND', timers: [] }
   }
 
-  /** As for a missing group: there are no offsets, and that is no error. */
+  /** As for a missing group, there are no offsets, and that is not an error. */
   checkFetch(): null {
     return null
   }
@@ -116,7 +116,7 @@ export class ShareGroup implements Group, TopicWatcher {
 
   apply(record: GroupRecord): void {
     this.#state.apply(record)
-    // A new epoch takes the present topics and states into account.
+    // A new epoch reflects the current topics and states.
     if (record.type === 'shareGroupMetadata') this.#context.soft.isStale = false
   }
 
@@ -124,13 +124,13 @@ export class ShareGroup implements Group, TopicWatcher {
     return this.#state.tombstones()
   }
 
-  /** The topics may have changed while no coordinator watched them, and a change of states may not have ended. */
+  /** The topics may have changed while no coordinator watched them, and a state change may have been left incomplete. */
   loaded(): Step {
     this.#context.soft.isStale = true
     return step({ timers: Array.from(this.#state.members.keys(), (memberId) => sessionTimer(this.#context, memberId)) })
   }
 
-  /** Every request is answered at once, so no request waits. */
+  /** Every request is completed immediately, so none is pending. */
   unloaded(): Step {
     return step()
   }

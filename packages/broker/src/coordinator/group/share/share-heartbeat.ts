@@ -1,8 +1,10 @@
 /**
- * ShareGroupHeartbeat of a member that joins or stays (KIP-932). The group's epoch rises when subscriptions, topics or stored states
- * have changed, and with it comes a new target assignment. A member gets its target at once, because others may have the same partitions.
+ * Handles ShareGroupHeartbeat from a member that joins or stays (KIP-932). When subscriptions, topics or stored states have changed, the
+ * group epoch is bumped and a new target assignment is computed. A member receives its target immediately, because several members may
+ * share a partition.
  *
- * Partitions are assigned once the share coordinator has a state of them. The first heartbeat that names a topic begins this.
+ * A partition is assigned once the share coordinator has initialized its state. The first heartbeat that subscribes to a topic triggers the
+ * initialization.
  */
 
 import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -38,8 +40,8 @@ export type ShareHeartbeatReply = ResponseInputOf<typeof ShareGroupHeartbeat>
 export type ShareHeartbeatCall = Call<Request, ShareHeartbeatReply>
 
 /**
- * Between two heartbeats of a member while its partitions get their states, in ms. In Kafka it waits for its next usual heartbeat, and
- * reads nothing until then. A large group sends at most a thousand heartbeats a second.
+ * The heartbeat interval of a member while the states of its partitions are initialized, in ms. In Kafka, the member waits for its next
+ * regular heartbeat and consumes nothing until then. A large group sends at most 1,000 heartbeats per second.
  */
 const WAITING_INTERVAL_MS = 100
 
@@ -55,7 +57,7 @@ export function heartbeat(context: ShareContext, { request, caller, ticket }: Sh
     ...next.records,
     ...(member === told ? [] : [assignmentRecord(groupId, member)]),
   ]
-  // A member that has not got a reply names its topics again.
+  // A member that missed a response resends its subscribed topics.
   const isTold = request.memberEpoch === 0 || request.subscribedTopicNames !== null
   const settings = environment.settings(groupId)
   const reply: ShareHeartbeatReply = {

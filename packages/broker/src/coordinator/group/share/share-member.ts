@@ -1,8 +1,8 @@
-/** A member of a share group as the log has it, as an immutable value. Owns the conversion between records and values. */
+/** A share group member as stored in the log, represented as an immutable value. This file also converts between records and values. */
 import { fromList, NO_PARTITIONS, type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
 import type { GroupRecordValue } from '../group-records.ts'
 
-/** What a member tells of itself. */
+/** The metadata that a member reports about itself. */
 export interface ShareMemberMetadata {
   readonly rackId: string | null
   readonly clientId: string
@@ -11,10 +11,10 @@ export interface ShareMemberMetadata {
   readonly topicNames: readonly string[]
 }
 
-/** The assignment that a member was told. */
+/** The assignment that was sent to a member. */
 export interface ShareAssignment {
   readonly epoch: number
-  /** Accepted in place of `epoch`, because the reply with the new epoch may have been lost. */
+  /** Accepted in place of `epoch`, because the response with the new epoch may have been lost. */
   readonly previousEpoch: number
   readonly assigned: TopicPartitions
 }
@@ -23,7 +23,7 @@ export interface ShareMember extends ShareMemberMetadata, ShareAssignment {
   readonly memberId: string
 }
 
-/** The epoch with which a member leaves. */
+/** The epoch that a member sends to leave the group. */
 export const LEAVE_EPOCH = -1
 
 export function newMember(memberId: string): ShareMember {
@@ -51,7 +51,7 @@ export function assignmentValue(member: ShareAssignment): GroupRecordValue<'shar
   return { memberEpoch, previousMemberEpoch, state: STABLE, assignedPartitions: toList(assigned) }
 }
 
-/** Kafka's only state of such a member: it gives partitions up as soon as it is told. */
+/** The only state that Kafka defines for a share group member, because such a member releases partitions as soon as it is notified. */
 const STABLE = 0
 
 /** The client may send names in any order and more than once. */

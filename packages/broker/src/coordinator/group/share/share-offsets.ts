@@ -1,9 +1,9 @@
 /**
- * The offsets of share groups, which the share coordinator keeps: begins them for the groups of this broker, and lets operators see, set and
- * delete them. A group's coordinator notes first what is about to change, and afterwards what has changed. So a broker that takes over
- * knows which states there may be.
+ * The offsets of share groups, which the share coordinator stores. This file initializes them for the groups on this broker, and lets
+ * operators describe, alter and delete them. The group coordinator records each change before it starts and again after it completes, so a
+ * broker that takes over knows which states may exist.
  *
- * The changes of one group follow each other. Methods reject with a ProtocolError if the group refuses the whole change.
+ * The changes to one group are serialized. Methods reject with a ProtocolError if the group rejects the whole change.
  */
 
 import { type Logger, taskFields } from '@ottla/base/logging'
@@ -30,48 +30,56 @@ export interface ShareOffsetsOptions extends WithProbes {
 }
 
 export interface DescribedShare {
-  /** -1: not known yet. */
+  /** -1 if not known yet. */
   readonly startOffset: number
   readonly leaderEpoch: number
-  /** The records that are not finished; -1 if that is not known. */
+  /** The number of records whose delivery is not complete, or -1 if unknown. */
   readonly lag: number
   readonly error: ErrorName
 }
 
-/** The outcome for each partition: NONE, or why it has not changed. */
+/** The outcome for each partition: NONE, or the error that prevented the change. */
 export type ShareOutcomes = (topicId: Uuid, index: number) => ErrorName
 
 const UNKNOWN_SHARE: DescribedShare = { startOffset: -1, leaderEpoch: 0, lag: -1, error: 'NONE' }
-/** How many states are asked for at a time, so that other clients are served in between. */
+/** The maximum number of concurrent state requests, so that other clients are served in between. */
 const AT_ONCE_MAX = 100
-/** The pause before the end of a change is offered again. */
+/** The backoff before retrying the record that completes a change. */
 const END_AGAIN_MS = 500
 
 export class ShareOffsets implements Disposable {
   readonly #options: ShareOffsetsOptions
   readonly #stopped = new AbortController()
-  /** The last change of each group that has one under way. */
+  /** The last queued change of each group that has a change in progress. */
   readonly #last = new Map<string, Promise<unknown>>()
 
   constructor(options: ShareOffsetsOptions) {
     this.#options = options
   }
 
-  /** For the partitions that a group reads for the first time. -1: the leader finds the start by the settings of the group. */
+  /**
+   * Initializes the partitions that a group consumes for the first time. With a start offset of -1, the partition leader chooses the offset
+   * from the group's settings.
+   */
   initialize(initialization: Initialization): void {
     const startOf = (topicId: Uuid, index: number): number =>
       initialization.younger.get(topicId)?.has(index) === true ? 0 : -1
     void this.#inOrder(initialization.groupId, () => this.#initialize(initialization, startOf)).catch(
       (error: unknown) => {
         this.#options.logger.error(
-          'Cannot begin to share partitions, so members of a group wait. Please report this error',
-          { ...taskFields('share-groups'), groupId: initialization.groupId, error },
+          'Failed to initialize share-partition state; members of the share group remain without these partitions. Please report this error',
+          {
+            event: 'share-group.initialization-failed',
+            ...taskFields('share-groups'),
+            groupId: initialization.groupId,
+            error,
+          },
         )
       },
     )
   }
 
-  /** Sets where the group goes on. `offsets`: by topic id and partition. */
+  /** Sets the group's start offsets. `offsets` is keyed by topic id and partition. */
   alter(groupId: string, offsets: ReadonlyMap<Uuid, ReadonlyMap<number, number>>): Promise<ShareOutcomes> {
     const partitions = new Map(Array.from(offsets, ([topicId, byIndex]) => [topicId, new Set(byIndex.keys())]))
     return this.#inOrder(groupId, async () => {
@@ -80,18 +88,18 @@ export class ShareOffsets implements Disposable {
       )
       const startOf = (topicId: Uuid, index: number): number => offsets.get(topicId)!.get(index)!
       const { outcomeOf, notNoted } = await this.#initialize({ groupId, ...begun }, startOf)
-      // The group's next coordinator would begin the states anew, by the settings of the group.
+      // The group's next coordinator would reinitialize the states from the group's settings.
       if (notNoted !== null && partitions.size > 0) throw notNoted
       return outcomeOf
     })
   }
 
-  /** Null for `topicIds`: all topics. Returns the outcome for each topic that had states. */
+  /** Deletes the states of the topics, or of all topics if `topicIds` is null. Returns the outcome for each topic that had states. */
   delete(groupId: string, topicIds: ReadonlySet<Uuid> | null): Promise<ReadonlyMap<Uuid, ErrorName>> {
     return this.#inOrder(groupId, () => this.#delete(groupId, topicIds))
   }
 
-  /** Deletes a group of any kind. A share group loses its states first. If that fails, the group stays. */
+  /** Deletes a group of any type. For a share group, the states are deleted first; if that fails, the group is not deleted. */
   async deleteGroup(groupId: string): Promise<DeletedGroup> {
     const { groups } = this.#options
     const isShareGroup = await groups.read(groupId, (machine) => machine.isShareGroup(groupId))
@@ -104,7 +112,7 @@ export class ShareOffsets implements Disposable {
     })
   }
 
-  /** The partitions that the group has begun to read. */
+  /** The group's initialized partitions. */
   initialized(groupId: string): Promise<TopicPartitions> {
     return this.#options.groups.read(groupId, (machine) => machine.initializedShares(groupId))
   }
@@ -121,7 +129,7 @@ export class ShareOffsets implements Disposable {
     }
   }
 
-  /** Nothing is repeated any more. */
+  /** Stops all retries. */
   [Symbol.dispose](): void {
     this.#stopped.abort()
   }
@@ -164,7 +172,7 @@ export class ShareOffsets implements Disposable {
     return outcomes
   }
 
-  /** Never rejects: the outcome of a partition is the error with which `ask` was rejected. */
+  /** Never rejects. If `ask` rejects for a partition, that error is the partition's outcome. */
   async #each(places: TopicPartitions, ask: (topicId: Uuid, index: number) => Promise<void>): Promise<ShareOutcomes> {
     const errors = new Map<string, ErrorName>()
     const all = [...places].flatMap(([topicId, indexes]) => Array.from(indexes, (index) => ({ topicId, index })))
@@ -181,7 +189,7 @@ export class ShareOffsets implements Disposable {
   }
 
   /**
-   * Notes the end of a change. Returns why that was not possible: if the group has moved, its new coordinator finds out by itself what is
+   * Records the completion of a change, and returns the error if that fails. If the group has moved, its new coordinator detects what is
    * missing.
    */
   async #end(groupId: string, operation: Operation<GroupMachine, null>): Promise<ProtocolError | null> {
@@ -195,10 +203,13 @@ export class ShareOffsets implements Disposable {
         if (!(error instanceof ProtocolError)) throw error
         // The machine that began the change was unloaded. Later changes of the group wait for this one, so it must not be retried.
         if (error.error === 'FENCED_STATE_EPOCH') return new ProtocolError('NOT_COORDINATOR')
-        // A leader without a session rejects requests too. If it keeps the partition, its machine still waits for this end.
+        // A leader without a session also rejects requests. If it retains the partition, its machine still waits for this completion.
         const isStillLeader = error.error === 'NOT_COORDINATOR' && groups.topic.ledPartitionOf(groupId) !== undefined
         if (error.error !== 'COORDINATOR_NOT_AVAILABLE' && !isStillLeader) return error
-        logger.debug('Cannot store yet that the offsets of a share group have changed', { groupId })
+        logger.debug('Failed to record a change to the offsets of a share group; retrying', {
+          event: 'share-group.offset-change-retried',
+          groupId,
+        })
         await pause(END_AGAIN_MS, { timers, signal })
       }
     }

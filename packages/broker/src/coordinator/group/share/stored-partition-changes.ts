@@ -1,6 +1,6 @@
 /**
- * The changes of stored states, each with a begin and an end. In between, the share coordinator is asked. While one is under way, no
- * heartbeat begins another.
+ * Changes to the stored share-partition states. Each change has a begin step and an end step, with the requests to the share coordinator in
+ * between. While a change is in progress, heartbeats do not start another.
  */
 
 import type { Uuid } from '@ottla/metadata'
@@ -20,7 +20,7 @@ export interface EndedInitialization extends Pick<Initialization, 'change'> {
   readonly done: TopicPartitions
 }
 
-/** States begin anew, at offsets that an operator has set. Throws ProtocolError. */
+/** Begins to reinitialize states at offsets that an operator has set. Throws ProtocolError. */
 export function beginAlteration(
   context: ShareContext,
   partitions: TopicPartitions,
@@ -30,7 +30,7 @@ export function beginAlteration(
   checkEmpty(context)
   const stateEpoch = state.groupEpoch + 1
   const { initializing, younger, deleting, initialized } = state.stored
-  // Other partitions of a topic that the group has not read yet are no younger than the group.
+  // The other partitions of a topic that the group has not consumed yet are not newer than the group.
   const unread = [...partitions.keys()].filter((topicId) => !initializing.has(topicId) && !initialized.has(topicId))
   const { topicsById } = context.environment.image()
   const others = new Map(unread.map((topicId) => [topicId, new Set(topicsById.get(topicId)?.partitions.keys())]))
@@ -41,7 +41,7 @@ export function beginAlteration(
     deleting: deleting.difference(new Set(partitions.keys())),
   }
   const change = begin(context)
-  // A request that names no partition that exists does not create the group.
+  // A request that contains no existing partition does not create the group.
   const hasRecords = partitions.size > 0
   const records = hasRecords ? [epochRecord(context, stateEpoch, state.metadataHash), recordOf(context, stored)] : []
   return step({
@@ -51,8 +51,8 @@ export function beginAlteration(
 }
 
 /**
- * Partitions that have failed are initialized by the next heartbeat, unless they had a state before. Fails with FENCED_STATE_EPOCH,
- * which must not be retried, if the change is no longer in progress: then nothing is stored, and the next heartbeat may start another.
+ * The next heartbeat initializes the partitions that failed, unless they already had a state. If the change is no longer in progress, this
+ * fails with FENCED_STATE_EPOCH, which must not be retried: nothing is stored, and the next heartbeat may start another change.
  */
 export function endInitialization(
   context: ShareContext,
@@ -72,8 +72,8 @@ export function endInitialization(
 }
 
 /**
- * Deletes the states of the topics, or of all if `topicIds` is null. A topic whose deletion was begun before, and did not end, is deleted
- * again. Throws ProtocolError.
+ * Begins to delete the states of the topics, or of all topics if `topicIds` is null. A topic whose earlier deletion did not complete is
+ * deleted again. Throws ProtocolError.
  */
 export function beginDeletion(
   context: ShareContext,
@@ -120,7 +120,7 @@ function begin({ soft }: ShareContext): StateChange {
   return soft.change
 }
 
-/** If the log does not take the begin of the change, the change is over. Otherwise no partition would ever get a state again. */
+/** Abandons the change if the log rejects its begin record. Otherwise no partition would ever be initialized again. */
 function begun<Reply>({ soft }: ShareContext, change: StateChange, ticket: Ticket<Reply>): Ticket<Reply> {
   const reject = (error: ProtocolError): void => {
     finish(soft, change)
@@ -129,7 +129,7 @@ function begun<Reply>({ soft }: ShareContext, change: StateChange, ticket: Ticke
   return { resolve: (reply) => ticket.resolve(reply), reject }
 }
 
-/** The change is over once its end is committed. Until then the caller tries again, but only after COORDINATOR_NOT_AVAILABLE. */
+/** The change is complete once its end record is committed. Until then the caller retries, but only after COORDINATOR_NOT_AVAILABLE. */
 function ended({ soft }: ShareContext, change: StateChange, ticket: Ticket<null>): Ticket<null> {
   const resolve = (): void => {
     finish(soft, change)
@@ -142,7 +142,7 @@ function ended({ soft }: ShareContext, change: StateChange, ticket: Ticket<null>
   return { resolve, reject }
 }
 
-/** Does nothing for a change that a later one has replaced. */
+/** Does nothing if a later change has superseded this one. */
 function finish(soft: ShareContext['soft'], change: StateChange): void {
   if (soft.change !== change) return
   soft.change = null

@@ -1,6 +1,6 @@
 /**
- * For which partitions the share coordinator has a state of this group. Only those are assigned to members. The group keeps it in a
- * record, so that the states can be found and deleted. Pure.
+ * Tracks the partitions for which the share coordinator holds a state of this group. Only those are assigned to members. The group stores
+ * this in a record, so that the states can be found and deleted. All functions are pure.
  */
 import type { MetadataImage, Uuid } from '@ottla/metadata'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
@@ -8,9 +8,12 @@ import { fromList, NO_PARTITIONS, type TopicPartitions, toList } from '../assign
 import { type GroupRecordValue, groupRecord } from '../group-records.ts'
 
 export interface StoredPartitions {
-  /** Partitions of the group's topics that may have no state yet. Those that are missing here, too, are younger than the group. */
+  /**
+   * Partitions of the group's topics that may not be initialized yet. A partition that is neither here nor initialized is newer than the
+   * group.
+   */
   readonly initializing: TopicPartitions
-  /** Those of `initializing` that are younger than the group. */
+  /** The partitions in `initializing` that are newer than the group. */
   readonly younger: TopicPartitions
   readonly initialized: TopicPartitions
   /** Topics whose states are being deleted. */
@@ -34,7 +37,7 @@ export function storedPartitions(value: GroupRecordValue<'shareGroupStatePartiti
   }
 }
 
-/** Leaves out topics that do not exist any more: the share coordinator deletes their states by itself. */
+/** Omits topics that no longer exist, because the share coordinator deletes their states itself. */
 export function storedPartitionsRecord(
   groupId: string,
   { initializing, younger, initialized, deleting }: StoredPartitions,

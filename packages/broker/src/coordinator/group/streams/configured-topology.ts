@@ -1,6 +1,6 @@
 /**
- * A topology beside the topics that exist: which tasks there are, and what is missing before members can get them. Computed again when
- * a topic changes. It is not in the log.
+ * A topology resolved against the existing topics: which tasks exist, and what is missing before they can be assigned. It is recomputed
+ * when a topic changes, and is not stored in the log.
  */
 
 import type { MetadataImage } from '@ottla/metadata'
@@ -9,7 +9,7 @@ import { metadataHashOf } from '../consumer/metadata-hash.ts'
 import { largest, partitionCounts, WrongPartitionCount } from './partition-counts.ts'
 import { type InternalTopic, requiredTopics, sourcesOf, type Topology } from './topology.ts'
 
-/** Why there are no tasks. The codes are those of a heartbeat's reply. */
+/** The status codes with which a heartbeat response explains why there are no tasks. */
 export const STATUS = {
   staleTopology: 0,
   missingSourceTopics: 1,
@@ -27,39 +27,39 @@ export interface Status {
 
 export interface ConfiguredSubtopology {
   readonly taskCount: number
-  /** Only tasks with state can have standby tasks. */
+  /** Only stateful tasks can have standby tasks. */
   readonly isStateful: boolean
   readonly sources: readonly string[]
 }
 
 export interface ConfiguredTopology {
   readonly topology: Topology
-  /** Of the required topics. */
+  /** The metadata hash of the required topics. */
   readonly metadataHash: bigint
-  /** Null if there can be tasks. */
+  /** Null if tasks can be assigned. */
   readonly problem: Status | null
-  /** By id. Empty if source topics are missing, or numbers of partitions are wrong. */
+  /** Keyed by subtopology id. Empty if source topics are missing or partition counts are wrong. */
   readonly subtopologies: ReadonlyMap<string, ConfiguredSubtopology>
-  /** By internal topic. */
+  /** Keyed by internal topic. */
   readonly partitionCounts: ReadonlyMap<string, number>
   readonly missingTopics: readonly CreateTopic[]
 }
 
 const NAMES_TOLD_MAX = 3
 
-/** The parts of a group's context that have its configured topology, and the topics for a new one. */
+/** The parts of a group's context that cache its configured topology and provide the topics to recompute it. */
 interface TopologyCache {
   readonly soft: { configured: ConfiguredTopology | null }
   readonly environment: { image(): MetadataImage }
 }
 
-/** Throws ProtocolError if the topology cannot work. */
+/** Throws ProtocolError if the topology is invalid. */
 export function configuredOf({ soft, environment }: TopologyCache, topology: Topology): ConfiguredTopology {
   if (soft.configured?.topology !== topology) soft.configured = configureTopology(topology, environment.image())
   return soft.configured
 }
 
-/** Throws ProtocolError if the topology cannot work with any topics. */
+/** Throws ProtocolError if the topology is invalid regardless of which topics exist. */
 export function configureTopology(topology: Topology, image: MetadataImage): ConfiguredTopology {
   const required = requiredTopics(topology)
   const metadataHash = metadataHashOf(required, image)

@@ -1,4 +1,4 @@
-/** A streams group as StreamsGroupDescribe shows it. */
+/** Describes a streams group for StreamsGroupDescribe. */
 
 import { STREAMS_ASSIGNOR } from '@ottla/config'
 import { errorCode, type ResponseInputOf } from '@ottla/protocol'
@@ -11,7 +11,7 @@ import { NO_OFFSETS, offsetsList, type TaskOffsets } from './task-offsets.ts'
 import { type Tasks, tasksToList } from './tasks.ts'
 import type { InternalTopic, Topology } from './topology.ts'
 
-/** Without the operations that the caller is authorized to, which the handler adds. */
+/** Excludes the authorized operations, which the handler adds. */
 export type DescribedStreamsGroup = ResponseInputOf<typeof StreamsGroupDescribe>['groups'][number]
 type DescribedMember = DescribedStreamsGroup['members'][number]
 type DescribedTopology = NonNullable<DescribedStreamsGroup['topology']>
@@ -32,7 +32,7 @@ export function describeStreamsGroup(context: StreamsContext): DescribedStreamsG
   }
 }
 
-/** Internal topics with the numbers of partitions that they have or should have, if these are known. */
+/** Reports internal topics with their actual or expected partition counts, where known. */
 function describedTopology(context: StreamsContext, topology: Topology): DescribedTopology {
   const { partitionCounts } = configuredOf(context, topology)
   const described = (topics: readonly InternalTopic[]) =>

@@ -1,4 +1,7 @@
-/** Members leave a streams group: by a heartbeat, for good or for a short time, or because they were silent or slow for too long. */
+/**
+ * Removes members from a streams group: when they leave by heartbeat, permanently or temporarily, or when their session or rebalance
+ * timeout expires.
+ */
 import { errorCode } from '@ottla/protocol'
 import { answer, type Step, step } from '../../runtime/state-machine.ts'
 import { allTimerKeys } from '../consumer/consumer-group-context.ts'
@@ -28,7 +31,7 @@ export function leaveByHeartbeat(context: StreamsContext, { request, ticket }: S
   return { ...gone, answers: [answer(ticket, { reply, missingTopics: [] })] }
 }
 
-/** A static member leaves for a short time. Its session goes on, and its tasks are kept until the session expires. */
+/** Handles a static member that leaves temporarily. Its session continues, and it retains its tasks until the session expires. */
 function leaveForNow({ state }: StreamsContext, member: StreamsMember): Step {
   const draft = new StreamsGroupDraft(state)
   draft.putAssignment({ ...member, epoch: STATIC_LEAVE_EPOCH, revoking: NO_TASKS })
@@ -40,7 +43,7 @@ export function removeMember({ state, groupId }: StreamsContext, member: Streams
   const draft = new StreamsGroupDraft(state)
   draft.remove(member)
   draft.bumpGroupEpoch(state)
-  // Nobody is left to whom something could be assigned.
+  // No member is left to assign tasks to.
   if (draft.memberCount() === 0) draft.finishTarget()
   return step({ records: draft.records, cancelled: allTimerKeys(groupId, member.memberId) })
 }

@@ -1,19 +1,22 @@
 /**
- * How many partitions the internal topics of a topology need. A topic by which subtopologies hand records on has as many as the
- * largest topic that its writer reads, unless the application fixes the number. Topics that are joined have the same number. The
- * changelog of a store has one for each task.
+ * Computes the partition counts of a topology's internal topics. A repartition topic has as many partitions as the largest topic that its
+ * writing subtopology reads, unless the application sets the count. Co-partitioned topics have the same count. A state store's changelog
+ * has one partition per task.
  */
 import { ProtocolError } from '@ottla/protocol'
 import { type Subtopology, sourcesOf, type Topology } from './topology.ts'
 
-/** Topics that are joined, or an internal topic that exists, have other numbers of partitions. */
+/** Thrown if co-partitioned topics have different partition counts, or an existing internal topic has the wrong count. */
 export class WrongPartitionCount extends Error {
   override readonly name = 'WrongPartitionCount'
 }
 
 type CountOf = (topic: string) => number | undefined
 
-/** By internal topic. All other sources must exist. Throws WrongPartitionCount, and ProtocolError if the topology cannot work. */
+/**
+ * Returns the partition count of each internal topic. All other source topics must exist. Throws WrongPartitionCount, or ProtocolError if
+ * the topology is invalid.
+ */
 export function partitionCounts({ subtopologies }: Topology, existingCount: CountOf): ReadonlyMap<string, number> {
   const repartitionTopics = subtopologies.flatMap(({ repartitionSourceTopics }) => repartitionSourceTopics)
   const internal = new Set(repartitionTopics.map(({ name }) => name))
@@ -44,8 +47,8 @@ export function largest(counts: readonly number[]): number {
 }
 
 /**
- * The numbers of the topics that subtopologies write for others. A subtopology that reads only such topics waits until the number of
- * one of them is known. If they depend on each other in a loop, they are missing in the result.
+ * Computes the partition counts of repartition topics. A subtopology that reads only such topics is deferred until the count of one of them
+ * is known. Topics that depend on each other in a cycle are missing from the result.
  */
 function handedOn(
   subtopologies: readonly Subtopology[],
@@ -69,7 +72,7 @@ function handedOn(
     }
   }
   for (const writer of subtopologies) settle(writer)
-  // The list grows while it is read.
+  // The list grows during the iteration.
   for (const topic of news) for (const reader of waiting.get(topic) ?? []) settle(reader)
   return decided
 }
@@ -77,12 +80,12 @@ function handedOn(
 interface Copartitioned {
   readonly group: readonly string[]
   readonly internal: ReadonlySet<string>
-  /** Topics whose number the application fixes. */
+  /** Topics whose partition count the application sets. */
   readonly fixed: ReadonlyMap<string, number>
   readonly countOf: CountOf
 }
 
-/** The number of partitions that all topics of the group must have. */
+/** The partition count that all topics of the co-partition group must have. */
 function sharedCount({ group, internal, fixed, countOf }: Copartitioned): number {
   const external = group.filter((topic) => !internal.has(topic))
   const binding = [...external, ...group.filter((topic) => fixed.has(topic))]
@@ -94,7 +97,7 @@ function sharedCount({ group, internal, fixed, countOf }: Copartitioned): number
   return counts[0] ?? largest(group.map((topic) => countOf(topic)!))
 }
 
-/** The lists of a group are positions in the lists of its subtopology. The request's check has seen that they are valid. */
+/** A co-partition group lists indexes into the topic lists of its subtopology. Request validation has already checked them. */
 function copartitionGroups(each: Subtopology): string[][] {
   return each.copartitionGroups
     .map(({ sourceTopics, repartitionSourceTopics }) => [

@@ -1,14 +1,14 @@
 /**
- * Moves a member of a streams group one step towards its target. Pure: returns the member with its next tasks, or the same member if it
- * cannot move.
+ * Moves a member of a streams group one step towards its target. A pure function: returns the member with its next tasks, or the same
+ * member if it cannot make progress.
  *
- * First the member gives up what is not in its target. It stays in its epoch until it has reported that (`unrevoked`). Then it gets
- * the epoch of the target, and those tasks that are free (`stable` with all of them, else `unreleased`).
+ * First the member revokes the tasks that are not in its target, and stays in its epoch until it has reported the revocation (`unrevoked`).
+ * Then it receives the target epoch and the tasks that are free (`stable` if all are, otherwise `unreleased`).
  *
- * A task that only changes its role on the same member keeps its state there:
- * - active to standby: the member gets the standby task at once, and gives the active one up.
- * - standby to active: it keeps the standby task until it gets the active one.
- * - between standby and warm-up: at once.
+ * A task that only changes its role on the same member keeps its local state:
+ * - active to standby: the member receives the standby task immediately, and revokes the active task.
+ * - standby to active: the member keeps the standby task until it receives the active task.
+ * - between standby and warm-up: the role changes immediately.
  */
 import { ProtocolError } from '@ottla/protocol'
 import { countOf, haveCommon, without } from '../assignors/topic-partitions.ts'
@@ -28,11 +28,11 @@ import {
 export interface TaskTarget {
   readonly epoch: number
   readonly tasks: Tasks
-  /** Whether the member may have the task in this role now, for all that other members still have. */
+  /** Whether the member may take the task in this role now, given the tasks that other members still own. */
   isFree(role: TaskRole, subtopologyId: string, partition: number): boolean
 }
 
-/** `owned`: the tasks that the member says it has. Null if it does not say. */
+/** `owned` contains the tasks that the member reports, or is null if the request omits them. */
 export function reconcileTasks(member: StreamsMember, target: TaskTarget, owned: Tasks | null): StreamsMember {
   switch (member.state) {
     case 'stable':
@@ -42,7 +42,7 @@ export function reconcileTasks(member: StreamsMember, target: TaskTarget, owned:
     case 'unreleased':
       return towards(member, target, owned)
     case 'unknown':
-      // The state was written by a newer version and is not known here. The member has to start again without tasks.
+      // A newer version wrote a state that this version does not recognize. The member must rejoin without tasks.
       if (owned === null || taskCount(owned) > 0) throw new ProtocolError('FENCED_MEMBER_EPOCH', UNKNOWN_STATE)
       return towards(member, target, owned)
   }
@@ -79,7 +79,7 @@ function towards(member: StreamsMember, target: TaskTarget, owned: Tasks | null)
   return withTasks(member, { epoch: target.epoch, state, assigned, revoking: NO_TASKS })
 }
 
-/** `awaited`: the active tasks that the member is to get later. It keeps the state that it has of them. */
+/** `awaited` contains the active tasks that the member will receive later. The member keeps its local state for them. */
 function withPromoted({ assigned }: StreamsMember, tasks: Tasks, awaited: TaskIds): Tasks {
   const { active, standby, warmup } = tasks
   return {
@@ -98,7 +98,7 @@ function freeOf(role: TaskRole, kept: Tasks, { tasks, isFree }: TaskTarget): Tas
   return free
 }
 
-/** A member that does not name its tasks still has all of them. */
+/** A member that does not report its tasks is assumed to still own all of them. */
 function stillHas(owned: Tasks | null, revoking: Tasks): boolean {
   if (taskCount(revoking) === 0) return false
   return owned === null || TASK_ROLES.some((role) => haveCommon(owned[role], revoking[role]))

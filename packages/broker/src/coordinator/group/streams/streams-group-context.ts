@@ -1,4 +1,4 @@
-/** What the files of this folder need to handle an event, and the little state that is not in the log. */
+/** The context in which this folder handles an event, including a little soft state that is not in the log. */
 import type { Step, TimerStart } from '../../runtime/state-machine.ts'
 import { type Expiry, memberTimer } from '../consumer/consumer-group-context.ts'
 import type { GroupEnvironment } from '../group.ts'
@@ -11,16 +11,16 @@ import type { StreamsMember } from './streams-member.ts'
 import type { TaskOffsets } from './task-offsets.ts'
 
 export interface SoftState {
-  /** Null: a topic may have changed since it was computed. */
+  /** Null if a topic may have changed since the topology was last configured. */
   configured: ConfiguredTopology | null
-  /** A new group waits for more members before the first tasks are assigned. */
+  /** Whether a new group is still waiting for more members before its first assignment. */
   isDelayed: boolean
-  /** The member that has asked all others to stop. */
+  /** The member that requested the shutdown of the application. */
   shutdownBy: string | null
-  /** Rises when a member that answers queries gets other tasks. */
+  /** Incremented when the tasks of a member that serves interactive queries change. */
   endpointEpoch: number
   readonly connections: MemberConnections
-  /** By member id. */
+  /** Keyed by member id. */
   readonly taskOffsets: Map<string, TaskOffsets>
 }
 
@@ -29,7 +29,7 @@ export interface StreamsContext {
   readonly state: StreamsGroupState
   readonly environment: GroupEnvironment
   readonly soft: SoftState
-  /** Called when the time for a member is over. */
+  /** Called when a member's timer expires. */
   readonly expired: (expiry: Expiry, nowMs: number) => Step
 }
 
@@ -41,13 +41,13 @@ export function sessionTimer(context: StreamsContext, member: StreamsMember): Ti
   return memberTimer(context, member, { purpose: 'session', afterMs: settingsOf(context).sessionTimeoutMs })
 }
 
-/** Runs while the member still has tasks to give up. */
+/** Runs while the member still has tasks to revoke. */
 export function rebalanceTimer(context: StreamsContext, member: StreamsMember): TimerStart {
   return memberTimer(context, member, { purpose: 'rebalance', afterMs: member.rebalanceTimeoutMs })
 }
 
 /**
- * Handles a heartbeat. The code for requests comes with them, because most brokers have no streams group, and start faster without
- * it. A broker that loads a group needs only its state and its timers.
+ * Handles a heartbeat. The handler is passed in with the request, because most brokers have no streams group and start faster without
+ * loading this code. Loading a group needs only its state and its timers.
  */
 export type HandleHeartbeat = (context: StreamsContext, call: StreamsHeartbeatCall) => Step

@@ -20,7 +20,7 @@ const RECORDS: MemberRecords<StreamsMember, Tasks> = {
     groupRecord('streamsGroupTargetAssignmentMetadata', { groupId }, { assignmentEpoch }),
 }
 
-/** What the group's epoch stands for. */
+/** The inputs that a group epoch was computed from. */
 export interface EpochFacts {
   readonly metadataHash: bigint
   readonly validatedTopologyEpoch: number
@@ -50,8 +50,8 @@ export class StreamsGroupDraft extends MembersDraft<StreamsMember, Tasks> {
   }
 
   /**
-   * Whether the member may have the task in this role. One member has it as an active task, and one member of a process has it at all,
-   * because they share the directory of its state.
+   * Whether the member may take the task in this role. Only one member may own it as an active task, and only one member per process may
+   * own it in any role, because the members of a process share the task's state directory.
    */
   isFree(
     { memberId, processId }: StreamsMember,

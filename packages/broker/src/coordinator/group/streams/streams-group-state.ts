@@ -1,6 +1,6 @@
 /**
- * The state of a streams group that is in the log. `apply` alone changes it, in normal operation and in a replay. After compaction the
- * records of a member can come in any order, so no record relies on another one.
+ * The persistent state of a streams group. Only `apply` changes it, both in normal operation and during replay. After compaction, the
+ * records of a member can appear in any order, so no record depends on another.
  */
 import { assert } from '@ottla/base'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
@@ -12,7 +12,7 @@ import { requiredTopics, type Topology } from './topology.ts'
 
 const NOBODY: readonly TaskHolder[] = []
 
-/** Called when the topology needs a topic, and when it needs it no more. */
+/** Called when the topology starts or stops requiring a topic. */
 export type TopicsListener = (topic: string, isNeeded: boolean) => void
 
 export type AssignmentConfigs = readonly { readonly key: string; readonly value: string }[]
@@ -30,9 +30,9 @@ export class StreamsGroupState {
   groupEpoch = FIRST_EPOCH
   /** The hash of the required topics' metadata at the group's epoch. */
   metadataHash = 0n
-  /** The epoch of the topology, if all its topics were there at the group's epoch. */
+  /** The epoch of the topology, if all its topics existed at the group's epoch. */
   validatedTopologyEpoch = NOT_VALIDATED
-  /** The settings by which the last target assignment was computed. */
+  /** The settings with which the last target assignment was computed. */
   assignmentConfigs: AssignmentConfigs = []
   assignmentEpoch = FIRST_EPOCH
   readonly #topicsChanged: TopicsListener
@@ -42,7 +42,7 @@ export class StreamsGroupState {
     this.#topicsChanged = topicsChanged
   }
 
-  /** Whether the members can have tasks. */
+  /** Whether tasks can be assigned. */
   get isReady(): boolean {
     return this.topology !== null && this.topology.epoch === this.validatedTopologyEpoch
   }
@@ -82,7 +82,10 @@ export class StreamsGroupState {
     }
   }
 
-  /** The records that remove the group from the log. The group itself comes last: so no reader finds members without it. */
+  /**
+   * The tombstones that remove the group from the log. The group's own tombstone comes last, so that no reader finds members without their
+   * group.
+   */
   tombstones(): CoordinatorRecord[] {
     const { groupId } = this
     // Compaction may have left a target without its member.
@@ -95,7 +98,7 @@ export class StreamsGroupState {
     ]
   }
 
-  /** For tests and the simulator. A log that Kafka has written may differ. */
+  /** For tests and the simulator: asserts the invariants that hold between events. A log written by Kafka may violate them. */
   verify(): void {
     assert(this.assignmentEpoch <= this.groupEpoch, 'The target assignment is not ahead of the group')
     const owners = new Map<string, string>()
@@ -103,16 +106,16 @@ export class StreamsGroupState {
       assert(epoch <= this.groupEpoch, `Member "${memberId}" is not ahead of the group`)
       assert(
         instanceId === null || this.staticMembers.get(instanceId) === memberId,
-        'An instance id leads to its member',
+        'An instance id maps to its member',
       )
       for (const [subtopologyId, partition] of [...eachTask(assigned.active), ...eachTask(revoking.active)]) {
         const task = `${subtopologyId}_${partition}`
-        assert(!owners.has(task), `Task ${task} is active once, not for "${owners.get(task)}" and "${memberId}"`)
+        assert(!owners.has(task), `Task ${task} has one active owner, not both "${owners.get(task)}" and "${memberId}"`)
         owners.set(task, memberId)
       }
     }
     for (const memberId of this.staticMembers.values())
-      assert(this.members.has(memberId), 'A static member is a member')
+      assert(this.members.has(memberId), 'Each static member id belongs to a member')
   }
 
   #setTopology(topology: Topology | null): void {
@@ -176,7 +179,7 @@ interface TaskHolder {
   readonly role: TaskRole
 }
 
-/** Which members have each task of a group, in which role. A member has a task until it has reported that it has given it up. */
+/** The members that own each task of a group, and in which role. A member owns a task until it reports that it has revoked it. */
 class TaskHolders {
   readonly #holders = new Map<string, Map<number, readonly TaskHolder[]>>()
 

@@ -1,6 +1,6 @@
 /**
- * A group of the instances of a Kafka Streams application (KIP-1071). The coordinator knows the application's topology. It has the
- * internal topics created, and assigns the tasks. `group-machine.ts` calls this class.
+ * A group formed by the instances of a Kafka Streams application (KIP-1071). The coordinator holds the application's topology, requests the
+ * creation of its internal topics, and assigns the tasks. `group-machine.ts` calls this class.
  */
 import { type CoordinatorRecord, type RecordOrigin, type Step, step } from '../../runtime/state-machine.ts'
 import type { Expiry } from '../consumer/consumer-group-context.ts'
@@ -28,7 +28,7 @@ import { readersOf } from './topology.ts'
 export interface StreamsGroupParts {
   readonly groupId: string
   readonly environment: GroupEnvironment
-  /** Belongs to the machine. It tells the groups when their topics change. */
+  /** Notifies groups when their topics change. Owned by the state machine. */
   readonly watch: TopicWatch
 }
 
@@ -38,12 +38,12 @@ export class StreamsGroup implements Group, TopicWatcher {
   readonly groupId: string
   readonly #state: StreamsGroupState
   readonly #context: StreamsContext
-  /** By topic: the subtopology that reads it. Computed when it is first needed, and kept until the topology changes. */
+  /** Maps each topic to the subtopology that reads it. Computed lazily, and cached until the topology changes. */
   #readers: ReadonlyMap<string, string> | null = null
-  /** Wall clock of the last epoch. A group without members became empty then. */
+  /** Wall-clock time of the last epoch bump. For a group without members, this is when it became empty. */
   #epochSinceMs = 0
 
-  /** A group that is not in the log yet: for the heartbeat of its first member, or to `apply` records of the log. */
+  /** Creates a group that is not in the log yet, to handle the heartbeat of its first member or to `apply` records from the log. */
   constructor({ groupId, environment, watch }: StreamsGroupParts) {
     this.groupId = groupId
     this.#state = new StreamsGroupState(groupId, (topic, isNeeded) =>
@@ -77,12 +77,12 @@ export class StreamsGroup implements Group, TopicWatcher {
     return this.#state.members.size === 0
   }
 
-  /** StreamsGroupHeartbeat: a member joins, stays or leaves. */
+  /** Handles StreamsGroupHeartbeat, with which a member joins, stays or leaves. */
   heartbeat(call: StreamsHeartbeatCall, handle: HandleHeartbeat): Step {
     return answeringErrors(call.ticket, () => handle(this.#context, call))
   }
 
-  /** Only reads. */
+  /** The callback must not change the group. */
   describe<Description>(describe: (context: StreamsContext) => Description): Description {
     return describe(this.#context)
   }
@@ -99,7 +99,7 @@ export class StreamsGroup implements Group, TopicWatcher {
     return fetchError(this.#state.members, request)
   }
 
-  /** The topics that the members read. */
+  /** The topics that the members consume. */
   subscribedTopics(): ReadonlySet<string> {
     return new Set(this.isEmpty() ? [] : this.#readersByTopic().keys())
   }
@@ -122,10 +122,10 @@ export class StreamsGroup implements Group, TopicWatcher {
     return this.#state.tombstones()
   }
 
-  /** A new group does not wait any longer after a fail-over: the next heartbeat assigns the tasks. */
+  /** After a failover, a new group skips the rest of its initial delay: the next heartbeat assigns the tasks. */
   loaded(nowMs: number): Step {
     const { soft } = this.#context
-    // Members know epochs of an earlier coordinator. They must not take one of these for a new one.
+    // Members may hold endpoint epochs from a previous coordinator, which must not be mistaken for current ones.
     soft.endpointEpoch = Math.floor(nowMs / 1000) % 2 ** 30
     const members = [...this.#state.members.values()]
     const owing = members.filter(({ revoking, epoch }) => epoch >= 0 && taskCount(revoking) > 0)
@@ -137,7 +137,7 @@ export class StreamsGroup implements Group, TopicWatcher {
     })
   }
 
-  /** Every request is answered at once, so no request waits. */
+  /** Every request is completed immediately, so none is pending. */
   unloaded(): Step {
     return step()
   }
@@ -150,7 +150,7 @@ export class StreamsGroup implements Group, TopicWatcher {
     this.#context.soft.configured = null
   }
 
-  /** Removes the member, unless it has done in time what the timer was for. */
+  /** Removes the member, unless it has met the timer's deadline. */
   #expired({ memberId, purpose, epoch }: Expiry): Step {
     const member = this.#state.members.get(memberId)
     if (member === undefined) return step()

@@ -1,4 +1,7 @@
-/** The types of a StreamsGroupHeartbeat, and its checks that do not need the group, in Kafka's order. The handler calls them. */
+/**
+ * The types of StreamsGroupHeartbeat, and the validation that does not need the group, in Kafka's order. The request handler runs this
+ * validation.
+ */
 
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
@@ -11,7 +14,7 @@ import { namedTopics } from './topology.ts'
 export type StreamsRequest = RequestOf<typeof StreamsGroupHeartbeat>
 export type StreamsHeartbeatReply = ResponseInputOf<typeof StreamsGroupHeartbeat>
 
-/** The reply, and the topics that the broker has to create before the members can work. */
+/** The response, and the topics that the broker must create before the members can start processing. */
 export interface StreamsHeartbeatOutcome {
   readonly reply: StreamsHeartbeatReply
   readonly missingTopics: readonly CreateTopic[]
@@ -22,7 +25,7 @@ export type StreamsHeartbeatCall = Call<StreamsRequest, StreamsHeartbeatOutcome>
 type SentTopology = NonNullable<StreamsRequest['topology']>
 type SentSubtopology = SentTopology['subtopologies'][number]
 
-/** The log of groups would refuse the record of a larger topology. This keeps the work for such a request short, too. */
+/** The group log would reject the record of a larger topology. The limit also bounds the work spent on such a request. */
 const TOPICS_MAX = 10_000
 
 export function heartbeatProblem(request: StreamsRequest): ProtocolError | null {
@@ -70,7 +73,7 @@ function taskLists({ activeTasks: ActiveTasks, standbyTasks: StandbyTasks, warmu
   return { ActiveTasks, StandbyTasks, WarmupTasks }
 }
 
-/** The tasks that the member says it has. Null if it does not say. A member that joins has none. */
+/** The tasks that the member reports as owned, or null if the request omits them. A joining member owns none. */
 export function ownedTasks({ memberEpoch, activeTasks, standbyTasks, warmupTasks }: StreamsRequest): Tasks | null {
   if (memberEpoch === 0) return NO_TASKS
   if (activeTasks === null || standbyTasks === null || warmupTasks === null) return null
@@ -81,7 +84,7 @@ export function ownedTasks({ memberEpoch, activeTasks, standbyTasks, warmupTasks
   }
 }
 
-/** Kafka checks only the changelogs, and fails over the rest with UNKNOWN_SERVER_ERROR. */
+/** Kafka validates only the changelogs, and fails with UNKNOWN_SERVER_ERROR in the other cases. */
 function topologyProblem(topology: SentTopology): ProtocolError | null {
   const { epoch, subtopologies } = topology
   if (epoch < 0) return invalid('Topology epoch must be non-negative.')
@@ -113,7 +116,7 @@ function hasValidGroups({ copartitionGroups, sourceTopics, repartitionSourceTopi
   )
 }
 
-/** The epochs with which a member leaves. */
+/** Whether the request has one of the epochs with which a member leaves. */
 export function isLeaving({ memberEpoch }: StreamsRequest): boolean {
   return memberEpoch === LEAVE_EPOCH || memberEpoch === STATIC_LEAVE_EPOCH
 }

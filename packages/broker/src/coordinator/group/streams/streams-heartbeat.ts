@@ -1,6 +1,6 @@
 /**
- * StreamsGroupHeartbeat of a member that joins or stays (KIP-1071). The group's epoch rises when a member, the topology, its topics or
- * the settings have changed, and with it comes a new target assignment. Then the member moves one step towards its target.
+ * Handles StreamsGroupHeartbeat from a member that joins or stays (KIP-1071). When a member, the topology, its topics or the settings have
+ * changed, the group epoch is bumped and a new target assignment is computed. The member then moves one step towards its target.
  */
 import { ProtocolError } from '@ottla/protocol'
 import { answer, refusedAlive, type Step, step, type TimerStart } from '../../runtime/state-machine.ts'
@@ -70,7 +70,7 @@ function delayTimer(context: StreamsContext, afterMs: number): TimerStart {
   return { key: JSON.stringify(['streams', context.groupId, 'delay']), afterMs, fire: () => endDelay(context) }
 }
 
-/** A new group has waited for more members. */
+/** Ends the initial rebalance delay of a new group. */
 function endDelay(context: StreamsContext): Step {
   const { soft, state } = context
   soft.isDelayed = false
@@ -104,8 +104,8 @@ function hear(
 }
 
 /**
- * The topology that the group has from now on. Kafka never lets it change. Here a group without members takes a new one, so an
- * application can be changed without losing its offsets.
+ * Returns the group's topology after this request. Kafka never allows the topology to change. In Ottla, an empty group accepts a new
+ * topology, so an application can be changed without losing its offsets.
  */
 function agreedTopology({ state, groupId }: StreamsContext, { topology: sent }: StreamsRequest): Topology {
   const { topology: known, members } = state
@@ -120,8 +120,8 @@ function agreedTopology({ state, groupId }: StreamsContext, { topology: sent }: 
 }
 
 /**
- * Kafka also refuses a partition that is too high. But the member may have got that task before its topic was made again with fewer
- * partitions, and would never get further.
+ * Kafka also rejects a partition number that is too high. Ottla does not, because the member may have received that task before its topic
+ * was recreated with fewer partitions, and would then never make progress.
  */
 function checkTasks(owned: Tasks, { subtopologies }: Topology): void {
   const ids = new Set(subtopologies.map(({ subtopologyId }) => subtopologyId))
@@ -152,7 +152,7 @@ function memberOf(context: StreamsContext, draft: StreamsGroupDraft, request: St
     return state.members.get(memberId) ?? newMember(memberId)
   }
   if (holder.epoch === STATIC_LEAVE_EPOCH) return draft.replace(holder, memberId)
-  // The member did not get the reply to its join, or it was fenced. It joins again, as a dynamic member may.
+  // The member did not receive the response to its join, or was fenced. It rejoins, as a dynamic member can.
   if (holder.memberId === memberId) return holder
   throw instanceInUse(holder, { memberId, instanceId })
 }
@@ -174,7 +174,7 @@ function withMetadata(before: StreamsMember, request: StreamsRequest, { clientId
   }
 }
 
-/** Of a static member only what the assignor uses counts: it may come back from another address without a rebalance. */
+/** For a static member, only the metadata that the assignor uses is compared, so it can rejoin from another address without a rebalance. */
 function bumpIfChanged(
   context: StreamsContext,
   draft: StreamsGroupDraft,
@@ -209,7 +209,7 @@ function moved(draft: StreamsGroupDraft, { told, owned }: Heard): StreamsMember 
   return member
 }
 
-/** The timers of a static member that this one replaces, and the time to give up tasks if they are given up. */
+/** The timers of the static member that this member replaces, and the rebalance timer once the tasks are revoked. */
 function obsoleteTimers({ groupId, state }: StreamsContext, { told, request }: Heard, member: StreamsMember): string[] {
   const holder = request.instanceId === null ? undefined : state.staticMember(request.instanceId)
   const isReplaced = holder !== undefined && holder.memberId !== member.memberId
@@ -219,7 +219,7 @@ function obsoleteTimers({ groupId, state }: StreamsContext, { told, request }: H
   ]
 }
 
-/** The settings that change a target assignment, as the log has them. */
+/** The settings that affect a target assignment, in the form stored in the log. */
 function assignmentConfigs(settings: ReturnType<GroupEnvironment['settings']>['streams']): AssignmentConfigs {
   const { standbyReplicas, rackAwareTags } = settings
   return [
@@ -229,8 +229,8 @@ function assignmentConfigs(settings: ReturnType<GroupEnvironment['settings']>['s
 }
 
 /**
- * Computes the target assignment of a streams group.
- * Writes only the changed targets, and the epoch last. So a target is complete if its epoch is in the log.
+ * Computes the target assignment of a streams group. Writes only the changed targets, and writes the epoch last, so a target assignment is
+ * complete if its epoch is in the log.
  */
 function updateTarget(context: StreamsContext, draft: StreamsGroupDraft, configured: ConfiguredTopology): void {
   const { taskOffsets } = context.soft

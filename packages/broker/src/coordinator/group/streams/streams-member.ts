@@ -1,4 +1,4 @@
-/** A member of a streams group as the log has it, as an immutable value. Owns the conversion between records and values. */
+/** A streams group member as stored in the log, represented as an immutable value. This file also converts between records and values. */
 import {
   type AssignmentEpochs,
   assignmentEpoch,
@@ -9,13 +9,13 @@ import {
 import type { GroupRecordValue } from '../group-records.ts'
 import { areSameTasks, eachRole, NO_TASKS, type TaskIds, type Tasks, tasksFromList, tasksToList } from './tasks.ts'
 
-/** Where the queries of other instances reach the member. */
+/** The endpoint at which the member serves interactive queries from other instances. */
 export interface UserEndpoint {
   readonly host: string
   readonly port: number
 }
 
-/** What a member tells of itself. */
+/** The metadata that a member reports about itself. */
 export interface StreamsMemberMetadata {
   readonly instanceId: string | null
   readonly rackId: string | null
@@ -24,7 +24,7 @@ export interface StreamsMemberMetadata {
   readonly rebalanceTimeoutMs: number
   /** The epoch of the topology that the member runs. */
   readonly topologyEpoch: number
-  /** Members of one process share its disk, so no two of them may have the same task. */
+  /** The members of one process share its state directory, so no two of them may own the same task. */
   readonly processId: string
   readonly userEndpoint: UserEndpoint | null
   /** Sorted by key. */
@@ -32,21 +32,21 @@ export interface StreamsMemberMetadata {
 }
 
 /**
- * `stable`: the member has its target, or was not told of a new one yet. `unrevoked`: it has to give tasks up first. `unreleased`: it
- * has the epoch of the target and waits for tasks that others still have. `unknown`: a newer version of the software wrote the state.
+ * `stable`: the member has its target, or has not been notified of a new one yet. `unrevoked`: it has to revoke tasks first. `unreleased`:
+ * it is at the target epoch and waits for tasks that other members still own. `unknown`: a newer version wrote the state.
  */
 export type StreamsMemberState = 'stable' | 'unrevoked' | 'unreleased' | 'unknown'
 
-/** The tasks that a member was told. */
+/** The tasks that were sent to a member. */
 export interface CurrentTasks {
   readonly epoch: number
-  /** Accepted in place of `epoch`, because the reply with the new epoch may have been lost. */
+  /** Accepted in place of `epoch`, because the response with the new epoch may have been lost. */
   readonly previousEpoch: number
   readonly state: StreamsMemberState
   readonly assigned: Tasks
-  /** The member has these tasks until it reports that it has given them up. */
+  /** The member owns these tasks until it reports that it has revoked them. */
   readonly revoking: Tasks
-  /** For active tasks. */
+  /** The assignment epochs of the active tasks. */
   readonly since: AssignmentEpochs
 }
 
@@ -92,7 +92,7 @@ export function isSameMetadata(left: StreamsMemberMetadata, right: StreamsMember
   )
 }
 
-/** Whether nothing has changed that a target assignment may depend on. */
+/** Whether the two are equal in every field that a target assignment may depend on. */
 export function isSameForAssignor(left: StreamsMemberMetadata, right: StreamsMemberMetadata): boolean {
   const [ours, theirs] = [left.clientTags, right.clientTags]
   return (
@@ -117,17 +117,17 @@ export function isSameAssignment(left: CurrentTasks, right: CurrentTasks): boole
   )
 }
 
-/** The member's active tasks, in the form in which assignment-epochs.ts knows partitions. */
+/** The member's active tasks, in the representation that assignment-epochs.ts uses for partitions. */
 function ownerOf({ epoch, assigned, revoking, since }: CurrentTasks) {
   return { epoch, assigned: assigned.active, revoking: revoking.active, since }
 }
 
-/** The epoch in which the member got the active task. Null if it does not have it. */
+/** The epoch at which the active task was assigned to the member, or null if the member does not own it. */
 export function activeSince(member: CurrentTasks, subtopologyId: string, partition: number): number | null {
   return assignmentEpoch(ownerOf(member), subtopologyId, partition)
 }
 
-/** The member with other tasks. Its present epoch becomes the previous one. */
+/** Returns the member with new tasks. Its current epoch becomes the previous epoch. */
 export function withTasks(member: StreamsMember, next: Omit<CurrentTasks, 'previousEpoch' | 'since'>): StreamsMember {
   const since = keptEpochs(ownerOf(member), ownerOf({ ...member, ...next }))
   return { ...member, ...next, previousEpoch: member.epoch, since }
@@ -157,7 +157,7 @@ export function metadataValue(member: StreamsMemberMetadata): MetadataValue {
   }
 }
 
-/** The last value of a tag counts. */
+/** If a tag occurs more than once, its last value is used. */
 export function sortedTags(tags: StreamsMemberMetadata['clientTags']): StreamsMemberMetadata['clientTags'] {
   const byKey = new Map(tags.map((tag) => [tag.key, tag]))
   return [...byKey.values()].sort((left, right) => (left.key < right.key ? -1 : 1))
@@ -209,7 +209,7 @@ function withEpochs(member: CurrentTasks, tasks: TaskIds): StoredTasks {
   return tasksToList(tasks).map(({ subtopologyId, partitions }) => ({
     subtopologyId,
     partitions,
-    // A static member that is away has an epoch below 0.
+    // A static member that has left temporarily has a negative epoch.
     assignmentEpochs: partitions.map((partition) => Math.max(0, activeSince(member, subtopologyId, partition)!)),
   }))
 }

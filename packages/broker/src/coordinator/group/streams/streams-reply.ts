@@ -1,4 +1,7 @@
-/** The reply to a StreamsGroupHeartbeat: the member's tasks, why there are none yet, and where other instances can be asked. */
+/**
+ * The StreamsGroupHeartbeat response: the member's tasks, the statuses that explain missing tasks, and the query endpoints of other
+ * instances.
+ */
 
 import type { MetadataImage } from '@ottla/metadata'
 import { errorCode } from '@ottla/protocol'
@@ -10,24 +13,24 @@ import { isSameEndpoint, type StreamsMember } from './streams-member.ts'
 import { areSameTasks, type TaskIds, type Tasks, tasksToList, unionOf } from './tasks.ts'
 import type { Topology } from './topology.ts'
 
-/** Between two heartbeats of a member that waits for its tasks, in ms. A large group sends at most a thousand heartbeats a second. */
+/** The heartbeat interval of a member that waits for its tasks, in ms. A large group sends at most 1,000 heartbeats per second. */
 const WAITING_INTERVAL_MS = 500
-/** From this version on a member knows that its tags are incomplete. */
+/** The first version in which a member understands the status for missing client tags. */
 const CLIENT_TAGS_VERSION = 1
 
-/** What a heartbeat says, beside what was known. */
+/** The contents of a heartbeat, together with the state known before it. */
 export interface Heard {
   readonly request: StreamsRequest
   readonly before: StreamsMember
-  /** The member with the metadata of the request, and still with its old tasks. */
+  /** The member with the metadata from the request, but still with its previous tasks. */
   readonly told: StreamsMember
   readonly topology: Topology
   readonly configured: ConfiguredTopology
-  /** The tasks that the member says it has. Null if it does not say. */
+  /** The tasks that the member reports as owned, or null if the request omits them. */
   readonly owned: Tasks | null
   /**
-   * False if the member sends its previous epoch, or if the request is a late copy. Then the member has not got the reply with its
-   * present epoch yet, and its tasks do not change until it sends that epoch.
+   * False if the member sends its previous epoch, or if the request is a stale duplicate. In that case the member has not yet received the
+   * response with its current epoch, and its tasks do not change until it sends that epoch.
    */
   readonly isUpToDate: boolean
 }
@@ -48,7 +51,8 @@ export function replyTo(context: StreamsContext, draft: StreamsGroupDraft, answe
     configured.problem?.statusCode === STATUS.missingInternalTopics
   const waitingMs = Math.min(usualMs, Math.max(WAITING_INTERVAL_MS, context.state.members.size))
   const haveTasksChanged = !areSameTasks(member.assigned, before.assigned)
-  // The reply that took tasks away may have been lost. Kafka tells of a change once, and then removes the member for its silence.
+  // The response that revoked tasks may have been lost. Kafka sends a change only once, and then removes the member for not acknowledging
+  // it.
   const hasOthers = owned !== null && !areSameTasks(owned, member.assigned)
   const isTold = request.memberEpoch === 0 || !isUpToDate || haveTasksChanged || hasOthers
   return {
@@ -94,7 +98,7 @@ function statusesOf(context: StreamsContext, { heard, member, apiVersion }: Answ
   return statuses
 }
 
-/** A member gets the endpoints if they have changed since the epoch that it knows. */
+/** A member receives the endpoints only if they have changed since the epoch that it sent. */
 function endpoints(
   { soft, environment }: StreamsContext,
   draft: StreamsGroupDraft,
@@ -113,9 +117,8 @@ type Endpoints = NonNullable<StreamsHeartbeatReply['partitionsByUserEndpoint']>
 type Partitions = Endpoints[number]['activePartitions']
 
 /**
- * Tells the instances of an application which of them has the state of which partitions. By this a query for a key goes to the right
- * instance (interactive queries).
- * Members without an endpoint answer no queries.
+ * Lists which instance holds the state of which partitions, so that the application can route an interactive query for a key to the right
+ * instance. Members without an endpoint serve no queries.
  */
 function partitionsByEndpoint(
   members: Iterable<StreamsMember>,

@@ -1,12 +1,12 @@
 /**
- * How far the state of tasks goes that a member has on its disk, and how far their changelogs go. Members report both from time to
- * time. Not in the log: after a fail-over the next reports bring them back.
+ * The offsets of each member's local task state, and the end offsets of the tasks' changelogs. Members report both periodically. They are
+ * not stored in the log: after a failover, the next reports restore them.
  */
 
 import { ProtocolError, type RequestOf } from '@ottla/protocol'
 import type { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
 
-/** By subtopology and partition: the sum of the offsets in all changelogs of the task. */
+/** The sum of the offsets in all changelogs of a task, by subtopology and partition. */
 export type OffsetsByTask = ReadonlyMap<string, ReadonlyMap<number, number>>
 
 export interface TaskOffsets {
@@ -18,7 +18,7 @@ export const NO_OFFSETS: TaskOffsets = { offsets: new Map(), endOffsets: new Map
 
 type Reported = Pick<RequestOf<typeof StreamsGroupHeartbeat>, 'taskOffsets' | 'taskEndOffsets'>
 
-/** A list that is null has not changed. What is no task is not kept, so a member holds no more than there are tasks. */
+/** A null list means no change. Entries for nonexistent tasks are dropped, so the entries per member are bounded by the number of tasks. */
 export function updatedOffsets(
   before: TaskOffsets,
   { taskOffsets, taskEndOffsets }: Reported,
@@ -53,10 +53,10 @@ export function offsetsList(all: OffsetsByTask): { subtopologyId: string; partit
   ).flat()
 }
 
-/** Members that could not join, and whose offsets are still remembered. */
+/** The maximum number of members that failed to join and whose offsets are still held. */
 const FORGOTTEN_MAX = 100
 
-/** The log may refuse a member after it has reported its offsets. */
+/** Drops the offsets of non-members. The log may reject a member after it has reported its offsets. */
 export function forgetOthers(all: Map<string, TaskOffsets>, members: ReadonlyMap<string, unknown>): void {
   if (all.size <= members.size + FORGOTTEN_MAX) return
   for (const memberId of all.keys()) if (!members.has(memberId)) all.delete(memberId)

@@ -1,15 +1,15 @@
 /**
- * Tasks of a Kafka Streams application: pure functions, and the conversion from and to the lists in records and replies. A task is one
- * partition of the topics that a subtopology reads. A member has it in one of three roles.
+ * The tasks of a Kafka Streams application: pure functions, and conversions to and from the lists in records and responses. A task is one
+ * partition of the topics that a subtopology reads. A member owns a task in one of three roles.
  */
 import { areSame, countOf, union } from '../assignors/topic-partitions.ts'
 
-/** By subtopology. Immutable; a subtopology without tasks is left out. The functions for partitions of topics also serve tasks. */
+/** Task ids by subtopology. Immutable; subtopologies without tasks are omitted. The functions for topic partitions also work on tasks. */
 export type TaskIds = ReadonlyMap<string, ReadonlySet<number>>
 
 /**
- * `active`: processes the records; one member has it. `standby`: keeps a copy of the task's state. `warmup`: builds one up, to become active
- * later.
+ * An `active` task processes records, and has exactly one owner. A `standby` task maintains a replica of the task's state. A `warmup` task
+ * restores the state in order to become active later.
  */
 export interface Tasks {
   readonly active: TaskIds
@@ -25,7 +25,7 @@ const NONE: TaskIds = new Map()
 
 export const NO_TASKS: Tasks = { active: NONE, standby: NONE, warmup: NONE }
 
-/** The form that messages use. */
+/** The representation used in protocol messages. */
 export type TaskList = readonly { readonly subtopologyId: string; readonly partitions: readonly number[] }[]
 
 export function tasksFromList(list: TaskList): TaskIds {
@@ -36,7 +36,7 @@ export function tasksFromList(list: TaskList): TaskIds {
   return all
 }
 
-/** In the order of subtopologies and partitions. */
+/** Sorted by subtopology and partition. */
 export function tasksToList(all: TaskIds): { subtopologyId: string; partitions: number[] }[] {
   return Array.from(all, ([subtopologyId, partitions]) => ({
     subtopologyId,

@@ -1,4 +1,4 @@
-/** The topology of a Kafka Streams application, as its members send it and as the log has it. */
+/** The topology of a Kafka Streams application, as sent by its members and as stored in the log. */
 
 import type { RequestOf } from '@ottla/protocol'
 import type { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
@@ -8,12 +8,12 @@ export type Topology = GroupRecordValue<'streamsGroupTopology'>
 export type Subtopology = Topology['subtopologies'][number]
 export type InternalTopic = Subtopology['stateChangelogTopics'][number]
 
-/** The topics that the tasks of a subtopology read: those of users, and those by which subtopologies hand records on. */
+/** The topics that the tasks of a subtopology read: the application's source topics, and repartition topics. */
 export function sourcesOf({ sourceTopics, repartitionSourceTopics }: Subtopology): string[] {
   return [...new Set([...sourceTopics, ...repartitionSourceTopics.map(({ name }) => name)])]
 }
 
-/** The topics that must exist before there can be tasks. */
+/** The topics that must exist before tasks can be assigned. */
 export function requiredTopics({ subtopologies }: Topology): Set<string> {
   return new Set(
     subtopologies.flatMap((each) => [...sourcesOf(each), ...each.stateChangelogTopics.map(({ name }) => name)]),
@@ -33,7 +33,7 @@ interface NamingTopology {
   }[]
 }
 
-/** All topics that the topology names. */
+/** All topics that the topology references. */
 export function namedTopics({ subtopologies }: NamingTopology): Set<string> {
   return new Set(
     subtopologies.flatMap((each) => [
@@ -45,7 +45,7 @@ export function namedTopics({ subtopologies }: NamingTopology): Set<string> {
   )
 }
 
-/** By topic: the subtopology that reads it. */
+/** Maps each topic to the subtopology that reads it. */
 export function readersOf({ subtopologies }: Topology): ReadonlyMap<string, string> {
   return new Map(subtopologies.flatMap((each) => sourcesOf(each).map((topic) => [topic, each.subtopologyId] as const)))
 }
