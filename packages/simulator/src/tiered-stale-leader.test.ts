@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { electLeaders, incrementalAlterConfigs, listOffsets } from '@ottla/client/admin'
 import type { PartitionImage } from '@ottla/metadata'
 import { RemoteLogError } from '@ottla/storage'
+import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
 import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
@@ -67,6 +68,35 @@ test('a replica that learns of tiering and of its election at once', async (t) =
   await electStaleReplica(w, () => {
     cluster.continueBroker(2)
     return cluster.time.run(5000)
+  })
+  assert.deepEqual(await w.read(), numbers(9))
+})
+
+test('a former leader with an uncommitted tail that learns of tiering and of its election at once', async (t) => {
+  await using w = await tieredFixture({
+    replicas: [3, 2],
+    settings: SETTINGS,
+    configs: { 'remote.storage.enable': 'false' },
+  })
+  const { cluster } = w
+  const { time } = cluster
+  await w.put(2)
+  await cluster.stopBroker(3)
+  await cluster.startBroker(3)
+  await time.untilTrue(() => w.state().isr.length === 2)
+  await time.run(1000)
+  const partition = w.held(2)
+  const mocks = [t.mock.method(partition, 'update', () => {}), t.mock.method(partition, 'configure', () => {})]
+  await time.until(electLeaders(w.client, 'preferred', { partitions: [PLACE] }))
+  await time.run(1000)
+  const buffer = testBatch()
+  assert.equal(partition.append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000 }).kind, 'appended')
+  await time.until(partition.log.whenSynced())
+  const changes = [{ name: 'remote.storage.enable', operation: 'set', value: 'true' }] as const
+  await time.until(incrementalAlterConfigs(w.client, [{ resource: { type: 'topic', name: TOPIC }, changes }]))
+  await electStaleReplica(w, async () => {
+    await time.run(5000)
+    for (const { mock } of mocks) mock.restore()
   })
   assert.deepEqual(await w.read(), numbers(9))
 })

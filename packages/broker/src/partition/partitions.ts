@@ -9,7 +9,7 @@ import { type Disk, DiskError } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
 import type { BrokerConfig } from '@ottla/config'
-import { emptyImage, type MetadataImage, type TopicImage } from '@ottla/metadata'
+import { emptyImage, type MetadataImage, type PartitionImage, type TopicImage } from '@ottla/metadata'
 import { DelayedRemovals, type LogDirectoryCheckpoints, type RememberedLog, stampOf } from '@ottla/storage'
 import { type Held, lowerCheckpoints } from './held-partitions.ts'
 import { LogOpener, type LogOpenerOptions, type Replica } from './log-opener.ts'
@@ -245,11 +245,17 @@ export class Partitions implements AsyncDisposable {
       if (!image.replicas.includes(this.#options.brokerId)) this.#removePartition(topic, image.index)
       else if (held === undefined) this.#opener.add({ topic, image })
       else {
-        held.partition.update(image)
+        this.#applyImage(held, topic, image)
         this.#replication.update(held.partition)
         this.#configure(held, topic)
       }
     }
+  }
+
+  /** Tiering is enabled first: an election may commit the log's tail, and the comparison needs the high watermark from before. */
+  #applyImage(held: Held, topic: TopicImage, image: PartitionImage): void {
+    if (!held.partition.isTiered && this.#settings.rules(topic).remote !== null) this.#configure(held, topic)
+    held.partition.update(image)
   }
 
   #configure({ partition, directory: { checkpoints }, segmentJitter }: Held, topic: TopicImage): void {
@@ -282,7 +288,7 @@ export class Partitions implements AsyncDisposable {
     this.#replication.failedLogReports.logOpened(partition.topicId, partition.index)
     if (partition.isOffline) return this.#wentOffline(partition)
     this.#opener.cameBack(partition)
-    partition.update(image)
+    this.#applyImage(held, topic, image)
     this.#configure(held, topic)
     this.#replication.update(partition)
     this.#options.onOpened?.(partition)
