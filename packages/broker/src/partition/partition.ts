@@ -304,12 +304,12 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   /**
-   * Skipped epochs count as an election. But restored metadata may have repeated an epoch of the manifest: until the takeover, only the
-   * log's end at the first election distinguishes this leader's records from the uploaded ones.
+   * Skipped epochs count as an election. But an unproven log may be from a backup whose metadata repeat an epoch of the manifest. Then
+   * only the log's end at the first election distinguishes this leader's records from the uploaded ones.
    */
   #doubtAfterSkip(wasBehindCopy: boolean): void {
     const comparison = this.remote?.comparison
-    if (!wasBehindCopy || comparison?.awaitsTakeover !== true) this.#endLeaderRole()
+    if (!wasBehindCopy || comparison?.isUnproven !== true) this.#endLeaderRole()
     else if (comparison.isVerified) comparison.doubt()
   }
 

@@ -30,6 +30,7 @@ export class LogComparison implements LogDoubt {
   #dueSinceMs: number
   /** The log when this replica became the leader; null once it has taken over the manifest. */
   #elected: { readonly logEndOffset: number; readonly highWatermark: number } | null = null
+  #isUnproven = false
 
   constructor(partition: TieredPartition, parts: RemoteParts) {
     this.#partition = partition
@@ -59,8 +60,8 @@ export class LogComparison implements LogDoubt {
     return this.#state === 'verified'
   }
 
-  get awaitsTakeover(): boolean {
-    return this.#elected !== null
+  get isUnproven(): boolean {
+    return this.#isUnproven
   }
 
   doubt(): void {
@@ -72,7 +73,8 @@ export class LogComparison implements LogDoubt {
   elected(): void {
     const { log, highWatermark } = this.#partition
     this.#elected = { logEndOffset: log.logEndOffset, highWatermark }
-    if (this.#state !== 'verified') this.doubt()
+    this.#isUnproven = this.#state !== 'verified'
+    if (this.#isUnproven) this.doubt()
   }
 
   compareSoon(): void {
@@ -87,6 +89,7 @@ export class LogComparison implements LogDoubt {
 
   tookOver(): void {
     this.#elected = null
+    this.#isUnproven = false
   }
 
   /** A follower that has all records of its leader's manifest does not have to wait when it is elected. */
@@ -99,6 +102,7 @@ export class LogComparison implements LogDoubt {
   /** For the leader. */
   compare(segments: readonly RemoteSegment[]): Comparison {
     const comparison = this.#compare(segments)
+    if (comparison.kind === 'contained') this.#isUnproven = false
     this.#state = comparison.kind === 'manifest ahead' ? 'behind' : 'verified'
     return comparison
   }

@@ -101,8 +101,8 @@ export interface LogDoubt {
   readonly isRecent: boolean
   /** Whether the log is known to have all records of the manifest. */
   readonly isVerified: boolean
-  /** Whether this replica has not taken over the manifest since its election. */
-  readonly awaitsTakeover: boolean
+  /** Whether this replica was elected with a log in doubt, and has since neither found all uploaded records in it nor taken over. */
+  readonly isUnproven: boolean
   /** The log may lack committed records. */
   doubt(): void
   /** This replica has become the leader, or its log was truncated after that. */

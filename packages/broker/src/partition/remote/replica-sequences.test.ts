@@ -1,0 +1,78 @@
+/** Enumerates short sequences of events for one replica of a tiered partition. After each, it leads and has every uploaded record. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ReplicaPair } from '../../testing/replica-pair.ts'
+
+/** Each further event takes six times as long. */
+const DEPTH = 2
+
+const EVENTS: { readonly [name: string]: (pair: ReplicaPair) => unknown } = {
+  leads: (pair) => pair.elect(1),
+  follows: (pair) => pair.elect(2),
+  shrink: (pair) => pair.publish({ isr: [pair.image.leader] }),
+  rejoin: (pair) => pair.rejoin(),
+  /** Replica 1 begins to miss images, or receives the newest one. */
+  stale: (pair) => {
+    pair.isStale = !pair.isStale
+    pair.publish()
+  },
+  restart: (pair) => pair.restart({ fromBackup: false }),
+  restore: (pair) => pair.restart({ fromBackup: true }),
+  restoreCluster: (pair) => pair.restoreCluster(),
+  read: async (pair) => {
+    await pair.readManifest(1)
+    pair.raiseEpoch()
+  },
+  append: (pair) => pair.append(1),
+  upload: (pair) => pair.upload(),
+  tier: (pair) => {
+    pair.isTiered = true
+    pair.publish()
+  },
+}
+
+/** Breadth first. A sequence is continued only if it is the first to reach its state. */
+async function explore(start: readonly string[], { isTiered }: { readonly isTiered: boolean }) {
+  const seen = new Set<string>()
+  const failures: string[] = []
+  let level = [start]
+  for (let length = 0; length < DEPTH; length++) {
+    const sequences = level.flatMap((events) => Object.keys(EVENTS).map((name) => [...events, name]))
+    level = []
+    for (const events of sequences) {
+      try {
+        const pair = await ReplicaPair.open({ isTiered })
+        let state = ''
+        for (const name of events) {
+          await EVENTS[name]!(pair)
+          state = await pair.observe()
+        }
+        if (seen.has(state)) continue
+        seen.add(state)
+        await pair.check()
+        level.push(events)
+      } catch (error) {
+        failures.push(`${events.join(' ')}: ${(error as Error).message}`)
+      }
+    }
+  }
+  return failures
+}
+
+const STARTS = [
+  'follows upload',
+  'stale follows upload',
+  'read stale follows upload',
+  'restart stale follows upload',
+  'upload restoreCluster',
+]
+
+for (const start of STARTS) {
+  test(`every sequence after "${start}" keeps the uploaded records`, async () => {
+    assert.deepEqual(await explore(start.split(' '), { isTiered: true }), [])
+  })
+}
+
+test('so does every sequence after tiering was enabled while the replica missed images', async () => {
+  assert.deepEqual(await explore(['stale', 'follows', 'tier', 'upload'], { isTiered: false }), [])
+})

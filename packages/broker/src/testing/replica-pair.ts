@@ -1,0 +1,312 @@
+/**
+ * Two replicas of a tiered partition with one object store. The test plays the controller and the fetcher, one event at a time. No time
+ * passes, so no comparison times out, and a replica reaches the object store only in the events that say so.
+ */
+import assert from 'node:assert/strict'
+import { seededRandom } from '@ottla/base'
+import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
+import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import type { PartitionImage } from '@ottla/metadata'
+import { batchBaseOffset, batchLeaderEpoch, Scratch } from '@ottla/protocol/records'
+import { RemoteLogError } from '@ottla/storage'
+import { ObjectChunks, TimedStore } from '@ottla/storage/remote'
+import { LogFixture, NOW_MS, readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { Partition } from '../partition/partition.ts'
+import { RemoteLog } from '../partition/remote/remote-log.ts'
+import { OpenedSegments, type RemoteParts } from '../partition/remote/remote-parts.ts'
+import { RemoteWriter } from '../partition/remote/remote-writer.ts'
+import { TruncatedRecords } from '../partition/storage/truncated-records.ts'
+import { ReplicationQuota } from '../partition/throttle/replication-quota.ts'
+import { partitionRules } from '../partition/topic-rules.ts'
+import { brokerConfig } from './broker-fixture.ts'
+import { aloneInCluster } from './no-cluster.ts'
+
+const ENDLESS = { deletes: true, retentionMs: -1, retentionBytes: -1 }
+const UNTIERED = { ...partitionRules(brokerConfig(), { configs: new Map() }), retention: ENDLESS }
+const TIERED = { ...UNTIERED, remote: { local: ENDLESS, copies: true, copyLagMs: 0, copyLagBytes: 0 } }
+const FIRST: PartitionImage = { index: 0, replicas: [1, 2], isr: [1, 2], leader: 1, leaderEpoch: 0, partitionEpoch: 0 }
+
+export class ReplicaPair {
+  image = FIRST
+  /** Replica 1 receives no images. */
+  isStale = false
+  isTiered: boolean
+  /** Each record has a segment of its own. */
+  readonly #parts = new LogFixture({ settings: { segmentBytes: 100, segmentMs: Number.MAX_SAFE_INTEGER } })
+  readonly #objects = new MemoryObjectStore()
+  readonly #replicas = new Map<number, Partition>()
+  readonly #writers = new WeakMap<RemoteLog, RemoteWriter>()
+  /** By offset. */
+  readonly #uploaded = new Map<number, string>()
+  readonly #committed = new Map<number, Set<string>>()
+  /** From here on, two leaders have committed different records before the upload. Either may win. */
+  #contestedOffset = Number.POSITIVE_INFINITY
+  #backup: readonly Buffer[] = []
+  #connectedId = 0
+  #serial = 0
+
+  private constructor(isTiered: boolean) {
+    this.isTiered = isTiered
+  }
+
+  /** Both replicas have one record, and so has the backup. */
+  static async open({ isTiered }: { readonly isTiered: boolean }): Promise<ReplicaPair> {
+    const pair = new ReplicaPair(isTiered)
+    for (const id of FIRST.replicas) await pair.#open(id, { directory: `/data/${id}`, isReopened: false })
+    await pair.produce()
+    assert.equal(pair.#replica(2).logEndOffset, 1)
+    pair.#backup = await pair.#parts.finished(readBatches(pair.#leader.log))
+    return pair
+  }
+
+  #replica(id: number): Partition {
+    return this.#replicas.get(id)!
+  }
+  get #leader(): Partition {
+    return this.#replica(this.image.leader)
+  }
+  get #followerId(): number {
+    return 3 - this.image.leader
+  }
+  get #rules() {
+    return this.isTiered ? TIERED : UNTIERED
+  }
+
+  async #open(id: number, { directory, isReopened }: { directory: string; isReopened: boolean }): Promise<void> {
+    const parts = this.#parts
+    const remoteParts = this.#remoteParts(id)
+    const opening = Partition.open({
+      ...{ topicId: 'topic', topicName: 't', localBrokerId: id, image: this.image, rules: this.#rules, isReopened },
+      ...{ clock: parts.time, timers: parts.time, scratch: new Scratch(), log: { ...parts.options, directory } },
+      highWatermark: this.#replicas.get(id)?.highWatermark ?? 0,
+      saveCleanOffset: async () => {},
+      truncatedRecords: new TruncatedRecords(parts, '/data'),
+      cluster: { ...aloneInCluster(), lowerCheckpoints: async () => {}, logStartMoved() {}, epochNeeded() {} },
+      remoteStorage: {
+        open: (tiered) => {
+          const remote = new RemoteLog(tiered, remoteParts, { readOwn: (request) => tiered.log.read(request) })
+          this.#writers.set(remote, new RemoteWriter(remote))
+          return { remote, diskless: null }
+        },
+      },
+    })
+    this.#replicas.set(id, await parts.finished(opening))
+  }
+
+  #remoteParts(id: number): RemoteParts {
+    const { time: clock, time: timers, logger, openSegments } = this.#parts
+    const get: ObjectStore['get'] = async (...args) => {
+      if (this.#connectedId !== id) throw new ObjectStoreError('Unreachable', 'unavailable')
+      return this.#objects.get(...args)
+    }
+    const names = ['put', 'list', 'delete', 'removeUploads'] as const
+    const others = Object.fromEntries(names.map((name) => [name, this.#objects[name].bind(this.#objects)]))
+    const store = new TimedStore({ ...others, get } as unknown as ObjectStore, { clock, timers })
+    const chunks = new ObjectChunks({ store, bytesMax: 8_000_000, readsMax: () => 4, waitingMax: 4 })
+    const unexpected = (): never => assert.fail('No topic is diskless, and nothing expires')
+    return {
+      ...{ store, clock, timers, logger, openSegments, chunks, opened: new OpenedSegments(chunks) },
+      ...{ readShared: unexpected, isSharedCached: unexpected, distrustShared: unexpected },
+      ...{ deletedShared: { emptied: unexpected }, advanceLogStart: unexpected },
+      ...{ copyQuota: new ReplicationQuota(), fetchQuota: new ReplicationQuota() },
+      random: seededRandom(++this.#serial),
+      clusterId: () => 'cluster',
+      chapterSegments: () => Number.POSITIVE_INFINITY,
+      mergeIntervalMs: () => 600_000,
+      fetchWaitMs: () => 500,
+      runSoon: () => {},
+    }
+  }
+
+  publish(change: Partial<PartitionImage> = {}): void {
+    this.image = { ...this.image, ...change, partitionEpoch: this.image.partitionEpoch + 1 }
+    for (const [id, partition] of this.#replicas) {
+      if (id === 1 && this.isStale) continue
+      partition.configure(this.#rules, this.#parts.settings)
+      partition.update(this.image)
+    }
+  }
+
+  /** The election is unclean if the replica is not in the ISR. */
+  elect(leader: number): void {
+    const { isr, leaderEpoch } = this.image
+    this.publish({ leader, leaderEpoch: leaderEpoch + 1, isr: isr.includes(leader) ? isr : [leader] })
+  }
+
+  /** As the controller does for a leader that reports a later epoch in the manifest. */
+  raiseEpoch(): void {
+    const leader = this.#leader
+    if (!leader.isBehindCopy || leader.leaderEpoch !== this.image.leaderEpoch) return
+    this.publish({ leaderEpoch: leader.epochs.copied + 1 })
+  }
+
+  /** Restarts replica 1. It leaves the ISR, unless it is the last member. */
+  async restart({ fromBackup }: { readonly fromBackup: boolean }): Promise<void> {
+    const { isr, leader, leaderEpoch } = this.image
+    this.isStale = true
+    if (isr.includes(2)) this.publish({ isr: [2], leader: 2, leaderEpoch: leaderEpoch + (leader === 2 ? 0 : 1) })
+    else this.elect(1)
+    await this.#reopen(1, fromBackup)
+    this.isStale = false
+  }
+
+  /** Restores both logs and the metadata, so leader epochs repeat. */
+  async restoreCluster(): Promise<void> {
+    this.image = { ...FIRST, leaderEpoch: 1 }
+    this.isStale = false
+    for (const id of FIRST.replicas) await this.#reopen(id, true)
+  }
+
+  async #reopen(id: number, fromBackup: boolean): Promise<void> {
+    const old = this.#replica(id)
+    old.remote?.close()
+    await this.#parts.finished(old[Symbol.asyncDispose]())
+    const directory = fromBackup ? `/data/${++this.#serial}-${id}` : old.log.directory
+    if (fromBackup) {
+      const log = await this.#parts.finished(this.#parts.open({ directory }))
+      for (const batch of this.#backup) log.appendAsFollower(batch, 0)
+      await this.#parts.finished(log.whenSynced().then(() => log[Symbol.asyncDispose]()))
+    }
+    await this.#open(id, { directory, isReopened: true })
+  }
+
+  /** Appends a record with acks=1 if the replica accepts it, whether it still leads or not. */
+  async append(id: number): Promise<boolean> {
+    const partition = this.#replica(id)
+    const buffer = testBatch({ timestampsMs: [NOW_MS + ++this.#serial] })
+    const { kind } = partition.append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000 })
+    await this.#parts.finished(partition.log.whenSynced())
+    return kind === 'appended'
+  }
+
+  /** The leader commits a record if it accepts one. A follower that cannot fetch leaves the ISR. */
+  async produce(): Promise<boolean> {
+    const leader = this.#leader
+    if (leader.image !== this.image || !(await this.append(this.image.leader))) return false
+    const offset = leader.logEndOffset - 1
+    const isReused = this.#uploaded.has(offset) && offset < this.#contestedOffset
+    assert.ok(!isReused, `The leader reuses the uploaded offset ${offset}`)
+    if (this.image.isr.length > 1 && !(await this.#fetch())) this.publish({ isr: [this.image.leader] })
+    return true
+  }
+
+  async rejoin(): Promise<void> {
+    if (this.#leader.image === this.image && (await this.#fetch())) this.publish({ isr: [1, 2] })
+  }
+
+  /** Whether the follower has caught up. */
+  async #fetch(): Promise<boolean> {
+    const [leader, replicaId] = [this.#leader, this.#followerId]
+    const follower = this.#replica(replicaId)
+    if (follower.leaderEpoch !== leader.leaderEpoch || !leader.isLeader) return false
+    const [role, { log, logStartOffset }] = [follower.followerRole, leader]
+    const range = { startOffset: log.logStartOffset, endOffset: log.logEndOffset }
+    for (let round = 0; round < 6; round++) {
+      const { fetchOffset, lastFetchedEpoch } = role.fetchPosition
+      const shared = log.leaderEpochs.endOffsetFor(lastFetchedEpoch, log.logEndOffset)
+      if (shared && lastFetchedEpoch >= 0 && (shared.epoch < lastFetchedEpoch || shared.endOffset < fetchOffset)) {
+        await this.#connected(replicaId, () => role.truncateToShared(shared))
+      } else if (fetchOffset < range.startOffset || (!shared && lastFetchedEpoch >= 0))
+        await this.#connected(replicaId, () => role.resetTo(range))
+      else {
+        const batches = await this.#parts.finished(readBatches(log, fetchOffset))
+        if (batches.some((batch) => batchLeaderEpoch(batch, 0) > leader.leaderEpoch)) return false
+        await this.#parts.finished(role.appendFetched(batches, { highWatermark: leader.highWatermark, logStartOffset }))
+        leader.leaderRole!.observeFollower({ replicaId, brokerEpoch: 1, fetchOffset: range.endOffset, logStartOffset })
+        return true
+      }
+    }
+    return false
+  }
+
+  async #connected(id: number, work: () => Promise<unknown>): Promise<void> {
+    await this.#parts.time.settle()
+    this.#connectedId = id
+    await this.#parts
+      .finished(work())
+      .catch((error: unknown) => assert.ok(error instanceof RemoteLogError, error as Error))
+    this.#connectedId = 0
+  }
+
+  /** The periodic read of the manifest, in the role that the replica believes to have. */
+  async readManifest(id: number): Promise<void> {
+    const { remote, isLeader, leaderEpoch } = this.#replica(id)
+    if (!(remote instanceof RemoteLog)) return
+    await this.#connected(id, async () => {
+      await remote.segments({ ageMsMax: -1 })
+      if (isLeader) await remote.verify(leaderEpoch)
+    })
+  }
+
+  /** The leader takes over the manifest, commits two records, and uploads its closed segments. */
+  async upload(): Promise<boolean> {
+    const id = this.image.leader
+    await this.readManifest(id)
+    if (!((await this.produce()) && (await this.produce()))) return false
+    const { remote, log } = this.#leader
+    if (!(remote instanceof RemoteLog)) return true
+    await this.#connected(id, () => this.#writers.get(remote)!.run())
+    const endOffset = remote.knownSegments?.at(-1)?.endOffset ?? 0
+    for (const batch of await this.#parts.finished(readBatches(log))) {
+      const [offset, name] = [batchBaseOffset(batch, 0), nameOf(batch)]
+      if (offset >= endOffset || this.#uploaded.has(offset)) continue
+      this.#uploaded.set(offset, name)
+      const isContested = [...(this.#committed.get(offset) ?? [])].some((other) => other !== name)
+      if (isContested) this.#contestedOffset = Math.min(this.#contestedOffset, offset)
+    }
+    return endOffset === log.logEndOffset - 1
+  }
+
+  /** Call this after each event. Returns a summary of the state, which omits the comparison's private fields. */
+  async observe(): Promise<string> {
+    await this.#parts.time.settle()
+    const states: unknown[] = [this.image.leader, this.image.isr, this.isStale, this.isTiered, this.#uploaded.size]
+    for (const partition of this.#replicas.values()) {
+      const { remote, highWatermark, image, isBehindCopy } = partition
+      const batches = await this.#parts.finished(readBatches(partition.log))
+      for (const batch of batches) {
+        const offset = batchBaseOffset(batch, 0)
+        if (offset >= highWatermark) break
+        this.#committed.set(offset, (this.#committed.get(offset) ?? new Set<string>()).add(nameOf(batch)))
+      }
+      const lag = Math.min(2, this.image.leaderEpoch - image.leaderEpoch)
+      const records = batches.map((batch) => [batchBaseOffset(batch, 0), batchLeaderEpoch(batch, 0)])
+      const { isVerified, isUnproven } = remote?.comparison ?? {}
+      states.push(lag, image.leader, image.isr, records, highWatermark, isBehindCopy)
+      states.push(remote?.isKnown, isVerified, isUnproven, Math.min(2, image.leaderEpoch))
+    }
+    return JSON.stringify(states)
+  }
+
+  /** Replica 1 leads, and a producer comes before its first read of the manifest. It must serve, and have every uploaded record. */
+  async check(): Promise<void> {
+    if (this.image.leader !== 1) this.elect(1)
+    this.isStale = false
+    this.publish()
+    await this.produce()
+    await this.readManifest(1)
+    this.raiseEpoch()
+    assert.ok(await this.upload(), 'The partition does not accept or upload records')
+    const { log, logStart } = this.#leader
+    for (const [offset, name] of this.#uploaded) {
+      if (offset >= this.#contestedOffset) continue
+      let found = 'nothing'
+      await this.#connected(1, async () => {
+        const lease = await logStart.tiers!.read({
+          offset,
+          maxOffset: log.logEndOffset,
+          maxBytes: 1,
+          minOneBatch: true,
+        })
+        found = nameOf(Buffer.concat(lease.parts))
+        lease.release()
+      })
+      assert.equal(found, name, `The uploaded record at offset ${offset} is lost`)
+    }
+  }
+}
+
+/** The offset and the first timestamp. */
+function nameOf(batch: Buffer): string {
+  return `${batchBaseOffset(batch, 0)}:${batch.readBigInt64BE(27)}`
+}
