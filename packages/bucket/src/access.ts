@@ -13,12 +13,12 @@ export interface BucketAccess {
   readonly signal: AbortSignal
 }
 
-/** The objects do not allow what was asked for. */
+/** The requested operation is not possible with the objects in the store. */
 export class BucketError extends Error {
   override readonly name = 'BucketError'
 }
 
-/** All objects below the prefix, by the rest of their keys. */
+/** Lists all objects under the prefix, keyed by the remainder of their keys. */
 export async function objectsIn({ store, signal }: BucketAccess, prefix: string): Promise<Map<string, ObjectEntry>> {
   const objects = new Map<string, ObjectEntry>()
   for (let after = prefix; ; ) {
@@ -30,7 +30,7 @@ export async function objectsIn({ store, signal }: BucketAccess, prefix: string)
   }
 }
 
-/** An object, to be read like a file. */
+/** Wraps an object so that it can be read like a file. */
 export function objectFile({ store, signal }: BucketAccess, key: string) {
   return {
     async read(into: Uint8Array, position: number): Promise<number> {
@@ -51,7 +51,7 @@ export async function objectPart(
   return into.subarray(0, await objectFile(access, key).read(into, position))
 }
 
-/** Writes no new chapters, which every release can read. The leader adds them with its next writes. */
+/** Creates no new manifest pages, so that every release can read the manifest. The leader adds pages with its next writes. */
 export function manifestsIn(access: BucketAccess, prefix: string): ManifestObjects {
   const chapterSegments = (): number => Number.POSITIVE_INFINITY
   return new ManifestObjects({ ...access, keyOf: (name) => prefix + name, chapterSegments })

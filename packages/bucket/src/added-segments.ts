@@ -1,4 +1,4 @@
-/** The small segments that the bucket commands add to a partition: in place of lost offsets, and for the end of transactions. */
+/** The small segments that the bucket commands add to a partition: fillers for lost offsets, and transaction markers. */
 
 import { randomUuid } from '@ottla/base'
 import { bytesSource } from '@ottla/base/objects'
@@ -13,7 +13,7 @@ export interface AddedSegment {
   readonly content: Buffer
 }
 
-/** A segment without records, which consumers pass as they pass what compaction has removed. */
+/** Creates a segment without records. Consumers skip its offsets as they skip compacted ones. */
 export function fillerFor(
   { random }: BucketAccess,
   { partition, range }: { readonly partition: RecoveredPartition; readonly range: OffsetRange },
@@ -38,8 +38,8 @@ export function isPlaceholder({ startOffset, endOffset, sizes }: RemoteSegment):
 }
 
 /**
- * The markers of the transactions that have records in the last segment's history, and end after it. A segment is uploaded only when all of
- * them are decided, and it lists those that were aborted. So the others were committed. Null if there are none.
+ * Creates the markers of transactions that are still open at the end of the last segment. A segment is uploaded only after all its
+ * transactions have completed, and it lists the aborted ones, so the others were committed. Returns null if there are no such transactions.
  */
 export async function closingMarkers(
   access: BucketAccess,
@@ -87,7 +87,7 @@ function segmentOf(
   return { segment: { name: segmentName(entry, { leaderEpoch, random }), ...entry }, content }
 }
 
-/** Stores the added segments below the prefix, and returns them with the others in the order of the offsets. */
+/** Stores the added segments under the prefix, and returns all segments in offset order. */
 export async function storeAdded(
   { store, signal }: BucketAccess,
   options: {
@@ -101,7 +101,7 @@ export async function storeAdded(
   return [...others, ...added.map(({ segment }) => segment)].sort((left, right) => left.startOffset - right.startOffset)
 }
 
-/** The highest leader epoch that the objects of the partition know. */
+/** The highest leader epoch found in the partition's objects. */
 export function latestEpochOf({ folder, segments }: RecoveredPartition): number {
   const latest = (max: number, one: RemoteSegment): number =>
     Math.max(max, writerEpochOf(one), one.epochs.at(-1)?.epoch ?? 0)

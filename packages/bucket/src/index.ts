@@ -1,4 +1,4 @@
-/** What `ottla bucket` does with an object store. None of it runs in a broker, or needs one. */
+/** The object store operations of `ottla bucket`. They neither run in a broker nor require one. */
 
 export { ATTACHMENT, formatAttachment, ObjectStoreProblem } from '@ottla/config'
 export { type BucketAccess, BucketError } from './access.ts'

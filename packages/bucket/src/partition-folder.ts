@@ -1,4 +1,4 @@
-/** Reads what the object store has of a partition: its manifest and the list of its objects. A running leader may change both meanwhile. */
+/** Reads a partition's manifest and object listing from the object store. A running leader may change both concurrently. */
 import { hasFailed, type ObjectEntry } from '@ottla/base/objects'
 import {
   foldersIn,
@@ -14,15 +14,15 @@ import type { StoredTopic } from './stored-topics.ts'
 
 export interface PartitionFolder {
   readonly prefix: string
-  /** Null if there is none, or if it is corrupt. If a chapter is missing, it has only the segments after the chapters. */
+  /** Null if the manifest is missing or corrupt. If a manifest page is missing, contains only the segments after the pages. */
   readonly manifest: Manifest | null
-  /** Of the manifest's object; null if there is none. */
+  /** The version of the manifest object, or null if it does not exist. */
   readonly version: string | null
-  /** Why the manifest cannot be used as it is; null if it can, or if there is none. */
+  /** Why the manifest is unusable. Null if it is intact or does not exist. */
   readonly corruption: string | null
-  /** A leader wrote the manifest again while the objects were listed. */
+  /** Whether a leader rewrote the manifest while the objects were being listed. */
   readonly hasChanged: boolean
-  /** By name. */
+  /** Keyed by name. */
   readonly objects: ReadonlyMap<string, ObjectEntry>
 }
 
@@ -30,7 +30,7 @@ type Topic = Pick<StoredTopic, 'clusterId' | 'topicId'>
 
 const ATTEMPTS_MAX = 5
 
-/** The partitions that have objects, in order. A listing alone does not prove that a partition of the descriptor has none. */
+/** Reads the partitions that have objects, in order. A listing alone does not prove that a partition in the descriptor has no objects. */
 export async function readPartitions(
   access: BucketAccess,
   { clusterId, topicId, descriptor }: Topic & Partial<Pick<StoredTopic, 'descriptor'>>,
@@ -51,7 +51,7 @@ export async function readPartition(
 ): Promise<PartitionFolder> {
   const prefix = `${clusterId}/${topicId}/${partition}/`
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    // The manifest comes first: its objects were stored before it, and are deleted only after it has changed.
+    // Read the manifest first: its objects are stored before it is written, and are deleted only after it has changed.
     const folder = { prefix, ...(await readManifest(access, prefix)), objects: await objectsIn(access, prefix) }
     const hasChanged = (await manifestVersion(access, prefix)) !== folder.version
     const isWhole =

@@ -11,7 +11,7 @@ export interface QuarantinedObject {
   /** `conflict`: lists segments that a leader has removed from the manifest, because its log has other records at their offsets. */
   readonly kind: 'conflict' | 'segment'
   readonly startOffset: number
-  /** Null for a segment of an earlier release. */
+  /** Null for a segment written by an earlier release. */
   readonly endOffset: number | null
   readonly bytes: number
   readonly modifiedMs: number
@@ -35,14 +35,14 @@ export async function conflictsIn(
       const content = await objectPart(access, { key, position: 0, bytes: size })
       conflicts.set(name, (await parseManifest(content, key, () => nextTurn(access.timers))).segments)
     } catch (error) {
-      // Its quarantine has just ended.
+      // The object was deleted since the listing, because its quarantine has ended.
       if (!hasFailed(error, 'absent')) throw error
     }
   }
   return conflicts
 }
 
-/** A segment that belongs to a conflict is not listed by itself. */
+/** Segments that belong to a conflict are not listed separately. */
 export async function quarantinedIn(access: BucketAccess, folder: PartitionFolder): Promise<QuarantinedObject[]> {
   const conflicts = await conflictsIn(access, folder)
   const inConflict = new Set([...conflicts.values()].flat().map(({ name }) => name))
@@ -60,7 +60,7 @@ export async function quarantinedIn(access: BucketAccess, folder: PartitionFolde
   return [...groups, ...singles].sort((left, right) => left.startOffset - right.startOffset)
 }
 
-/** The records of these objects as a partition of their own. Rejects with ObjectStoreError, ManifestError and BucketError. */
+/** Returns the records of these objects as a separate partition. Rejects with ObjectStoreError, ManifestError and BucketError. */
 export async function quarantinedRecords(
   access: BucketAccess,
   { folder, names }: { readonly folder: PartitionFolder; readonly names: readonly string[] },

@@ -7,14 +7,17 @@ import { type BucketAccess, manifestsIn, objectPart } from './access.ts'
 import { fillerFor, latestEpochOf, storeAdded } from './added-segments.ts'
 import type { RecoveredPartition } from './segment-chain.ts'
 
-/** Whether the manifest lists other segments than were recovered. */
+/** Whether the segments in the manifest differ from the recovered ones. */
 export function needsRebuild({ folder, segments, lost }: RecoveredPartition): boolean {
   const listed = folder.manifest?.segments ?? []
   const isSame = listed.length === segments.length && listed.every(({ name }, at) => name === segments[at]!.name)
   return folder.corruption !== null || !isSame || lost.length > 0
 }
 
-/** Consumers skip the lost offsets afterwards. Rejects with ObjectStoreError, `precondition-failed` if a leader has written meanwhile. */
+/**
+ * Afterwards, consumers skip the lost offsets. Rejects with ObjectStoreError: `precondition-failed` if a leader has written the manifest
+ * concurrently.
+ */
 export async function rebuildManifest(access: BucketAccess, partition: RecoveredPartition): Promise<void> {
   const { prefix, version, corruption, objects } = partition.folder
   const write = `rebuild.${randomUuid(access.random)}`

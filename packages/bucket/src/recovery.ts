@@ -1,4 +1,4 @@
-/** Decides which objects have the records of a partition, also if its manifest is lost, corrupt or outdated. Changes nothing. */
+/** Determines which objects contain a partition's records, even if its manifest is lost, corrupt or stale. Read-only. */
 import { parseObjectName, type RemoteSegment, segmentInName, segmentsBelow, segmentsFrom } from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
@@ -17,8 +17,8 @@ export async function recoverPartition(access: BucketAccess, folder: PartitionFo
     : chainOf([...present, ...found])
   const floor = isTrusted(folder) ? (listed[0]?.startOffset ?? manifest!.startOffset) : (manifest?.startOffset ?? 0)
   const segments = await withEpochs(access, { folder, segments: segmentsFrom(joined, floor), known: listed })
-  // A leader lists each upload before it begins the next one. So only further uploads show that the manifest is outdated, and that its
-  // oldest segments may have expired since. Otherwise they are lost, as is one that exists with a wrong size.
+  // A leader adds each upload to the manifest before it starts the next. So only multiple unlisted uploads prove that the manifest is
+  // stale, and that its oldest segments may have expired since. Otherwise missing segments are lost, as is a segment with the wrong size.
   const mayHaveExpired = !isTrusted(folder) || added.length > 1 || listed.length === 0
   const oldest = mayHaveExpired ? listed.find(({ name }) => folder.objects.has(name)) : listed[0]
   const starts = [oldest, segments[0]].flatMap((one) => (one === undefined ? [] : [one.startOffset]))
@@ -38,7 +38,7 @@ function isTrusted({ manifest, corruption }: PartitionFolder): boolean {
   return manifest !== null && corruption === null
 }
 
-/** The names of the unlisted objects that may belong in the manifest: an intact one lacks only what was uploaded after its last segment. */
+/** The names of the unlisted objects that may belong in the manifest. An intact manifest can lack only uploads after its last segment. */
 export function continuingNames(folder: PartitionFolder): string[] {
   const names = unlistedSegments(folder)
   if (!isTrusted(folder)) return names

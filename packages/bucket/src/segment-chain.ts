@@ -1,4 +1,4 @@
-/** Puts segment objects in order without a manifest or a log to compare them with. */
+/** Orders segment objects without a manifest or a log to compare them with. */
 import { epochsBetween, parseObjectName, type RemoteSegment, segmentInName, segmentsBelow } from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
@@ -6,18 +6,18 @@ import { inferSegment, scanSegment } from './segment-scan.ts'
 
 export interface OffsetRange {
   readonly startOffset: number
-  /** The first offset after it. */
+  /** Exclusive. */
   readonly endOffset: number
 }
 
-/** The records of a partition that the object store has. */
+/** The part of a partition that is present in the object store. */
 export interface RecoveredPartition extends OffsetRange {
   readonly folder: PartitionFolder
-  /** All of them exist. */
+  /** Contains only segments whose objects exist. */
   readonly segments: readonly RemoteSegment[]
-  /** What they lack of the range. */
+  /** The parts of the range that the segments do not cover. */
   readonly lost: readonly OffsetRange[]
-  /** The names of objects that may have further records, but are corrupt. */
+  /** The names of corrupt objects that may contain additional records. */
   readonly corrupt: readonly string[]
 }
 
@@ -26,7 +26,7 @@ export function writerEpochOf({ name }: Pick<RemoteSegment, 'name'>): number {
   return parseObjectName(name)?.leaderEpoch ?? 0
 }
 
-/** From its name if possible, otherwise from its content. Null if it is corrupt. */
+/** Describes an object from its name if possible, otherwise from its content. Returns null if the object is corrupt. */
 export async function describeObject(
   access: BucketAccess,
   { folder, name }: { readonly folder: PartitionFolder; readonly name: string },
@@ -37,8 +37,8 @@ export async function describeObject(
 }
 
 /**
- * A leader uploads in the order of the offsets, and begins where the segments that it has accepted end. So the latest leader's last upload
- * ends the partition, and a later leader's segment takes precedence over what earlier ones have at or after its start.
+ * A leader uploads in offset order, starting at the end of the segments that it has accepted. So the partition ends with the latest
+ * leader's last upload, and a later leader's segment takes precedence over earlier leaders' segments at or after its start offset.
  */
 export function chainOf(candidates: readonly RemoteSegment[]): RemoteSegment[] {
   const latestFirst = candidates
@@ -57,8 +57,8 @@ export function chainOf(candidates: readonly RemoteSegment[]): RemoteSegment[] {
 }
 
 /**
- * A name has only the epoch of the last record. Where the segment before ends with another one, the object is read for the rest. `known`:
- * entries from a manifest, which need nothing.
+ * An object name contains only the epoch of the last record. If the previous segment ends with a different epoch, the object is read to
+ * find the other epochs. `known` holds manifest entries, which are already complete.
  */
 export async function withEpochs(
   access: BucketAccess,
@@ -85,7 +85,7 @@ export async function withEpochs(
   return complete
 }
 
-/** The parts of the range that no segment has. */
+/** The parts of the range that no segment covers. */
 export function gapsIn(segments: readonly RemoteSegment[], range: OffsetRange): OffsetRange[] {
   const ends = [...segments.map(({ startOffset }) => startOffset), range.endOffset]
   const gaps = ends.map((endOffset, at) => ({

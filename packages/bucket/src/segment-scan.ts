@@ -1,6 +1,6 @@
 /**
- * Reads a whole segment object (packages/storage/src/remote/segment-object.ts): to check it, or to find what only a lost manifest had. The objects of earlier
- * releases do not record where their parts begin, so these are recognized by their content.
+ * Reads a whole segment object (packages/storage/src/remote/segment-object.ts), to verify it or to reconstruct its entry in a lost
+ * manifest. Objects of earlier releases do not record where their parts begin, so the parts are recognized by their content.
  */
 import {
   batchBaseOffset,
@@ -23,12 +23,12 @@ import { type PartSizes, parseObjectName, type RemoteSegment } from '@ottla/stor
 import { type BucketAccess, objectFile, objectPart } from './access.ts'
 import type { PartitionFolder } from './partition-folder.ts'
 
-/** More than this after the last valid batch is a corrupt batch, not the other parts. */
+/** If more bytes than this follow the last valid batch, they are treated as a corrupt batch rather than as indexes and a snapshot. */
 const TAIL_BYTES_MAX = 256 * 1024 * 1024
 const EMPTY_SNAPSHOT_BYTES = 10
 const SNAPSHOT_ENTRY_BYTES = 46
 
-/** Of the valid batches at the start of an object. */
+/** A summary of the valid batches at the start of an object. */
 export interface ScannedBatches {
   readonly bytes: number
   readonly endOffset: number
@@ -53,7 +53,7 @@ export async function scanSegment(
   return { bytes: valid, endOffset, maxTimestamp, epochs }
 }
 
-/** What is corrupt in the object, and from which offset on its records are affected; null if nothing is. */
+/** Returns the corruption in the object and the first affected offset, or null if the object is intact. */
 export async function findCorruption(
   access: BucketAccess,
   { prefix, segment }: { readonly prefix: string; readonly segment: RemoteSegment },
@@ -83,13 +83,13 @@ function hasIndexes(tail: Buffer, { baseOffset, sizes }: Pick<RemoteSegment, 'ba
   return offsets !== null && TimeIndex.parse(tail.subarray(sizes.offsetIndex, abortedAt), baseOffset) !== null
 }
 
-/** Version 0, and the transaction begins before its marker. */
+/** Whether the bytes are a plausible aborted transaction entry: version 0, with the first offset before the marker. */
 function isAbortedEntry(tail: Buffer, at: number): boolean {
   const [first, last] = [tail.readBigInt64BE(at + 10), tail.readBigInt64BE(at + 18)]
   return tail.readInt16BE(at) === 0 && first >= 0n && first < last && last <= Number.MAX_SAFE_INTEGER
 }
 
-/** The manifest entry of an object whose name lacks it. Null if the object is corrupt. */
+/** Infers the manifest entry of an object whose name does not encode it. Returns null if the object is corrupt. */
 export async function inferSegment(
   access: BucketAccess,
   { folder, name }: { readonly folder: PartitionFolder; readonly name: string },
@@ -140,7 +140,7 @@ function snapshotBytes(tail: Buffer): number {
   return 0
 }
 
-/** How far the bytes are rising offsets and positions within the segment. */
+/** The length of the prefix that parses as increasing offsets and positions within the segment. */
 function offsetBytesMax(
   indexes: Buffer,
   { baseOffset, endOffset, log }: Pick<RemoteSegment, 'baseOffset' | 'endOffset'> & { readonly log: number },

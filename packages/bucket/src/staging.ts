@@ -20,17 +20,17 @@ import { topicIdsOf } from './stored-topics.ts'
 export interface StagedTopic {
   readonly clusterId: string
   readonly topicId: string
-  /** Identifies what is copied, and under which name. */
+  /** Identifies the source of the copy and the target topic name. */
   readonly origin: string
-  /** The cluster may have had the topic, so its id must not be used again. */
+  /** Whether the topic may already have been created, in which case its id must not be reused. */
   readonly isClaimed: boolean
 }
 
 const COPIES_AT_ONCE_MAX = 8
 const ORIGIN_BYTES_MAX = 1024 * 1024
-/** Follows the origin once the id is claimed. */
+/** Appended to the origin when the id is claimed. */
 const CLAIM = '{"claimed":true}\n'
-/** Begins the `write` of a manifest that no leader has taken over. */
+/** The prefix of `write` in a manifest that no leader has taken over yet. */
 const WRITER = 'attach.'
 const UUID_IN_NAME = /^\d+-\d+-([\w-]{22})/
 
@@ -79,7 +79,7 @@ export async function claimTopic(target: BucketAccess, topic: StagedTopic): Prom
   await target.store.put(originKey(topic), bytesSource(Buffer.from(found.origin + CLAIM)), { ifMatch: found.version })
 }
 
-/** For a topic that was just created: a sweep may have begun since the claim. Rejects with ObjectStoreError and BucketError. */
+/** Call after creating the topic, because a sweep may have started since the claim. Rejects with ObjectStoreError and BucketError. */
 export async function assertNotSwept(target: BucketAccess, topic: StagedTopic): Promise<void> {
   if ((await readOrigin(target, topic)) !== null) return
   throw new BucketError('the controller has deleted the copy, which was three days old. Delete the topic, and retry')
@@ -90,11 +90,14 @@ export interface StageOptions {
   readonly recovered: RecoveredPartition
   readonly topic: StagedTopic
   readonly partition: number
-  /** Called for each segment that was copied now. */
+  /** Called for each segment copied by this attempt. */
   readonly onCopied?: (segment: RemoteSegment) => void
 }
 
-/** Resolves with the highest leader epoch in the copy, whose consumers skip the lost offsets. Rejects with ObjectStoreError, ObjectSourceError and BucketError. */
+/**
+ * Resolves with the highest leader epoch in the copy. Consumers of the copy skip lost offsets. Rejects with ObjectStoreError,
+ * ObjectSourceError and BucketError.
+ */
 export async function stagePartition(target: BucketAccess, options: StageOptions): Promise<number> {
   const { source, recovered, topic, partition } = options
   const { startOffset, endOffset } = recovered
@@ -105,7 +108,7 @@ export async function stagePartition(target: BucketAccess, options: StageOptions
     throw new BucketError(`Cannot copy to "${prefix}": a broker already uses it. Is another attach running?`)
   }
   const others = await copySegments(target, { ...options, folder })
-  // A leader continues after the last segment, so a partition whose records have all expired needs one.
+  // A leader continues after the last segment, so a partition whose records have all expired needs a placeholder segment.
   const empty = startOffset === endOffset ? [{ startOffset: endOffset - 1, endOffset }] : recovered.lost
   const fillers = empty.map((range) => fillerFor(target, { partition: recovered, range }))
   const markers = await closingMarkers(source, recovered)
@@ -117,27 +120,27 @@ export async function stagePartition(target: BucketAccess, options: StageOptions
   const leaderEpoch = latestEpochOf(recovered)
   const manifest = { write: WRITER + randomUuid(target.random), leaderEpoch, startOffset, chapters: [], segments }
   await manifestsIn(target, prefix).write(manifest, version === null ? { onlyIfAbsent: true } : { ifMatch: version })
-  // No leader had written when these were listed, so they are from an earlier attempt.
+  // No leader had written when these objects were listed, so they are from an earlier attempt.
   const listed = new Set(segments.map(({ name }) => name))
   const stale = [...folder.objects].filter(([name]) => parseObjectName(name) !== null && !listed.has(name))
   if (stale.length > 0) await target.store.delete(stale.map(([, { key }]) => key))
   return leaderEpoch
 }
 
-/** The names of the copies depend only on their source, so a further attempt skips those that exist. */
+/** The names of the copies depend only on their source, so a retry skips the copies that exist. */
 async function copySegments(
   target: BucketAccess,
   { source, recovered, folder, onCopied }: StageOptions & { readonly folder: PartitionFolder },
 ): Promise<readonly RemoteSegment[]> {
   const copy = async (original: RemoteSegment): Promise<RemoteSegment> => {
-    // Without the last snapshot, the new log knows no producer and no open transaction of the old cluster.
+    // Omit the last snapshot, so that the new log inherits no producer state or open transactions from the old cluster.
     const sizes = original === recovered.segments.at(-1) ? { ...original.sizes, producers: 0 } : original.sizes
     const random = UUID_IN_NAME.exec(original.name)?.[1] ?? randomUuid(target.random)
     const name = segmentName({ ...original, sizes }, { leaderEpoch: writerEpochOf(original), random })
     const segment = { ...original, sizes, name }
     if (isPresent(folder, segment)) return segment
     const { prefix } = recovered.folder
-    // Before the copy, as a further attempt trusts the copies that exist.
+    // Verify before copying, because a retry trusts existing copies.
     const corruption = await findCorruption(source, { prefix, segment: { ...original, sizes } })
     if (corruption !== null) {
       throw new BucketError(

@@ -1,4 +1,4 @@
-/** Finds the clusters and topics that an object store has. */
+/** Lists the clusters and topics in an object store. */
 import { foldersIn, LEASE_PREFIX, readDescriptor, type TopicDescriptor } from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
 
@@ -26,7 +26,7 @@ export async function listClusters(access: BucketAccess): Promise<string[]> {
   return clusterIds
 }
 
-/** Whether brokers of the cluster have this store as their `object.store`: they write a lease within seconds of their start. */
+/** Whether the cluster's brokers use this store as their `object.store`. They write a lease within seconds of startup. */
 export async function isUsedBy({ store, signal }: BucketAccess, clusterId: string): Promise<boolean> {
   const key = LEASE_PREFIX + clusterId
   return (await store.list(key, { signal })).some((one) => one.key === key)

@@ -1,4 +1,4 @@
-/** Compares the manifest of a partition with its objects. Changes nothing. A request that fails is reported as that, and never as a loss. */
+/** Compares a partition's manifest with its objects. Read-only. A failed request is reported as such, never as data loss. */
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
 import { ManifestError, objectBytes, parseObjectName, type RemoteSegment, segmentInName } from '@ottla/storage/remote'
 import { type BucketAccess, BucketError } from './access.ts'
@@ -9,10 +9,10 @@ import { gapsIn, writerEpochOf } from './segment-chain.ts'
 import { findCorruption } from './segment-scan.ts'
 
 export interface BucketFinding {
-  /** Only `quarantined` is no failure. */
+  /** Every kind except `quarantined` is a failure. */
   readonly kind: 'missing' | 'corrupt' | 'gap' | 'manifest' | 'unreadable' | 'quarantined'
   readonly key: string
-  /** Null where it is not known. */
+  /** Null if unknown. */
   readonly startOffset: number | null
   readonly endOffset: number | null
   readonly problem: string
@@ -28,11 +28,11 @@ export interface VerifyOptions {
   readonly clusterId: string
   readonly topicId: string
   readonly partition: number
-  /** Also reads every object. */
+  /** Whether to also read the content of every object. */
   readonly deep: boolean
 }
 
-/** A running leader lists its upload within this time, also after a few failures. */
+/** A running leader adds its upload to the manifest within this time, even after a few failures. */
 const UNLISTED_MS_MAX = 600_000
 const NO_RANGE = { startOffset: null, endOffset: null }
 
@@ -69,11 +69,11 @@ export async function verifyPartition(access: BucketAccess, options: VerifyOptio
 function manifestFinding(folder: PartitionFolder, nowMs: number): BucketFinding | null {
   const { prefix: key, manifest, corruption, objects } = folder
   if (corruption !== null) return { kind: 'manifest', key, ...rangeOf(unlistedSegments(folder)), problem: corruption }
-  // The upload of an earlier leader may have been interrupted, and its successor need not repeat it soon.
+  // An earlier leader's upload may have been interrupted, and its successor may not retry it soon.
   const names = continuingNames(folder).filter((name) => writerEpochOf({ name }) >= (manifest?.leaderEpoch ?? 0))
   const isOverdue = names.some((name) => nowMs - objects.get(name)!.modifiedMs > UNLISTED_MS_MAX)
   const starts = new Set(names.map((name) => parseObjectName(name)!.firstOffset))
-  // A leader lists each upload before it begins the next one.
+  // A leader adds each upload to the manifest before it starts the next.
   if (folder.hasChanged || (!isOverdue && starts.size < 2)) return null
   const problem = manifest === null ? 'the manifest is missing' : 'the manifest is older than the objects'
   return { kind: 'manifest', key, ...rangeOf(names), problem }

@@ -6,7 +6,7 @@ const CLASSES: ReadonlyMap<string, string> = new Map([
 ])
 const NAMES: ReadonlySet<string> = new Set(CLASSES.values())
 
-/** The assignor's name; null if it is neither of them, as no Java class can be loaded here. */
+/** Returns the assignor's name, or null if it is not built in. Ottla cannot load Java classes. */
 export function assignorName(item: string): string | null {
   return NAMES.has(item) ? item : (CLASSES.get(item) ?? null)
 }

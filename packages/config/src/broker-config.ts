@@ -1,6 +1,6 @@
 /**
- * A broker's configuration as one immutable value: the settings from files and the command line, and above them the dynamic
- * changes of the metadata image. It has typed getters for settings that the broker uses, and `text`, `int` … for the others.
+ * A broker's configuration as an immutable value: the static settings from files and the command line, overridden by the dynamic settings
+ * in the metadata image. Provides typed getters for settings that the broker uses, and `text`, `int` … for the others.
  */
 import { resolve } from 'node:path'
 import { assert } from '@ottla/base'
@@ -23,7 +23,7 @@ export const CONFIG_SOURCE = {
 
 export type ConfigSource = (typeof CONFIG_SOURCE)[keyof typeof CONFIG_SOURCE]
 
-/** One place where a setting, or one of its synonyms, has a value. */
+/** The value of a setting, or of one of its synonyms, from one source. */
 export interface ConfigSetting {
   readonly name: string
   readonly value: string
@@ -43,7 +43,7 @@ export const NO_OVERRIDES: DynamicOverrides = { broker: new Map(), cluster: new 
 export interface BrokerConfigParts {
   readonly nodeId: number
   readonly listeners: readonly Listener[]
-  /** The settings from files and the command line, by name, checked and in canonical form. */
+  /** The settings from files and the command line, by name, validated and in canonical form. */
   readonly written: ReadonlyMap<string, string>
   /** Defaults that depend on the cluster. They replace those of the tables. */
   readonly defaults?: ReadonlyMap<string, string>
@@ -51,11 +51,11 @@ export interface BrokerConfigParts {
 
 export class BrokerConfig {
   readonly nodeId: number
-  /** Listeners for clients and brokers, at least one. Controller listeners are not among them. */
+  /** The listeners for clients and brokers, excluding controller listeners. Never empty. */
   readonly listeners: readonly Listener[]
   readonly #parts: BrokerConfigParts
   readonly #dynamic: DynamicOverrides
-  /** Settings that were read as numbers, by name. */
+  /** A cache of parsed numeric settings, by name. */
   readonly #numbers = new Map<string, number | null>()
 
   constructor(parts: BrokerConfigParts, dynamic: DynamicOverrides = NO_OVERRIDES) {
@@ -66,31 +66,30 @@ export class BrokerConfig {
     this.#dynamic = dynamic
   }
 
-  /** Whether an operator has set `nodeId`. Otherwise it is a default value that stands for "none". */
+  /** Whether an operator has set `nodeId`. If not, it holds a placeholder default. */
   get isNodeIdGiven(): boolean {
     return this.isSet('node.id') || this.isSet('broker.id')
   }
 
-  /** The same configuration with another node id. */
+  /** Returns a copy with a different node id. */
   withNodeId(nodeId: number): BrokerConfig {
     return new BrokerConfig({ ...this.#parts, nodeId }, this.#dynamic)
   }
 
-  /** The same configuration with other dynamic changes. Those that are left out stay. */
+  /** Returns a copy with different dynamic overrides. Omitted scopes are unchanged. */
   withDynamic(dynamic: Partial<DynamicOverrides>): BrokerConfig {
     return new BrokerConfig(this.#parts, { ...this.#dynamic, ...dynamic })
   }
 
-  /** The same configuration with another default of a setting. */
+  /** Returns a copy with a different default for one setting. */
   withDefault(name: string, value: string): BrokerConfig {
     const defaults = new Map(this.#parts.defaults).set(name, value)
     return new BrokerConfig({ ...this.#parts, defaults }, this.#dynamic)
   }
 
   /**
-   * All places where the setting or one of its synonyms has a value, the one that wins first: dynamic values of this broker,
-   * dynamic values of all brokers, values from files, defaults. Starts with the setting itself, as in Kafka's
-   * DescribeConfigs.
+   * All values of the setting and its synonyms, in order of precedence: per-broker dynamic, cluster-wide dynamic, static, default. Starts
+   * with the setting itself, as in Kafka's DescribeConfigs.
    */
   settings(name: string): ConfigSetting[] {
     const names = brokerSynonyms(name)
@@ -114,24 +113,24 @@ export class BrokerConfig {
     return this.#override(name) ?? this.#parts.defaults?.get(name) ?? keyNamed(name).defaultValue
   }
 
-  /** A setting for one listener: `listener.name.LISTENER.NAME` wins over NAME. Null if there is neither. */
+  /** A setting for one listener: `listener.name.LISTENER.NAME` overrides NAME. Null if neither is set. */
   listenerText(listener: string, name: string): string | null {
     return this.ownListenerText(listener, name) ?? (BROKER_KEYS.has(name) ? this.text(name) : null)
   }
 
-  /** The names of all settings of single listeners that are in the files. */
+  /** The names of all listener-prefixed settings in the files. */
   get listenerSettings(): string[] {
     return [...this.#parts.written.keys()].filter((name) => name.startsWith('listener.name.'))
   }
 
-  /** Only what is set for this listener. */
+  /** The listener-prefixed value only, without falling back to the broker-wide setting. */
   ownListenerText(listener: string, name: string): string | null {
     return this.#override(`listener.name.${listener.toLowerCase()}.${name}`) ?? null
   }
 
   /**
-   * Whether clients of the listener show a certificate: `none`, `requested` or `required`. As in Kafka, clients that log in need one only
-   * if the listener's own setting says so.
+   * Whether clients of the listener present a certificate: `none`, `requested` or `required`. As in Kafka, SASL listeners use only the
+   * listener-prefixed setting.
    */
   clientAuth(listener: string, { hasSasl }: { readonly hasSasl: boolean }): string {
     const name = 'ssl.client.auth'
@@ -139,18 +138,21 @@ export class BrokerConfig {
     return text?.trim() || 'none'
   }
 
-  /** A setting for one SASL mechanism of a listener: `listener.name.LISTENER.MECHANISM.NAME` wins over the other two. */
+  /**
+   * A setting for one SASL mechanism of a listener: `listener.name.LISTENER.MECHANISM.NAME` overrides the listener's and the broker's
+   * value.
+   */
   mechanismText(of: { readonly listener: string; readonly mechanism: string }, name: string): string | null {
     const own = this.ownListenerText(of.listener, `${of.mechanism.toLowerCase()}.${name}`)
     return own ?? this.listenerText(of.listener, name)
   }
 
-  /** How long a client's login with a SASL mechanism counts, in ms. Not positive: for ever. */
+  /** The maximum lifetime of a SASL session, in ms. Zero or negative means unlimited. */
   sessionMsMax(listener: string, mechanism: string): number {
     return Number(this.mechanismText({ listener, mechanism }, 'connections.max.reauth.ms'))
   }
 
-  /** The largest request of a client that has not logged in to the listener, in bytes. Infinite if there is no limit. */
+  /** The maximum request size of an unauthenticated client on the listener, in bytes. Infinite if there is no limit. */
   loginBytesMax(listener: string): number {
     const bytesMax = Number(this.listenerText(listener, 'sasl.server.max.receive.size'))
     return bytesMax === -1 ? Number.POSITIVE_INFINITY : bytesMax
@@ -174,7 +176,7 @@ export class BrokerConfig {
     return value
   }
 
-  /** Upper and lower case are accepted, because values that clients set are stored as they are. */
+  /** Case-insensitive, because values set by clients are stored verbatim. */
   boolean(name: string): boolean {
     return this.text(name)?.trim().toLowerCase() === 'true'
   }
@@ -187,12 +189,12 @@ export class BrokerConfig {
     return this.text('broker.rack')
   }
 
-  /** At least one. */
+  /** Never empty. */
   get logDirs(): string[] {
     return this.list(this.text('log.dirs') === null ? 'log.dir' : 'log.dirs')
   }
 
-  /** Paths of log directories that take no new partitions, or `*` for all. */
+  /** Paths of log directories that accept no new partitions, or `*` for all. */
   get cordonedDirectories(): string[] {
     return this.list('cordoned.log.dirs').map((path) => (path === '*' ? path : resolve(path)))
   }
@@ -207,12 +209,12 @@ export class BrokerConfig {
     return (this.text('inter.broker.listener.name') ?? this.text('security.inter.broker.protocol')!).toUpperCase()
   }
 
-  /** Whether the listener is that between brokers, and clients have another one. Then clients cannot use up its connections. */
+  /** Whether this is the inter-broker listener and clients have a separate one, so that they cannot exhaust its connections. */
   isOnlyForBrokers(listener: string): boolean {
     return this.listeners.length > 1 && listener === this.interBrokerListenerName
   }
 
-  /** Whether access control lists decide what clients may do. */
+  /** Whether ACLs are enforced. */
   get hasAuthorizer(): boolean {
     return this.text('authorizer.class.name') !== ''
   }
@@ -222,7 +224,7 @@ export class BrokerConfig {
     return this.boolean('remote.log.storage.system.enable') && (this.text('object.store') ?? '') !== ''
   }
 
-  /** Principals that may do everything. */
+  /** Principals that bypass ACLs. */
   get superUsers(): string[] {
     const named = this.text('super.users')!.split(';')
     return named.map((principal) => principal.trim()).filter((principal) => principal !== '')
@@ -233,7 +235,7 @@ export class BrokerConfig {
     return (this.text('replica.selector.class') ?? '') !== ''
   }
 
-  /** The rate for all replicas that are throttled in this role, in bytes a second. It can only be set as a dynamic value. */
+  /** The rate for all replicas that are throttled in this role, in bytes per second. It can only be set dynamically. */
   throttledRate(role: 'leader' | 'follower'): number {
     const text = this.#override(`${role}.replication.throttled.rate`)
     return text === undefined ? Number.POSITIVE_INFINITY : Number(text)
@@ -273,7 +275,7 @@ export class BrokerConfig {
     return this.int('socket.request.max.bytes')
   }
 
-  /** −1 for the broker's own budget for request frames. */
+  /** −1 means that the broker's own memory budget for requests applies. */
   get queuedRequestBytesMax(): number {
     return this.int('queued.max.request.bytes')
   }
@@ -295,7 +297,7 @@ export class BrokerConfig {
     return this.int('max.connections.per.ip')
   }
 
-  /** Addresses and hosts with their own limits. */
+  /** Connection limits for individual addresses and hosts. */
   get connectionsPerIpMaxOverrides(): ReadonlyMap<string, number> {
     return new Map(this.list('max.connections.per.ip.overrides').flatMap(addressesAndLimit))
   }
@@ -360,7 +362,7 @@ function keyNamed(name: string): ConfigKey {
   return key
 }
 
-/** Parses `address:limit`. An IPv6 address has colons too. `localhost` has two addresses. */
+/** Parses `address:limit`. IPv6 addresses also contain colons. `localhost` expands to two addresses. */
 function addressesAndLimit(item: string): [string, number][] {
   const at = item.lastIndexOf(':')
   const [host, limit] = [item.slice(0, at).trim(), Number(item.slice(at + 1))]

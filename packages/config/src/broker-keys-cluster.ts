@@ -1,4 +1,4 @@
-/** Kafka's broker keys of the areas replication, kraft, quorum, metadata-log and quota: facts of Kafka 4.4, in the order of their names. */
+/** Kafka 4.4's broker settings for replication, KRaft, the quorum, the metadata log and quotas, sorted by name. */
 import { boolean, type ConfigKey, className, int, list, long, someItems, string } from './key.ts'
 
 export const CLUSTER_KEYS: readonly ConfigKey[] = [

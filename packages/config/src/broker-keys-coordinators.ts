@@ -1,4 +1,4 @@
-/** Kafka's broker keys of the areas groups, share groups and transactions: facts of Kafka 4.4, in the order of their names. */
+/** Kafka 4.4's broker settings for groups, share groups and transactions, sorted by name. */
 import { anyItems, boolean, type ConfigKey, className, int, list, long, short, someItems, string } from './key.ts'
 
 export const COORDINATOR_KEYS: readonly ConfigKey[] = [

@@ -1,4 +1,4 @@
-/** Kafka's broker keys of the areas log and log-cleaner: facts of Kafka 4.4, in the order of their names. */
+/** Kafka 4.4's broker settings for the log and the log cleaner, sorted by name. */
 import {
   anyItemsOrNull,
   boolean,

@@ -1,4 +1,4 @@
-/** Kafka's broker keys of the areas tiered storage: facts of Kafka 4.4, in the order of their names. */
+/** Kafka 4.4's broker settings for tiered storage, sorted by name. */
 import { boolean, type ConfigKey, double, int, long, string } from './key.ts'
 
 export const REMOTE_LOG_KEYS: readonly ConfigKey[] = [

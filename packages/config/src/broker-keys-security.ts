@@ -1,4 +1,4 @@
-/** Kafka's broker keys of the areas security and delegation tokens: facts of Kafka 4.4, in the order of their names. */
+/** Kafka 4.4's broker settings for security and delegation tokens, sorted by name. */
 import {
   anyItems,
   boolean,

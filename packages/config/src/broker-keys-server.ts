@@ -1,4 +1,4 @@
-/** Kafka's broker keys of the areas server and socket-server: facts of Kafka 4.4, in the order of their names. */
+/** Kafka 4.4's broker settings for the server and the socket server, sorted by name. */
 import {
   anyItems,
   anyItemsOrNull,

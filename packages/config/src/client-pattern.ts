@@ -1,4 +1,4 @@
-/** Regular expressions of clients, in requests and in settings: RE2's syntax, so that no expression takes more than linear time. */
+/** Regular expressions supplied by clients, in requests and settings. They use RE2 syntax, so matching takes linear time. */
 
 import { LazyModule } from '@ottla/base'
 import { ProtocolError } from '@ottla/protocol'
@@ -9,16 +9,16 @@ export type ClientPattern = ReturnType<Re2js['RE2JS']['compile']>
 
 const re2js = new LazyModule<Re2js>('re2js')
 
-/** An expression of this size is compiled within a tenth of a second, and takes 10 MB. Names of 1,000 topics have room in it. */
+/** An expression of this size compiles within 100 ms and uses 10 MB. It is enough for 1,000 topic names. */
 export const PATTERN_SIZE_MAX = 20_000
-/** With so many choices a match takes some 20 ms. */
+/** With this many choices, a match takes about 20 ms. */
 export const PATTERN_CHOICES_MAX = 200
 
 /** Throws INVALID_REGULAR_EXPRESSION; `what` names the expression in its message. */
 export function clientPattern(regex: string, what: string): ClientPattern {
   // A few kilobytes with repetitions would keep the broker busy for minutes.
   if (regex.length > PATTERN_SIZE_MAX || isTooLarge(patternSize(regex))) {
-    const message = `${what} is too large: repeat less in it, or divide it`
+    const message = `${what} is too large: use fewer repetitions, or split it`
     throw new ProtocolError('INVALID_REGULAR_EXPRESSION', message)
   }
   const { RE2JS, RE2JSException, RE2JSSyntaxException } = re2js.load()

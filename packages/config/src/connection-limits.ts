@@ -1,10 +1,10 @@
-/** Checks that the limits for connections let any client in, and decides which of them apply. */
+/** Checks that the connection limits admit at least some clients, and selects the limits that apply. */
 import { type BrokerConfig, CONFIG_SOURCE, type ConfigSetting, NO_OVERRIDES } from './broker-config.ts'
 
 const PER_ADDRESS = 'max.connections.per.ip'
 const OVERRIDES = 'max.connections.per.ip.overrides'
 
-/** The reason why no client could connect with these settings, as a sentence; null if clients can connect. */
+/** Returns why no client could connect with these settings, or null if clients can connect. */
 export function lockedOutBecause(config: BrokerConfig): string | null {
   if (config.connectionsMax === 0) {
     return 'Cannot use max.connections=0: no client could connect; for no limit remove the setting'
@@ -18,8 +18,8 @@ export function lockedOutBecause(config: BrokerConfig): string | null {
 }
 
 /**
- * The configuration that limits connections. Dynamic changes that would keep out every client are ignored: they survive
- * restarts, and nobody could connect to undo them.
+ * The configuration to use for connection limits. Dynamic changes that would lock out every client are ignored, because they survive
+ * restarts and no operator could connect to revert them.
  */
 export function configForConnections(config: BrokerConfig): BrokerConfig {
   const isOpen = config.connectionsMax > 0 && (config.connectionsPerIpMax > 0 || hasAddress(config))
@@ -30,7 +30,7 @@ function hasAddress(config: BrokerConfig): boolean {
   return config.connectionsPerIpMaxOverrides.entries().some(([host, max]) => max > 0 && isAddress(host))
 }
 
-/** A change for all brokers is checked on one broker. The files of the others may lack this broker's list of addresses. */
+/** A cluster-wide change is validated on one broker. The other brokers' files may lack this broker's address overrides. */
 function isListElsewhere(config: BrokerConfig): boolean {
   const [limit] = config.settings(PER_ADDRESS)
   const [overrides] = config.settings(OVERRIDES)

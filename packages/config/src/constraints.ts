@@ -1,7 +1,4 @@
-/**
- * Rules between several broker settings, and limits of what Ottla supports. Checked at the start. The rules are facts of
- * Kafka.
- */
+/** Constraints between broker settings, which are Kafka's, and the limits of what Ottla supports. Checked at startup. */
 import { assignorName } from './assignor-names.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import { lockedOutBecause } from './connection-limits.ts'
@@ -33,7 +30,7 @@ const RULES = [
   tieredStorage,
 ]
 
-/** One sentence for each broken rule, so that an operator sees all mistakes at once. */
+/** Returns one message per violated constraint, so that an operator sees all errors at once. */
 export function brokenRules(config: BrokerConfig): string[] {
   return RULES.flatMap((rule) => [...rule(config)])
 }
@@ -108,7 +105,7 @@ function* connections(config: BrokerConfig): Generator<string> {
   if (queued > 0 && queued < config.int('socket.request.max.bytes')) {
     yield 'Cannot use "queued.max.request.bytes" below "socket.request.max.bytes": a request could never be read'
   }
-  // Of a range of addresses, such as 10.0.0.0/8, the limit would have no effect.
+  // A limit for an address range, such as 10.0.0.0/8, would have no effect.
   const limits = config
     .list('max.connections.per.ip.overrides')
     .map((item) => /^(?:[\w.:%-]+|\[[\w.:%]+\])\s*:\s*(\d+)$/.exec(item)?.[1])
@@ -119,15 +116,15 @@ function* connections(config: BrokerConfig): Generator<string> {
   if (lockedOut !== null) yield lockedOut
   for (const { name, securityProtocol } of config.listeners) {
     if (!securityProtocol.startsWith('SASL') || config.loginBytesMax(name) > 0) continue
-    yield `Cannot use sasl.server.max.receive.size=${config.loginBytesMax(name)} for listener ${name}: nobody could log in; for no limit set -1`
+    yield `Cannot use sasl.server.max.receive.size=${config.loginBytesMax(name)} for listener ${name}: no client could authenticate; for no limit set -1`
   }
   const idleMs = config.int('connections.max.idle.ms')
   if (idleMs >= 0 && config.int('connection.failed.authentication.delay.ms') >= idleMs) {
-    yield 'Cannot use "connection.failed.authentication.delay.ms" that is not below "connections.max.idle.ms"'
+    yield 'Cannot use "connection.failed.authentication.delay.ms": it must be less than "connections.max.idle.ms"'
   }
   const cleanerThreads = Math.max(1, config.int('log.cleaner.threads'))
   if (config.int('log.cleaner.dedupe.buffer.size') / cleanerThreads <= 1024 * 1024) {
-    yield 'Cannot use "log.cleaner.dedupe.buffer.size" of 1 MiB a thread or less'
+    yield 'Cannot use "log.cleaner.dedupe.buffer.size": it must be more than 1 MiB per cleaner thread'
   }
 }
 
@@ -140,7 +137,7 @@ function* authorizer(config: BrokerConfig): Generator<string> {
   const builders = config.listeners.map(({ name }) => config.listenerText(name, builder)!)
   const own = builders.find((name) => !name.endsWith('.DefaultKafkaPrincipalBuilder'))
   if (config.hasAuthorizer && own !== undefined) {
-    yield `Cannot use ${builder}=${own} with access control lists: Java classes cannot run here, and without it clients would have other names; see ssl.principal.mapping.rules`
+    yield `Cannot use ${builder}=${own} with ACLs: Java classes cannot run here, and without the class clients would have different principal names; see ssl.principal.mapping.rules`
   }
   for (const principal of config.superUsers) {
     if (!principal.includes(':')) {
@@ -177,7 +174,7 @@ function* schemaRegistry(config: BrokerConfig): Generator<string> {
   const name = 'console.schema.registry.url'
   const addresses = items(config.text(name) ?? '')
   if (addresses.every((address) => /^https?:\/\/[^/]/i.test(address) && URL.canParse(address))) return
-  // Without the value: it may have a password.
+  // Omit the value, which may contain a password.
   yield `Cannot use "${name}": expected addresses like http://registry:8081`
 }
 
@@ -197,7 +194,7 @@ function* timing(config: BrokerConfig, kind: 'consumer' | 'share' | 'streams'): 
     yield* inside(config, `group.${kind}.${what}`, [`group.${kind}.min.${what}`, `group.${kind}.max.${what}`])
   }
   const [heartbeat, session] = [`group.${kind}.heartbeat.interval.ms`, `group.${kind}.session.timeout.ms`]
-  if (config.int(heartbeat) >= config.int(session)) yield `Cannot use "${heartbeat}" that is not below "${session}"`
+  if (config.int(heartbeat) >= config.int(session)) yield `Cannot use "${heartbeat}": it must be less than "${session}"`
 }
 
 function* inside(config: BrokerConfig, name: string, [least, most]: [string, string]): Generator<string> {

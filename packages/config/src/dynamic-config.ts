@@ -38,8 +38,8 @@ const THREAD_COUNTS: ReadonlySet<string> = new Set([
 ])
 
 /**
- * The reason why this change of a broker's settings is refused, as a sentence; null if it is allowed. A `value` of null
- * removes the setting. With `cluster` the change is for all brokers. `config` belongs to the broker that checks the change.
+ * Returns why this change of a broker setting is rejected, or null if it is valid. A `value` of null removes the setting. With `cluster`,
+ * the change applies to all brokers. `config` belongs to the broker that validates the change.
  */
 export function dynamicBrokerProblem(
   change: { name: string; value: string | null; cluster: boolean },
@@ -68,7 +68,8 @@ export function dynamicBrokerProblem(
 function unknownProblem(name: string): string {
   if (isKnownBesides(name)) {
     const reason =
-      ignoredBecause(name, '') ?? "set it in the broker's file and restart; changed certificates need neither"
+      ignoredBecause(name, '') ??
+      "set it in the broker's file and restart; changed certificate files are reloaded automatically"
     return `Cannot update ${name}: ${reason}`
   }
   const meant = nearest(name, BROKER_KEYS.keys())
@@ -77,5 +78,5 @@ function unknownProblem(name: string): string {
 
 function threadProblem(name: string, wanted: number, current: number): string | null {
   if (wanted < Math.floor(current / 2)) return `Cannot set ${name}=${wanted}: less than half of the current ${current}`
-  return wanted > current * 2 ? `Cannot set ${name}=${wanted}: more than double of the current ${current}` : null
+  return wanted > current * 2 ? `Cannot set ${name}=${wanted}: more than double the current ${current}` : null
 }

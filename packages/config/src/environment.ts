@@ -1,6 +1,6 @@
 /**
- * Settings from environment variables, in the form of Apache Kafka's container image: KAFKA_NUM_PARTITIONS is
- * num.partitions. Two underscores stand for one underscore, three for a minus.
+ * Settings from environment variables, following the convention of Apache Kafka's container image: KAFKA_NUM_PARTITIONS is num.partitions.
+ * Two underscores stand for an underscore, and three for a hyphen.
  */
 import { editDistance } from '@ottla/base'
 import { BROKER_KEYS } from './tables.ts'
@@ -10,19 +10,16 @@ const PREFIX = 'KAFKA_'
 
 export interface EnvironmentSettings {
   readonly settings: { readonly [key: string]: string }
-  /**
-   * Variables that name no setting. This is no error: Kubernetes, for example, sets such variables for a service called
-   * kafka.
-   */
+  /** Variables that match no setting. They are not errors: Kubernetes, for example, sets such variables for a service named kafka. */
   readonly others: readonly string[]
-  /** Variables that can only be misspelt settings, each with the right name. */
+  /** Variables that are clearly misspelt settings, mapped to the correct name. */
   readonly misspelt: ReadonlyMap<string, string>
 }
 
-/** Shorter names may be near to a setting by chance. */
+/** Shorter names may resemble a setting by chance. */
 const LONG = 10
 
-/** `foreignSettings` are the names of further settings. */
+/** `foreignSettings` lists additional valid setting names. */
 export function settingsFromEnvironment(
   environment: { readonly [name: string]: string | undefined },
   foreignSettings: readonly string[] = [],
@@ -45,15 +42,15 @@ export function settingsFromEnvironment(
 
 const OF_PROTECTION =
   /^KAFKA_(CFG_)?(SSL|SASL|SECURITY|AUTHORIZER|ACL|SUPER|ALLOW|CONSOLE|LISTENERS?|INTER_BROKER|(MAX_)?CONNECTIONS?|SOCKET_REQUEST|PRINCIPAL|DELEGATION)(_|$)/
-/** What Kubernetes sets for a service with such a name. */
+/** Matches the variables that Kubernetes sets for a service. */
 const OF_SERVICE = /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?)$/
 
-/** Whether somebody may rely for security on this variable, which names no setting. */
+/** Whether this variable, which matches no setting, looks security-related. */
 export function seemsToProtect(variable: string): boolean {
   return OF_PROTECTION.test(variable) && !OF_SERVICE.test(variable)
 }
 
-/** The words of a name are divided at other places, or one letter is wrong. */
+/** Finds a setting whose name differs only in its word separators, or in one letter. */
 function meantBy(key: string): string | undefined {
   const letters = (text: string): string => text.replaceAll(/[^a-z0-9]/g, '')
   const own = letters(key)

@@ -1,4 +1,4 @@
-/** The known settings with their rules (Kafka's and Ottla's own), the given values, and the effective ones. */
+/** The definitions and validation of settings (Kafka's and Ottla's own), their configured values, and their effective values. */
 
 export { assignorName, STREAMS_ASSIGNOR } from './assignor-names.ts'
 export {

@@ -1,6 +1,6 @@
 /**
- * The user and password with which this broker logs in to other brokers. As in Kafka they are in the `sasl.jaas.config` of the
- * listener and the mechanism, beside what the listener needs to check its clients.
+ * The credentials with which this broker authenticates to other brokers. As in Kafka, they are in the `sasl.jaas.config` of the listener
+ * and mechanism, together with the options that the listener uses to authenticate its clients.
  */
 import { parseJaas } from '@ottla/base'
 import { isScram, type ScramMechanism } from '@ottla/protocol/sasl'
@@ -16,8 +16,9 @@ export interface BrokerLogin {
 const MECHANISM = 'sasl.mechanism.inter.broker.protocol'
 
 /**
- * For a listener with this name of another broker. Without `sasl.mechanism.inter.broker.protocol` the first mechanism counts for
- * which there is a user: brokers that do not use the listener among themselves yet may have to reach one that does.
+ * Returns the credentials for another broker's listener of this name. If `sasl.mechanism.inter.broker.protocol` is not set, the first
+ * mechanism that has a user is chosen: a broker may have to reach another broker on a listener that is not yet its own inter-broker
+ * listener.
  */
 export function brokerLogin(config: BrokerConfig, listener: string): BrokerLogin | { readonly problem: string } {
   const enabled = items(config.listenerText(listener, 'sasl.enabled.mechanisms')!)
@@ -26,10 +27,10 @@ export function brokerLogin(config: BrokerConfig, listener: string): BrokerLogin
     return { problem: `${MECHANISM}=${wanted} is not in sasl.enabled.mechanisms` }
   }
   const found = (wanted === null ? enabled : [wanted]).map((mechanism) => loginWith(mechanism, { config, listener }))
-  return found.find((login) => !('problem' in login)) ?? found[0] ?? { problem: 'sasl.enabled.mechanisms names none' }
+  return found.find((login) => !('problem' in login)) ?? found[0] ?? { problem: 'sasl.enabled.mechanisms is empty' }
 }
 
-/** Why brokers with this configuration could not log in to each other, as a sentence. Null if they can, or need not. */
+/** Returns why brokers with this configuration could not authenticate to each other. Null if they can, or do not need to. */
 export function problemBetweenBrokers(config: BrokerConfig): string | null {
   const listener = config.interBrokerListenerName
   const chosen = config.listeners.find(({ name }) => name === listener)
@@ -38,13 +39,13 @@ export function problemBetweenBrokers(config: BrokerConfig): string | null {
   return 'problem' in login ? `Cannot use listener ${listener} between brokers: ${login.problem}` : null
 }
 
-/** No message shows a part of the setting. */
+/** Error messages never include any part of the setting. */
 function loginWith(
   mechanism: string,
   { config, listener }: { config: BrokerConfig; listener: string },
 ): BrokerLogin | { readonly problem: string } {
   if (mechanism !== 'PLAIN' && !isScram(mechanism)) {
-    return { problem: `brokers cannot log in with ${mechanism}: set ${MECHANISM} to PLAIN or SCRAM-SHA-512` }
+    return { problem: `brokers cannot authenticate with ${mechanism}: set ${MECHANISM} to PLAIN or SCRAM-SHA-512` }
   }
   const setting = `${mechanism.toLowerCase()}.sasl.jaas.config`
   const entry = parseJaas(config.listenerText(listener, setting) ?? '')
@@ -53,6 +54,6 @@ function loginWith(
   if (entry?.module === module && username && password) return { mechanism, username, password }
   const name = `listener.name.${listener.toLowerCase()}.${setting}`
   return {
-    problem: `${name} needs the user of the brokers, like ${module} required username="NAME" password="PASSWORD";`,
+    problem: `${name} needs the inter-broker credentials, like ${module} required username="NAME" password="PASSWORD";`,
   }
 }

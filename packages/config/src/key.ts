@@ -1,4 +1,4 @@
-/** The form of a row in the configuration tables, and functions that make rows. */
+/** The type of a row in the configuration tables, and functions that create rows. */
 
 export type ConfigType = 'boolean' | 'string' | 'int' | 'short' | 'long' | 'double' | 'list' | 'class' | 'password'
 export type Importance = 'high' | 'medium' | 'low'
@@ -8,20 +8,23 @@ export type UpdateMode = 'read-only' | 'per-broker' | 'cluster-wide'
 export interface ConfigKey {
   readonly name: string
   readonly type: ConfigType
-  /** As DescribeConfigs shows it; null if there is none. A text, because of Kafka's value 9223372036854775807. */
+  /**
+   * The default as DescribeConfigs reports it, or null if there is none. A string, because Kafka's 9223372036854775807 does not fit a
+   * double.
+   */
   readonly defaultValue: string | null
   readonly importance: Importance
   readonly updateMode: UpdateMode
   readonly valid: ValidValues
-  /** Whether Kafka refuses to start without it. */
+  /** Whether Kafka fails to start without the setting. */
   readonly required: boolean
   /** Whether the value is secret and never returned. */
   readonly sensitive: boolean
-  /** Whether DescribeConfigs leaves it out unless it is set. */
+  /** Whether DescribeConfigs omits the setting unless it is set. */
   readonly internal: boolean
-  /** For a topic's setting: the broker's settings that give its default. The first one that is set wins. */
+  /** For a topic setting: the broker settings that provide its default. The first one that is set takes precedence. */
   readonly brokerSynonyms: readonly BrokerSynonym[]
-  /** For a group's setting: the broker's settings that give its default and its limits. */
+  /** For a group setting: the broker settings that provide its default and its bounds. */
   readonly defaultFrom?: string
   readonly minFrom?: string
   readonly maxFrom?: string
@@ -43,7 +46,7 @@ export interface ValidValues {
   readonly caseInsensitive?: boolean
   readonly nonEmpty?: boolean
   readonly nonNull?: boolean
-  /** Rules for the items of a list. Without them the items are not checked. */
+  /** Rules for the items of a list. If absent, the items are not validated. */
   readonly list?: ListRule
   readonly form?: ValueForm
 }
@@ -54,7 +57,7 @@ export interface ListRule {
   readonly itemOneOf?: readonly string[]
 }
 
-/** Shapes that need code to be checked: see `values.ts`. */
+/** Formats that need custom validation: see `values.ts`. */
 export type ValueForm =
   | 'host:port list'
   | 'voter list'
@@ -78,7 +81,7 @@ export interface RowOptions {
   readonly maxFrom?: string
 }
 
-/** Lists without empty items, as Kafka checks most of its lists. An item that is there twice counts once. */
+/** A list without empty items, which is how Kafka validates most lists. Duplicates are ignored. */
 export const anyItems = { list: { emptyAllowed: true, nullAllowed: false } } as const satisfies ValidValues
 export const someItems = { list: { emptyAllowed: false, nullAllowed: false } } as const satisfies ValidValues
 export const someItemsOrNull = { list: { emptyAllowed: false, nullAllowed: true } } as const satisfies ValidValues
@@ -116,6 +119,6 @@ export const long = row('long')
 export const double = row('double')
 export const list = row('list')
 export const className = row('class')
-/** Always secret. */
+/** Passwords are always sensitive. */
 export const password: Row = (name, defaultValue, options) =>
   row('password')(name, defaultValue, { ...options, sensitive: true })

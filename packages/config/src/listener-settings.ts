@@ -1,28 +1,28 @@
-/** The settings of single listeners by their names: `listener.name.LISTENER.SETTING`, and `listener.name.LISTENER.MECHANISM.SETTING`. */
+/** Parses listener-prefixed setting names: `listener.name.LISTENER.SETTING` and `listener.name.LISTENER.MECHANISM.SETTING`. */
 import type { BrokerConfig } from './broker-config.ts'
 import { items } from './values.ts'
 
 export const PREFIX = 'listener.name.'
-/** The HTTP endpoint has settings of TLS as if it were a listener. */
+/** The HTTP endpoint has TLS settings as if it were a listener. */
 export const HTTP = 'http'
-/** In small letters, as the names of settings have them. */
+/** In lower case, as in setting names. */
 export const MECHANISMS = ['plain', 'scram-sha-256', 'scram-sha-512', 'oauthbearer', 'gssapi']
-/** The mechanism, and the setting behind it. */
+/** Captures the mechanism and the setting that follows it. */
 export const OF_MECHANISM = /^([^.]+)\.(sasl\..+|connections\.max\.reauth\.ms)$/
 
-/** In small letters. None if the listener has no logins. */
+/** In lower case. Empty if the listener does not use SASL. */
 export function mechanismsOf(config: BrokerConfig, listener: string): string[] {
   const { securityProtocol } = config.listeners.find(({ name }) => name === listener)!
   if (!securityProtocol.startsWith('SASL')) return []
   return items(config.listenerText(listener, 'sasl.enabled.mechanisms')!).map((item) => item.toLowerCase())
 }
 
-/** In small letters, as the names of settings have them. */
+/** In lower case, as in setting names. */
 export function listenerNames({ listeners }: BrokerConfig): string[] {
   return [...listeners.map(({ name }) => name.toLowerCase()), HTTP]
 }
 
-/** The name of a listener may have dots. */
+/** A listener name may contain dots. */
 export function parted(key: string, names: readonly string[]): { readonly listener: string; readonly setting: string } {
   const rest = key.slice(PREFIX.length)
   const [known] = names.filter((name) => rest.startsWith(`${name}.`)).sort((a, b) => b.length - a.length)

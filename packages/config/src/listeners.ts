@@ -2,7 +2,7 @@
  * Where a broker listens, and which addresses it advertises to clients. Combines `listeners`, `advertised.listeners`,
  * `listener.security.protocol.map` and `controller.listener.names`. Pure: host names are not resolved.
  *
- * Controller listeners are accepted and left out: the controller runs inside the broker, and no one connects to it.
+ * Controller listeners are accepted and ignored, because the controller runs inside the broker and accepts no connections.
  */
 import type { SecurityProtocol } from '@ottla/metadata'
 import { items } from './values.ts'
@@ -28,8 +28,8 @@ export interface ListenerTexts {
   readonly controllerListenerNames: string
   readonly interBrokerListenerName: string
   /**
-   * The host to advertise for a listener without one; null if each listener needs a host, because other machines have to
-   * find this one.
+   * The host to advertise for a listener that specifies none. Null if every listener must specify a host, because other machines have to
+   * reach this one.
    */
   readonly hostName: string | null
 }
@@ -94,8 +94,8 @@ export function resolveListeners(texts: ListenerTexts, problems: string[]): List
 }
 
 /**
- * The host for a listener between brokers that is not advertised. Other machines need an address for it, so it gets the host
- * that is advertised for clients. Kafka does not start in this case.
+ * The host for an inter-broker listener that is not advertised. Other machines need an address for it, so it uses the host that is
+ * advertised to clients. Kafka fails to start in this case.
  */
 function hostOfOthers(advertised: ReadonlyMap<string, EndPoint> | null, { hostName }: ListenerTexts): string {
   const told = advertised?.values().find(({ host }) => !isEveryAddress(host))
@@ -122,7 +122,7 @@ function resolve(
     return null
   }
   const told = known.advertised === null ? endPoint : known.advertised.get(name)
-  // A listener that is not advertised is open too. Clients that connect to it get its own address in replies.
+  // A listener that is not advertised is still opened. Responses to its clients contain its bind address.
   const advertisedHost = told === undefined ? host : told.host
   if (EVERY_ADDRESS.has(advertisedHost)) {
     const where = known.advertised === null ? 'listeners' : 'advertised.listeners'
@@ -180,9 +180,9 @@ function endPoints(key: string, text: string, problems: string[]): EndPoint[] {
     }
     const endPoint = { name: match[1]!.toUpperCase(), host: match[2] ?? match[3]!, port }
     if (found.some((other) => other.name === endPoint.name))
-      problems.push(`Cannot use "${key}": ${endPoint.name} is there twice`)
+      problems.push(`Cannot use "${key}": ${endPoint.name} is listed twice`)
     else if (key === 'listeners' && port !== 0 && found.some((other) => collide(endPoint, other)))
-      problems.push(`Cannot use "${key}": port ${port} is there twice`)
+      problems.push(`Cannot use "${key}": port ${port} is listed twice`)
     else found.push(endPoint)
   }
   return found
@@ -211,9 +211,9 @@ function protocolMap(
     }
     protocols.set(name, protocol as SecurityProtocol)
   }
-  // In Kafka the map has to name these, too. The listener of `--listen` replaces those for which a file has its map.
+  // Kafka requires the map to list these too. Ottla does not, because `--listen` replaces the listeners for which a file defined its map.
   for (const name of PROTOCOLS) protocols.set(name, protocols.get(name) ?? (name as SecurityProtocol))
-  // As in Kafka, the default map has the controller listeners as PLAINTEXT.
+  // As in Kafka, the default map assigns PLAINTEXT to the controller listeners.
   if (!texts.protocolMapIsSet)
     for (const name of controllerNames) protocols.set(name, protocols.get(name) ?? 'PLAINTEXT')
   return protocols

@@ -1,6 +1,6 @@
 /**
- * Builds a BrokerConfig from the texts of configuration files and the command line. Reads no files itself. Later values win:
- * defaults, then files in their order, then overrides.
+ * Builds a BrokerConfig from the contents of configuration files and the command line, without doing I/O. Later values take precedence:
+ * defaults, then files in order, then overrides.
  */
 import { editDistance, namesProvider, nearest, PropertiesError, parseProperties, variablesIn } from '@ottla/base'
 import { BrokerConfig } from './broker-config.ts'
@@ -13,16 +13,16 @@ import { unprotected, uselessSuperUsers } from './unprotected.ts'
 import { type IgnoredKey, ignoredBecause, isKnownBesides, refusedBecause } from './unsupported.ts'
 import { canonical, items, violation } from './values.ts'
 
-/** What is built in does what these do. */
+/** Java classes for which Ottla has a built-in equivalent. */
 const BUILT_IN = /^org\.apache\.kafka\.common\.security\.(plain|scram|oauthbearer|ssl)\./
 /** Java's own trust managers. OpenSSL checks certificates as they do. */
 const BUILT_IN_TRUST = /^(Sun|Ibm)?(PKIX|X\.?509)$/i
 
 export interface ConfigFile {
-  /** For messages. */
+  /** The name to use in error messages. */
   readonly name: string
   readonly text: string
-  /** It only has other values for settings of the files before it. Messages name their places there. */
+  /** Whether the file only replaces values of settings in earlier files. Error messages then refer to the original locations. */
   readonly replacesValues?: true
 }
 
@@ -30,18 +30,15 @@ export interface ConfigSources {
   /** In the order of the command line. */
   readonly files?: readonly ConfigFile[]
   readonly overrides?: { readonly [key: string]: string }
-  /**
-   * Defaults that replace Kafka's for the way in which this broker is started, such as a data directory and a replication
-   * factor of one.
-   */
+  /** Defaults that replace Kafka's for this way of starting the broker, such as a data directory and a replication factor of one. */
   readonly defaults?: { readonly [key: string]: string }
   /** The host to advertise for a listener without one. */
   readonly hostName?: string
-  /** Whether `overrides` replace all listeners of the files, and so the one that a file names for brokers, too. */
+  /** Whether `overrides` replace all listeners in the files, including the inter-broker listener. */
   readonly hasOtherListeners?: boolean
-  /** Whether the HTTP endpoint uses the certificates of the settings. */
+  /** Whether the HTTP endpoint uses the configured certificates. */
   readonly hasHttps?: boolean
-  /** Names of further settings, which are accepted unchecked. */
+  /** Names of additional settings, which are accepted without validation. */
   readonly foreignSettings?: readonly string[]
 }
 
@@ -51,7 +48,7 @@ export interface LoadedConfig {
   readonly ignored: readonly IgnoredKey[]
 }
 
-/** Lists all problems, one sentence each, so that an operator can mend them together. */
+/** Lists all problems, one sentence each, so that an operator can fix them at once. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError'
   readonly problems: readonly string[]
@@ -61,7 +58,7 @@ export class ConfigError extends Error {
   }
 }
 
-/** What was written for each setting, and the place: ` (FILE, line N)`, or nothing if it is in no file. */
+/** The raw value of each setting, and its location: ` (FILE, line N)`, or empty if it is not from a file. */
 type Texts = ReadonlyMap<string, { readonly text: string; readonly where: string }>
 
 const BETWEEN_BROKERS = ['inter.broker.listener.name', 'security.inter.broker.protocol']
@@ -95,7 +92,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   return { config, ignored: withoutEffect(config, written, { hasHttps: sources.hasHttps ?? false }) }
 }
 
-/** The same sentence with the file and line of the first setting that it names, if it does not have them yet. */
+/** Adds the file and line of the first setting that the message names, unless the message already includes them. */
 function placed(problem: string, texts: Texts): string {
   const names = problem.match(/[a-z][\w-]*(?:\.[\w-]+)*/g) ?? []
   const where = names.map((name) => texts.get(name)?.where).find((place) => place !== undefined && place !== '') ?? ''
@@ -113,7 +110,7 @@ function withoutEffect(
   return [...others, ...missingObjectStore(config), ...uselessSuperUsers(config), ...warnings]
 }
 
-/** The last value of each setting, unchecked, with its place in a file. */
+/** Collects the last value of each setting, not yet validated, with its location. */
 function gather(sources: ConfigSources, problems: string[]): Map<string, { text: string; where: string }> {
   const texts = new Map<string, { text: string; where: string }>()
   for (const [key, text] of Object.entries(sources.defaults ?? {})) texts.set(key, { text, where: '' })
@@ -126,7 +123,7 @@ function gather(sources: ConfigSources, problems: string[]): Map<string, { text:
   }
   if (sources.hasOtherListeners) for (const key of BETWEEN_BROKERS) texts.delete(key)
   for (const [key, text] of Object.entries(sources.overrides ?? {})) texts.set(key, { text, where: '' })
-  // The default of `log.dirs` would win over a given `log.dir`.
+  // The default of `log.dirs` would otherwise override an explicit `log.dir`.
   if (texts.has('log.dir') && texts.get('log.dirs') === directories) texts.delete('log.dirs')
   // A file with only `advertised.listeners` for other machines relies on Kafka's default for `listeners`, which is all
   // interfaces.
@@ -168,38 +165,41 @@ function checkValues(texts: Texts, foreign: readonly string[], problems: string[
   return written
 }
 
-/** `ottla start` looks these values up before. Taken as they are, they would be passwords that everybody can guess. */
+/** `ottla start` resolves these variables beforehand. Used literally, they would be passwords that anyone can guess. */
 function notLookedUp(texts: Texts): string[] {
   const providers = items(texts.get('config.providers')?.text ?? '')
   return Array.from(texts, ([name, { text, where }]) => {
     const [variable] = variablesIn(text, providers)
-    if (variable !== undefined) return [`Cannot use ${variable} in ${name}${where}: a program gives the value itself`]
+    if (variable !== undefined)
+      return [
+        `Cannot use ${variable} in ${name}${where}: an application that embeds the broker must pass the resolved value`,
+      ]
     const isProtecting = isSecret(name, text) || name === 'super.users'
     if (!isProtecting || !namesProvider(text)) return []
-    // Without the value: it may be a password that only looks like this.
-    const why = `its value names a provider (\${PROVIDER:…}) that config.providers does not have, so this text itself would count`
+    // Omit the value: it may be a password that only looks like a variable.
+    const why = `its value refers to a provider (\${PROVIDER:…}) that is not in config.providers, so it would be used literally`
     return [`Cannot use ${name}${where}: ${why}`]
   }).flat()
 }
 
-/** Each setting of Kafka begins so, and no line of a key or a token does. */
+/** Matches every Kafka setting name, but no line of a private key or a token. */
 const LIKE_SETTING = /^[a-z][a-z\d_-]*(\.[\w-]+)*$/
 
 function unknownKey(name: string, where: string, foreign: readonly string[]): string {
   const meant = nearest(name, [...BROKER_KEYS.keys(), ...foreign])
-  // A private key whose lines lack the backslashes would be in the log otherwise.
+  // Omit the name: otherwise a private key that lacks its line continuations would be written to the log.
   if (where !== '' && meant === null && !LIKE_SETTING.test(name)) {
     return `Cannot read a setting${where}: expected NAME=VALUE; if it belongs to the line before, end that line with a backslash`
   }
   return `Unknown configuration key "${name}"${where}${meant === null ? '' : `: did you mean "${meant}"?`}`
 }
 
-/** Whether brokers on other machines may have to find this one. */
+/** Whether brokers on other machines may have to reach this one. */
 function isOneOfMany(written: ReadonlyMap<string, string>): boolean {
   return textOf(written, 'metadata.store')?.startsWith('etcd') === true
 }
 
-/** Like BrokerConfig.text, which does not exist yet here. */
+/** Like BrokerConfig.text, for use before the BrokerConfig exists. */
 function textOf(written: ReadonlyMap<string, string>, name: string): string | null {
   return written.get(name) ?? BROKER_KEYS.get(name)!.defaultValue
 }
@@ -207,14 +207,14 @@ function textOf(written: ReadonlyMap<string, string>, name: string): string | nu
 function nodeIdOf(written: ReadonlyMap<string, string>, problems: string[]): number {
   const [nodeId, brokerId] = [written.get('node.id'), written.get('broker.id')]
   if (nodeId !== undefined && brokerId !== undefined && Number(nodeId) !== Number(brokerId)) {
-    problems.push(`Cannot use node.id=${nodeId} and broker.id=${brokerId}: they mean the same`)
+    problems.push(`Cannot use node.id=${nodeId} and broker.id=${brokerId}: they are synonyms and must be equal`)
   }
   const id = Number(nodeId ?? brokerId ?? NODE_ID_DEFAULT)
-  if (id < 0) problems.push(`Cannot use node.id=${id}: expected a whole number from 0`)
+  if (id < 0) problems.push(`Cannot use node.id=${id}: expected a non-negative integer`)
   return id
 }
 
-/** Files for Kafka have the setting beside a Java class, and earlier versions started with it. */
+/** Only a warning: Kafka configurations use this setting with a Java plugin, and earlier releases started with it. */
 function missingObjectStore(config: BrokerConfig): IgnoredKey[] {
   const key = 'remote.log.storage.system.enable'
   if (!config.boolean(key) || config.hasTieredStorage) return []
@@ -231,9 +231,8 @@ function ignoredOf(written: ReadonlyMap<string, string>): IgnoredKey[] {
 }
 
 /**
- * Mistakes in settings on which an operator relies for security: misspelt for a listener, or the name of a Java class that would decide who
- * gets in. They stop the start. `unprotected.ts` has what only deserves a warning.
- * Sentences about the settings of single listeners, in the order in which they were written.
+ * Returns errors in listener-prefixed settings, in the order in which they were written. These are security-relevant mistakes that fail
+ * startup: a misspelt setting, or a Java class that would authenticate clients. See `unprotected.ts` for those that only cause a warning.
  */
 function listenerSettingProblems(config: BrokerConfig, written: ReadonlyMap<string, string>): string[] {
   const names = listenerNames(config)
@@ -249,7 +248,7 @@ function listenerSettingProblems(config: BrokerConfig, written: ReadonlyMap<stri
   }).filter((problem) => problem !== null)
 }
 
-/** Java classes that decide who gets in, by a directory of users, for example. The users of the file would get in instead. */
+/** Rejects Java classes that authenticate clients, for example against a user directory. Ignoring one would admit the users in the file. */
 function forbiddenClass(config: BrokerConfig, key: string, className: string): string | null {
   if (className === '' || BUILT_IN.test(className)) return null
   const isInForce = config.listeners.some(({ name, securityProtocol }) => {
@@ -264,10 +263,10 @@ function forbiddenClass(config: BrokerConfig, key: string, className: string): s
     return mechanism !== undefined && mechanismsOf(config, name).includes(mechanism)
   })
   if (!isInForce) return null
-  return `Cannot start with ${key}=${className}: Java classes cannot run here, and without it clients would get in that it refuses`
+  return `Cannot start with ${key}=${className}: Java classes cannot run here, and ignoring the class would admit clients that it rejects`
 }
 
-/** One letter is wrong, two have changed places, or some are capital letters. `external` is no misspelt `internal`. */
+/** Whether the names differ by one letter, a transposition, or case. `external` is not a misspelling of `internal`. */
 function isMisspelt(name: string, meant: string): boolean {
   const small = name.toLowerCase()
   const letters = (text: string): string => [...text].toSorted().join('')
@@ -286,7 +285,7 @@ function settingProblem(prefix: string, setting: string, value: string): string 
   const name = mechanism === undefined || mechanism === 'sasl' ? setting : ofMechanism!
   const key = BROKER_KEYS.get(name)
   if (key === undefined) {
-    // Java classes may have settings of their own, with other names.
+    // Java classes may define their own settings, with other names.
     const isKafkas = /^(ssl|sasl)\./i.test(name)
     const known = [...BROKER_KEYS.keys()]
     const meant = isKafkas
@@ -300,8 +299,8 @@ function settingProblem(prefix: string, setting: string, value: string): string 
 }
 
 /**
- * The listener SSL has `listener.name.ssl.ssl.client.auth`, and one `ssl` is easily forgotten. A mechanism has only settings of logins,
- * so `plain.ssl.client.auth` is that of the listener.
+ * A listener named SSL needs `listener.name.ssl.ssl.client.auth`, and one `ssl` is easily omitted. A mechanism has only SASL settings, so
+ * `plain.ssl.client.auth` was meant for the listener.
  */
 function halfWritten(name: string): string | undefined {
   const mechanism = MECHANISMS.find((one) => name.startsWith(`${one}.`))

@@ -1,17 +1,17 @@
 /**
- * Parses `metadata.store`, the setting that says where the cluster's metadata are stored:
+ * Parses `metadata.store`, which specifies where the cluster's metadata is stored:
  *
  *   embedded
  *   etcd://[user:password@]host:port[,host:port …][/prefix][?name=value[&name=value …]]
  *   etcds://…   the same over TLS
  *
- * | option        | value                                                                                         |
- * | ------------- | --------------------------------------------------------------------------------------------- |
- * | ca            | PEM file with the trusted certificates, instead of Node's own; etcds only                     |
- * | cert, key     | PEM files with the broker's certificate and key; etcds only                                   |
- * | user          | user name, if it is not in front of the hosts                                                 |
- * | password-file | file whose first line is the password, if it is not behind the user name                      |
- * | compact       | true: this cluster may compact etcd's history, which watches of other programs may still need |
+ * | option        | value                                                                                      |
+ * | ------------- | ------------------------------------------------------------------------------------------ |
+ * | ca            | PEM file with the trusted certificates, instead of Node's own; etcds only                  |
+ * | cert, key     | PEM files with the broker's certificate and key; etcds only                                |
+ * | user          | user name, unless it precedes the hosts                                                    |
+ * | password-file | file whose first line is the password, unless the password follows the user name           |
+ * | compact       | true: this cluster may compact etcd's history, which other applications' watches may need  |
  */
 export type MetadataStorePlace = { readonly type: 'embedded' } | EtcdPlace
 
@@ -22,7 +22,7 @@ export interface EtcdPlace {
   /** Starts with '/', and does not end with one. */
   readonly prefix: string
   readonly compacts: boolean
-  /** Paths of files. */
+  /** File paths. */
   readonly tls: { readonly ca: string | null; readonly cert: string | null; readonly key: string | null } | null
   readonly account: { readonly user: string; readonly password: { text: string } | { file: string } } | null
 }
@@ -47,7 +47,7 @@ export function metadataStorePlace(text: string): MetadataStorePlace {
   const [, scheme, credentials, hosts, path, query] = match
   if (isCutPassword(path ?? '', query ?? '')) {
     throw new MetadataStoreProblem(
-      'a "/" in a user or a password is written %2F, a "?" %3F, and an "@" in a prefix %40',
+      'encode "/" as %2F and "?" as %3F in a user name or password, and "@" as %40 in a prefix',
     )
   }
   const options = optionsOf(query ?? '')
@@ -61,7 +61,7 @@ export function metadataStorePlace(text: string): MetadataStorePlace {
   }
 }
 
-/** A "/" in a password makes the rest of the password look like hosts, prefix and options. No message may repeat them. */
+/** A "/" in a password makes the rest of the password parse as hosts, prefix and options. Error messages must not include these. */
 function isCutPassword(path: string, query: string): boolean {
   const [option = ''] = query.split('=', 1)
   return path.includes('@') || (query.includes('@') && !OPTIONS.includes(option))
@@ -71,9 +71,9 @@ function optionsOf(query: string): ReadonlyMap<string, string> {
   const options = new Map<string, string>()
   for (const [name, value] of new URLSearchParams(query)) {
     if (!OPTIONS.includes(name)) {
-      throw new MetadataStoreProblem(`there is no option "${name}"; there are ${OPTIONS.join(', ')}`)
+      throw new MetadataStoreProblem(`unknown option "${name}"; valid options are ${OPTIONS.join(', ')}`)
     }
-    if (options.has(name)) throw new MetadataStoreProblem(`the option "${name}" comes twice`)
+    if (options.has(name)) throw new MetadataStoreProblem(`the option "${name}" is specified twice`)
     if (value === '') throw new MetadataStoreProblem(`the option "${name}" is empty`)
     options.set(name, value)
   }
@@ -84,7 +84,7 @@ function addressesOf(text: string): string[] {
   const hosts = text.split(',')
   if (hosts.length > HOSTS_MAX) throw new MetadataStoreProblem(`there are more than ${HOSTS_MAX} hosts`)
   const addresses = hosts.map(addressOf)
-  if (new Set(addresses).size !== addresses.length) throw new MetadataStoreProblem('a host comes twice')
+  if (new Set(addresses).size !== addresses.length) throw new MetadataStoreProblem('a host is listed twice')
   return addresses
 }
 
@@ -99,7 +99,7 @@ function addressOf(text: string): string {
 
 function prefixOf(path: string): string {
   const prefix = decoded(path).replace(/\/+$/, '')
-  if (/\/\/|[~\s]/.test(prefix)) throw new MetadataStoreProblem(`"${prefix}" cannot be a prefix`)
+  if (/\/\/|[~\s]/.test(prefix)) throw new MetadataStoreProblem(`"${prefix}" is not a valid prefix`)
   return prefix === '' ? PREFIX_DEFAULT : prefix
 }
 
@@ -116,7 +116,7 @@ function tlsOf(isSecure: boolean, options: ReadonlyMap<string, string>): EtcdPla
     if (ca === null && cert === null && key === null) return null
     throw new MetadataStoreProblem('ca, cert and key are for etcds://, which is etcd over TLS')
   }
-  if ((cert === null) !== (key === null)) throw new MetadataStoreProblem('cert and key go together')
+  if ((cert === null) !== (key === null)) throw new MetadataStoreProblem('cert and key must be set together')
   return { ca, cert, key }
 }
 
@@ -124,8 +124,8 @@ function accountOf(credentials: string | undefined, options: ReadonlyMap<string,
   const [name = '', ...rest] = (credentials ?? '').split(':')
   const password = rest.length === 0 ? null : decoded(rest.join(':'))
   const [user, file] = [options.get('user') ?? decoded(name), options.get('password-file')]
-  if (options.has('user') && name !== '') throw new MetadataStoreProblem('there are two users')
-  if (file !== undefined && password !== null) throw new MetadataStoreProblem('there are two passwords')
+  if (options.has('user') && name !== '') throw new MetadataStoreProblem('the user is specified twice')
+  if (file !== undefined && password !== null) throw new MetadataStoreProblem('the password is specified twice')
   if (user === '' && file === undefined && password === null) return null
   if (user === '') throw new MetadataStoreProblem('there is a password without a user')
   if (file !== undefined) return { user, password: { file } }

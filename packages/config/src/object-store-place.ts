@@ -1,20 +1,20 @@
 /**
- * Parses `object.store`, the setting that says where tiered topics keep their old segments:
+ * Parses `object.store`, which specifies where tiered topics store their old segments:
  *
  *   file:///PATH
  *   s3://BUCKET[/PREFIX][?name=value[&name=value …]]
  *
- * | option     | value                                                                                              |
- * | ---------- | -------------------------------------------------------------------------------------------------- |
- * | region     | the region of AWS, if its tools do not find it                                                     |
- * | endpoint   | http(s)://HOST[:PORT] of a store that is not AWS's                                                 |
- * | path-style | whether the bucket is in the path of the URL; true with an endpoint, else false                    |
- * | encryption | AES256 or aws:kms; otherwise as the bucket says                                                    |
- * | kms-key    | the key for aws:kms                                                                                |
- * | ca         | PEM file with the trusted certificates, instead of Node's own                                      |
- * | timeout-ms | a request is repeated after this time without a byte; 10000                                        |
+ * | option     | value                                                                           |
+ * | ---------- | ------------------------------------------------------------------------------- |
+ * | region     | the AWS region, if the SDK cannot detect it                                     |
+ * | endpoint   | http(s)://HOST[:PORT] of an S3-compatible store                                 |
+ * | path-style | whether the bucket is in the path of the URL; true with an endpoint, else false |
+ * | encryption | AES256 or aws:kms; otherwise the bucket's default                               |
+ * | kms-key    | the key for aws:kms                                                             |
+ * | ca         | PEM file with the trusted certificates, instead of Node's own                   |
+ * | timeout-ms | a request is retried after this time without progress; 10000                    |
  *
- * Credentials are not part of it: the environment, files and roles have them, as for all tools of AWS.
+ * Credentials are not part of the URL. As with other AWS tools, they come from the environment, files or IAM roles.
  */
 import type { S3Place } from '@ottla/base/objects/s3'
 
@@ -22,7 +22,7 @@ export type ObjectStorePlace = { readonly type: 'directory'; readonly path: stri
 
 export interface BucketPlace extends Omit<S3Place, 'authorities'> {
   readonly type: 's3'
-  /** The path of a file. */
+  /** A file path. */
   readonly ca: string | null
 }
 
@@ -45,10 +45,10 @@ export function objectStorePlace(text: string): ObjectStorePlace {
   if (name === undefined) throw new ObjectStoreProblem(`expected ${FORMS}`)
   if (/[@:]/.test(name)) {
     throw new ObjectStoreProblem(
-      'credentials do not belong here: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use a file or a role of AWS',
+      'the URL must not contain credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use an AWS credentials file or an IAM role',
     )
   }
-  if (!BUCKET.test(name)) throw new ObjectStoreProblem(`"${name}" cannot be a bucket`)
+  if (!BUCKET.test(name)) throw new ObjectStoreProblem(`"${name}" is not a valid bucket name`)
   const options = optionsOf(query)
   const endpoint = endpointOf(options.get('endpoint'))
   return {
@@ -69,7 +69,7 @@ function pathOf(text: string): string {
   const isPath = url !== null && text.startsWith('file:///') && url.pathname !== '/' && url.search + url.hash === ''
   if (!isPath || /%(?![\da-f]{2})/i.test(url.pathname)) throw new ObjectStoreProblem(`expected ${FORMS}`)
   const path = decodeURIComponent(url.pathname)
-  // A drive of Windows: file:///C:/objects.
+  // A Windows drive: file:///C:/objects.
   return /^\/[a-z]:/i.test(path) ? path.slice(1) : path
 }
 
@@ -83,9 +83,9 @@ function prefixOf(path: string): string {
 function optionsOf(query: string): ReadonlyMap<string, string> {
   const options = new Map<string, string>()
   for (const [name, value] of new URLSearchParams(query)) {
-    // Without the name: it may be the end of something else.
-    if (!OPTIONS.includes(name)) throw new ObjectStoreProblem(`unknown option; there are ${OPTIONS.join(', ')}`)
-    if (options.has(name)) throw new ObjectStoreProblem(`the option "${name}" comes twice`)
+    // Omit the name: it may be the end of a secret.
+    if (!OPTIONS.includes(name)) throw new ObjectStoreProblem(`unknown option; valid options are ${OPTIONS.join(', ')}`)
+    if (options.has(name)) throw new ObjectStoreProblem(`the option "${name}" is specified twice`)
     if (value === '') throw new ObjectStoreProblem(`the option "${name}" is empty`)
     options.set(name, value)
   }
@@ -110,7 +110,7 @@ function pathStyleOf(text: string | undefined): boolean | null {
 function encryptionOf(options: ReadonlyMap<string, string>): BucketPlace['encryption'] {
   const [algorithm, key = null] = [options.get('encryption'), options.get('kms-key')]
   if (algorithm === undefined && key === null) return null
-  if (algorithm !== 'aws:kms' && key !== null) throw new ObjectStoreProblem('kms-key is for encryption=aws:kms')
+  if (algorithm !== 'aws:kms' && key !== null) throw new ObjectStoreProblem('kms-key requires encryption=aws:kms')
   if (algorithm === 'aws:kms' || algorithm === 'AES256') return { algorithm, key }
   throw new ObjectStoreProblem(`expected encryption=AES256 or encryption=aws:kms, found encryption=${algorithm}`)
 }

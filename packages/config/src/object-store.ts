@@ -1,4 +1,4 @@
-/** Opens the object store that `object.store` names. Only brokers with tiered storage load this file, and only with a bucket AWS's client. */
+/** Opens the store configured in `object.store`. Only brokers with tiered storage load this file, and the AWS SDK is loaded only for S3. */
 
 import { decodeText } from '@ottla/base'
 import { DiskError, NodeDisk } from '@ottla/base/disk'
@@ -22,7 +22,7 @@ export async function openConfiguredObjects(text: string): Promise<ObjectStore> 
 /** Throws ConfigError. */
 function authoritiesIn(path: string): string {
   try {
-    // Without a byte order mark, after which OpenSSL finds no certificate.
+    // Strip any byte order mark, which prevents OpenSSL from finding a certificate.
     const { text } = decodeText(new NodeDisk().readFile(path))
     const refusal = refusalOf({
       identity: null,

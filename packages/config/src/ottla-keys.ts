@@ -1,4 +1,4 @@
-/** Keys that Kafka's tables do not have: Ottla's own, and those that Kafka's authorizer reads by itself. */
+/** Settings that are not in Kafka's tables: Ottla's own, and those that Kafka's authorizer reads directly. */
 import { anyItems, boolean, type ConfigKey, int, list, long, password, string } from './key.ts'
 
 export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
@@ -10,15 +10,15 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   string('console.schema.registry.url', null),
   password('console.schema.registry.user.info', null, { sensitive: true }),
   list('console.shown.fields', '', { valid: anyItems }),
-  // An empty one comes from a variable or a command that is missing, and would let everybody in.
+  // An empty token is the result of a missing variable or command, and would admit everyone.
   password('console.token', null, { sensitive: true, valid: { nonEmpty: true } }),
   long('diskless.cache.bytes', '1073741824', { update: 'cluster-wide', min: 0 }),
   long('diskless.merge.interval.ms', '600000', { update: 'cluster-wide', min: 1 }),
   long('diskless.upload.bytes', '4194304', { update: 'cluster-wide', min: 1 }),
   long('diskless.upload.interval.ms', '250', { update: 'cluster-wide', min: 1 }),
-  // For tests: 500 segments of a chapter take a millisecond (packages/storage/src/remote/manifest.ts).
+  // For tests. A manifest page of 500 segments takes a millisecond to process (packages/storage/src/remote/manifest.ts).
   int('internal.remote.log.chapter.segments', '500', { importance: 'low', internal: true, min: 1 }),
-  // The default is true where all versions that can join the cluster know it (lifecycle/join-cluster.ts).
+  // Defaults to true once every version that can join the cluster supports the journal (lifecycle/join-cluster.ts).
   boolean('log.journal', 'false'),
   boolean('log.write.caching', 'false', { update: 'cluster-wide' }),
   boolean('metrics.partitions', 'true', { update: 'cluster-wide' }),
@@ -33,7 +33,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
 
 export const OTTLA_TOPIC_KEYS: readonly ConfigKey[] = [
   boolean('diskless.enable', 'false'),
-  // Of the copy of a topic in another cluster: the name of its link, the topic's id there, and whether the copy is to end.
+  // For a mirror topic: the name of its link, the source topic's id, and whether mirroring should stop.
   string('mirror.link', null, { internal: true }),
   string('mirror.promote', null, { internal: true, valid: { oneOf: ['caught-up', 'now'] } }),
   string('mirror.source.id', null, { internal: true }),

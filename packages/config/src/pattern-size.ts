@@ -1,33 +1,31 @@
-/**
- * How much work a regular expression of RE2 is, found out without the library. An estimate, and never much too low.
- */
+/** Estimates the cost of an RE2 regular expression without compiling it. The estimate is never much too low. */
 
 export interface PatternSize {
   /**
-   * How many steps it has when its counted repetitions are written out, as the library does: `(ab){1000}` has 2,000. Each takes
-   * microseconds and half a kilobyte when the expression is compiled.
+   * The number of steps after counted repetitions are expanded, as the library does: `(ab){1000}` has 2,000. Compiling each step takes
+   * microseconds and half a kilobyte.
    */
   readonly steps: number
   /**
-   * How many parts one after the other may be missing or come again. Each character of a text is compared with all that may stand there, so
-   * a match takes a tenth of a millisecond for each of them.
+   * The number of consecutive optional or repeated parts. Each input character is compared with every part that could match it, so each
+   * part adds about 0.1 ms to a match.
    */
   readonly choices: number
 }
 
 /** `{3}`, `{3,}` or `{3,5}` */
 const COUNTED = /\{(\d{1,4})(?:(,)(\d{0,4}))?\}/y
-/** A character behind a backslash, perhaps with its name: `\d`, `\p{Greek}`, `\x{10FFFF}` */
+/** An escape sequence, optionally with a name: `\d`, `\p{Greek}`, `\x{10FFFF}` */
 const ESCAPED = /\\(?:[pPx]\{[^}]*\}|Q.*?(?:\\E|$)|.)/sy
-/** A class of characters. A bracket at its begin belongs to it, and it may have `[:alpha:]`. */
+/** A character class. A leading `]` is a literal, and the class may contain `[:alpha:]`. */
 const CLASS = /\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]\\])*\]/sy
 
-/** A group, as far as it was read. */
+/** The state of a partially parsed group. */
 interface Group {
   steps: number
-  /** Of the present alternative. */
+  /** The choices in the current alternative. */
   choices: number
-  /** Of the alternative before that has the most. */
+  /** The maximum number of choices among the previous alternatives. */
   choicesBefore: number
 }
 
@@ -36,7 +34,7 @@ const CHOICES = '*+?'
 export function patternSize(regex: string): PatternSize {
   const outer: Group[] = []
   let group: Group = { steps: 0, choices: 0, choicesBefore: 0 }
-  /** What a repetition that follows is for. */
+  /** The element to which a following repetition applies. */
   let last: PatternSize = { steps: 0, choices: 0 }
   const add = (part: PatternSize): void => {
     group.steps += part.steps
@@ -48,7 +46,7 @@ export function patternSize(regex: string): PatternSize {
     const [whole, from, comma, to] = tokenAt(regex, at)
     at += whole.length
     if (from !== undefined) {
-      // What may be missing has a step more each time, for the choice.
+      // Each optional occurrence costs one extra step for the branch.
       const choices = to ? Number(to) - Number(from) : comma === undefined ? 0 : 1
       const times = Number(from) + choices
       const before = last
@@ -76,7 +74,7 @@ function sizeOf({ steps, choices, choicesBefore }: Group): PatternSize {
   return { steps, choices: Math.max(choices, choicesBefore) }
 }
 
-/** The text of what stands there, and the numbers of a repetition. */
+/** Returns the token at this position and, for a repetition, its bounds. */
 function tokenAt(regex: string, at: number): readonly (string | undefined)[] & { readonly 0: string } {
   const pattern = { '{': COUNTED, '\\': ESCAPED, '[': CLASS }[regex[at]!]
   if (pattern === undefined) return [regex[at]!]

@@ -1,6 +1,6 @@
 /**
- * Replaces the values in the settings of a broker that `config.providers` looks up. In Kafka a text stays as it is if its value cannot be
- * found, and would then be a password that everybody can guess. Here it stops the start.
+ * Resolves `config.providers` variables in a broker's settings. Kafka leaves an unresolved variable as literal text, which could become a
+ * password that anyone can guess. Ottla fails to start instead.
  */
 import {
   ConfigProviders,
@@ -18,7 +18,7 @@ type Texts = ReadonlyMap<string, string>
 
 const PROVIDERS = 'config.providers'
 
-/** The same files and settings with the values that they name. Throws ConfigError. */
+/** Returns the same files and settings with their variables resolved. Throws ConfigError. */
 export function withProvidedValues<T extends Given>(given: T, sources: ProviderSources): T {
   const { files = [], settings = {} } = given
   const ofFiles = new Map(files.flatMap(({ text }) => entriesOf(text)))
@@ -30,14 +30,14 @@ export function withProvidedValues<T extends Given>(given: T, sources: ProviderS
   const places = new Map(files.flatMap(placesOf))
   const changed = (texts: Texts): [string, string][] =>
     [...texts].flatMap(([name, text]): [string, string][] => {
-      // The last value counts, and only that has to be found.
+      // Only the last value of a setting takes effect, so only that one must resolve.
       if (all.get(name) !== text || variablesIn(text, providers.names).length === 0) return []
       const place = texts === ofFiles ? places.get(name)! : ''
       return [[name, providers.provided(text, { setting: `${name}${place}`, problems })]]
     })
   const [found, foundSettings] = [changed(ofFiles), changed(ofSettings)]
   if (problems.length > 0) throw new ConfigError(problems)
-  // Values of files stay values of a file: what is given in another way wins over them.
+  // Resolved values from files keep the precedence of files, so that other sources still override them.
   const more =
     found.length === 0 ? [] : [{ name: PROVIDERS, text: found.map(propertyOf).join(''), replacesValues: true as const }]
   return { ...given, files: [...files, ...more], settings: { ...settings, ...Object.fromEntries(foundSettings) } }
@@ -51,7 +51,7 @@ function entriesOf(text: string): [string, string][] {
   return propertiesOf(text).map(({ key, value }) => [key, value])
 }
 
-/** Of a file that cannot be parsed, the start tells what is wrong. */
+/** Ignores a file that cannot be parsed, because loading the configuration reports the error. */
 function propertiesOf(text: string): readonly Property[] {
   try {
     return parseProperties(text)

@@ -64,7 +64,7 @@ export function clientMetricsConfigProblem(
   return null
 }
 
-/** Of a setting like `client_id=orders.*,client_software_name=librdkafka`. */
+/** Validates a value such as `client_id=orders.*,client_software_name=librdkafka`. */
 function patternProblem(matches: string): string | null {
   for (const item of items(matches)) {
     try {

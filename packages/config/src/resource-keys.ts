@@ -1,4 +1,4 @@
-/** Kafka's keys of groups, of client metrics subscriptions and of quotas: facts of Kafka 4.4. */
+/** Kafka 4.4's settings for groups, client metrics subscriptions and quotas. */
 import { anyItems, boolean, type ConfigKey, int, list, long, password, string } from './key.ts'
 
 export const GROUP_KEYS: readonly ConfigKey[] = [
@@ -125,7 +125,7 @@ export const GROUP_KEYS: readonly ConfigKey[] = [
   }),
 ]
 
-/** Of links to other clusters: those of Kafka's clients, and Ottla's own. */
+/** The settings of cluster links: Kafka client settings, and Ottla's own. */
 export const LINK_KEYS: readonly ConfigKey[] = [
   boolean('acls', 'false'),
   string('bootstrap.servers', null, { valid: { nonEmpty: true } }),

@@ -17,7 +17,7 @@ function tableOf(...parts: readonly (readonly ConfigKey[])[]): KeyTable {
   return new Map(rows.map((row) => [row.name, row]))
 }
 
-/** The settings that a configuration file may have. */
+/** The settings that are valid in a configuration file. */
 export const BROKER_KEYS: KeyTable = tableOf(
   SERVER_KEYS,
   LOG_KEYS,
@@ -39,7 +39,7 @@ export const CLIENT_METRICS_RESOURCE_KEYS: KeyTable = tableOf(CLIENT_METRICS_KEY
 
 export const LINK_RESOURCE_KEYS: KeyTable = tableOf(LINK_KEYS)
 
-/** Settings that mean the same in different units, or replace each other. The first one that is set wins. */
+/** Settings that are equivalent in different units, or replace each other. The first one that is set takes precedence. */
 const SYNONYM_GROUPS: readonly (readonly string[])[] = [
   ['log.roll.ms', 'log.roll.hours'],
   ['log.roll.jitter.ms', 'log.roll.jitter.hours'],

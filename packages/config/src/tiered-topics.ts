@@ -1,4 +1,4 @@
-/** The rules for the settings of tiered storage of one topic: those of Kafka (KIP-405, KIP-950, KIP-1241), and the attachment of objects. Pure. */
+/** Validates a topic's tiered storage settings: Kafka's rules (KIP-405, KIP-950, KIP-1241), and the attachment of objects. Pure. */
 import type { BrokerConfig } from './broker-config.ts'
 
 type Values = ReadonlyMap<string, string>
@@ -16,9 +16,9 @@ interface TopicSettings {
 const ENABLE = 'remote.storage.enable'
 const DISKLESS = 'diskless.enable'
 
-/** The first broken rule, as a sentence; null if there is none. */
+/** Returns the first violated rule, or null if there is none. */
 export function tieredProblem(topic: TopicSettings, broker: BrokerConfig): string | null {
-  // As in Kafka, nothing is checked before a topic has the setting.
+  // As in Kafka, nothing is validated unless tiered storage is enabled for the topic.
   if (!topic.boolean(ENABLE)) {
     return topic.boolean(DISKLESS) ? `${DISKLESS}=true needs ${ENABLE}=true: old records go to tiered storage` : null
   }
@@ -32,7 +32,7 @@ export function tieredProblem(topic: TopicSettings, broker: BrokerConfig): strin
   return limitProblem(topic, 'bytes') ?? limitProblem(topic, 'ms') ?? copyProblem(topic)
 }
 
-/** The local limit is at most that of both tiers. */
+/** Local retention must not exceed total retention. */
 function limitProblem(topic: TopicSettings, unit: 'bytes' | 'ms'): string | null {
   const [name, totalName] = [`local.retention.${unit}`, `retention.${unit}`]
   const [own, total] = [topic.number(name), topic.number(totalName)]
@@ -43,7 +43,7 @@ function limitProblem(topic: TopicSettings, unit: 'bytes' | 'ms'): string | null
   return lagProblem(topic, unit)
 }
 
-/** A segment is copied before its local limit is reached. */
+/** A segment must be uploaded before its local retention expires. */
 function lagProblem(topic: TopicSettings, unit: 'bytes' | 'ms'): string | null {
   const lag = topic.number(`remote.copy.lag.${unit}`)
   const limit = unit === 'ms' ? topic.localRetentionMs : topic.localRetentionBytes
@@ -62,7 +62,7 @@ function copyProblem(topic: TopicSettings): string | null {
   return null
 }
 
-/** Why these values may not follow those from before; null if they may. */
+/** Returns why the settings cannot change from `before` to `after`, or null if they can. */
 export function tieringChangeProblem(before: TopicSettings, after: TopicSettings): string | null {
   const ends = before.boolean(ENABLE) && !after.boolean(ENABLE)
   if (!ends || after.boolean('remote.log.delete.on.disable')) return null
@@ -82,8 +82,8 @@ function isTrue(configs: Values, name: string): boolean {
 }
 
 /**
- * With this, `ottla bucket attach` creates a topic whose objects it has put into the object store before. The value is
- * `<topic id>:<leader epoch>`. It is an argument of CreateTopics, and no setting: the controller does not store it, and an earlier release
+ * `ottla bucket attach` uses this to create a topic whose objects it has already copied to the object store. The value is `<topic
+ * id>:<leader epoch>`. It is an argument of CreateTopics rather than a setting: the controller does not store it, and an earlier release
  * rejects it as unknown.
  */
 export const ATTACHMENT = 'attach.objects'
@@ -94,7 +94,7 @@ export interface Attachment {
   readonly leaderEpoch: number
 }
 
-/** The id is canonical base64url of 16 bytes that are not all zero. The epoch leaves room for a billion more. */
+/** The id is canonical base64url of 16 bytes that are not all zero. The epoch can still grow by a billion. */
 const VALUE = /^(?!A{22})(\w[\w-]{20}[AQgw]):([1-9]\d{0,8})$/
 
 export function formatAttachment({ topicId, leaderEpoch }: Attachment): string {

@@ -9,7 +9,7 @@ import { TOPIC_KEYS } from './tables.ts'
 import { tieredProblem } from './tiered-topics.ts'
 import { items, VALUE_LENGTH_MAX, violation } from './values.ts'
 
-/** A local limit that stands for the one of both tiers. */
+/** The local retention value that means "same as total retention". */
 const AS_RETENTION = -2
 const UNIT_MS = { minutes: 60_000, hours: 3_600_000 } as const
 
@@ -39,7 +39,7 @@ export class TopicConfig {
     return Number(text)
   }
 
-  /** Upper and lower case are accepted, because values that clients set are stored as they are. */
+  /** Case-insensitive, because values set by clients are stored verbatim. */
   boolean(name: string): boolean {
     return this.text(name)?.trim().toLowerCase() === 'true'
   }
@@ -48,7 +48,7 @@ export class TopicConfig {
     return items(this.text(name) ?? '')
   }
 
-  /** All places where the setting has a value, the one that wins first; empty if there is only the default. */
+  /** All values of the setting, in order of precedence. Empty if only the default applies. */
   settings(name: string): ConfigSetting[] {
     const own = this.#own.get(name)
     const primary = TOPIC_KEYS.get(name)?.brokerSynonyms[0]
@@ -85,7 +85,7 @@ export class TopicConfig {
     return this.number('retention.bytes')
   }
 
-  /** What stays on the broker of a topic with `remote.storage.enable`. −1 if there is no limit. */
+  /** The local retention of a topic with `remote.storage.enable`. −1 if there is no limit. */
   get localRetentionMs(): number {
     const localMs = this.number('local.retention.ms')
     return localMs === AS_RETENTION ? this.retentionMs : localMs

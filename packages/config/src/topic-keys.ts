@@ -1,4 +1,4 @@
-/** Kafka's topic keys, with the broker's keys that stand in for them: facts of Kafka 4.4, in the order of their names. */
+/** Kafka 4.4's topic settings with their broker synonyms, sorted by name. */
 import { boolean, type ConfigKey, double, int, list, long, string } from './key.ts'
 
 export const KAFKA_TOPIC_KEYS: readonly ConfigKey[] = [

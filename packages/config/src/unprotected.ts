@@ -1,6 +1,6 @@
 /**
- * Settings on which an operator relies for security, and which protect nothing: empty, without what they need, or for a listener or a
- * mechanism that the broker does not have. Kafka's own files may have them without harm, so they are warnings.
+ * Finds security settings that have no effect: they are empty, lack a prerequisite, or refer to a listener or mechanism that the broker
+ * does not have. Kafka's own files may contain them harmlessly, so they only cause warnings.
  */
 import type { BrokerConfig } from './broker-config.ts'
 import {
@@ -25,13 +25,13 @@ const OF_TOKENS = /^sasl\.oauthbearer\.(jwks|expected|allow)\./
 const OF_ALL_MECHANISMS = /^sasl\.(enabled\.mechanisms|server\.max\.receive\.size)$/
 const OF_PROVIDER = /^config\.providers\.([^.]+)\.(.+)$/
 const PROVIDER_SETTINGS = ['class', 'param.allowed.paths', 'param.allowlist.pattern']
-/** Settings that protect a broker, and that no single listener has. */
+/** Security settings that exist only broker-wide, not per listener. */
 const OF_WHOLE_BROKER =
   /^(max\.connections\.per\.ip(\.overrides)?|connections\.max\.idle\.ms|connection\.failed\.authentication\.delay\.ms|socket\.request\.max\.bytes|authorizer\.class\.name|super\.users|allow\.everyone\.if\.no\.acl\.found|console\..+)$/
 
 type Found = readonly [key: string, reason: string]
 
-/** Settings of protection that this broker does not have. With `hasHttps` the HTTP endpoint uses certificates. */
+/** Returns the security settings that have no effect on this broker. `hasHttps` is whether the HTTP endpoint uses TLS. */
 export function unprotected(
   config: BrokerConfig,
   written: ReadonlyMap<string, string>,
@@ -53,12 +53,12 @@ export function unprotected(
     ...tokenBesideLogins(config),
     ...ofNoProvider(config, written),
   ]
-  // The first reason for each setting: the others follow from it.
+  // Keep only the first reason for each setting, because the others follow from it.
   const reasons = new Map(found.toReversed())
   return Array.from(reasons, ([key, reason]) => ({ key, reason, isWarning: true as const })).toReversed()
 }
 
-/** As after a listener was removed. The controller has none of its own, and Kafka's files have settings for it. */
+/** Typically left over from a removed listener. Controller listeners are exempt, because Kafka's files contain settings for them. */
 function absentListeners(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
   const names = listenerNames(config)
   const elsewhere = config.list('controller.listener.names').map((name) => name.toLowerCase())
@@ -69,7 +69,7 @@ function absentListeners(config: BrokerConfig, written: ReadonlyMap<string, stri
     .map(([key, listener]) => [key, `this broker has no listener ${listener.toUpperCase()}`])
 }
 
-/** Whoever reads `listeners` takes SASL_SSL://:9093 for a listener with TLS and logins. */
+/** An operator who reads SASL_SSL://:9093 in `listeners` expects TLS and authentication. */
 function lessThanNamed({ listeners }: BrokerConfig): Found[] {
   const weaker = listeners.filter(({ name, securityProtocol }) => {
     const isNamed = ['SSL', 'SASL_PLAINTEXT', 'SASL_SSL'].includes(name)
@@ -78,11 +78,11 @@ function lessThanNamed({ listeners }: BrokerConfig): Found[] {
   })
   return weaker.map(({ name, securityProtocol }) => [
     `listeners=${name}://…`,
-    `the name protects nothing, and listener.security.protocol.map gives this listener ${securityProtocol}`,
+    `the name does not determine the protocol, and listener.security.protocol.map gives this listener ${securityProtocol}`,
   ])
 }
 
-/** As after a mistake in listener.security.protocol.map. */
+/** Typically caused by a mistake in listener.security.protocol.map. */
 function forOtherProtocols(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
   const protocols = new Map(config.listeners.map((one) => [one.name.toLowerCase(), one.securityProtocol]))
   return settingsOfListeners(written, [...protocols.keys()]).flatMap(({ key, value, listener, setting }): Found[] => {
@@ -91,7 +91,7 @@ function forOtherProtocols(config: BrokerConfig, written: ReadonlyMap<string, st
     const lacksTls = OF_TLS.test(setting) && !protocol.endsWith('SSL')
     const lacksLogins = OF_LOGINS.test(setting) && !protocol.startsWith('SASL')
     if (!lacksTls && !lacksLogins) return []
-    const reason = `listener ${listener.toUpperCase()} has the protocol ${protocol}, without ${lacksTls ? 'TLS' : 'logins'}`
+    const reason = `listener ${listener.toUpperCase()} has the protocol ${protocol}, without ${lacksTls ? 'TLS' : 'SASL'}`
     return [[key, reason]]
   })
 }
@@ -100,23 +100,23 @@ function forWholeBroker(config: BrokerConfig, written: ReadonlyMap<string, strin
   const names = config.listeners.map(({ name }) => name.toLowerCase())
   return settingsOfListeners(written, names)
     .filter(({ listener, setting }) => names.includes(listener) && OF_WHOLE_BROKER.test(setting))
-    .map(({ key, setting }) => [key, `a single listener has no such setting; ${setting} is for all of them`])
+    .map(({ key, setting }) => [key, `this setting cannot be set per listener; ${setting} applies to all listeners`])
 }
 
-/** An operator may believe that it wants certificates, and it is open. */
+/** An operator may believe that the endpoint requires certificates when it is in fact open. */
 function ofHttpEndpoint(config: BrokerConfig, written: ReadonlyMap<string, string>, hasHttps: boolean): Found[] {
   if (config.listeners.some(({ name }) => name.toLowerCase() === HTTP)) return []
   const found = settingsOfListeners(written, [HTTP]).filter(({ listener }) => listener === HTTP)
   const reasonOf = (setting: string): string =>
     OF_TLS.test(setting)
       ? 'the HTTP endpoint has no TLS; --http https://HOST:PORT opens it with TLS'
-      : 'the HTTP endpoint has only settings for TLS'
+      : 'the HTTP endpoint supports only TLS settings'
   return found
     .filter(({ setting }) => !hasHttps || !OF_TLS.test(setting))
     .map(({ key, setting }) => [key, reasonOf(setting)])
 }
 
-/** As after a variable that is missing. The value is Kafka's default, or that of earlier versions, so it does not stop the start. */
+/** Typically caused by an unset variable. The value is the default of Kafka or of earlier releases, so it does not fail startup. */
 const PROTECTS_NOTHING: ReadonlyMap<string, string> = new Map([
   ['authorizer.class.name', 'it is empty, so every client may do everything'],
   ['console.masked.fields', 'it is empty, so it hides nothing'],
@@ -141,12 +141,12 @@ function withoutLogins(config: BrokerConfig, written: ReadonlyMap<string, string
   if (config.listeners.some(({ securityProtocol }) => securityProtocol.startsWith('SASL'))) {
     return ofOtherMechanisms(config, written)
   }
-  const reason = 'no listener has the protocol SASL_SSL or SASL_PLAINTEXT, so clients need no login'
+  const reason = 'no listener has the protocol SASL_SSL or SASL_PLAINTEXT, so clients do not authenticate with SASL'
   const named = [...written].filter(([key, value]) => LOGINS.test(key) && value !== '')
   return named.map(([key]) => [key, reason])
 }
 
-/** What a mechanism has that the listener does not let clients use, and what no single mechanism has. */
+/** Settings for a mechanism that the listener does not enable, and settings that cannot be set per mechanism. */
 function ofOtherMechanisms(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
   const enabled = new Map(config.listeners.map(({ name }) => [name.toLowerCase(), mechanismsOf(config, name)]))
   const users = {
@@ -167,17 +167,17 @@ function ofOtherMechanisms(config: BrokerConfig, written: ReadonlyMap<string, st
 function reasonOfMechanism(setting: string, enabled: readonly string[]): string | null {
   const [, mechanism, ofMechanism = setting] = OF_MECHANISM.exec(setting) ?? []
   if (mechanism !== undefined && !enabled.includes(mechanism)) {
-    return 'sasl.enabled.mechanisms does not name this mechanism'
+    return 'this mechanism is not in sasl.enabled.mechanisms'
   }
   const readsTokens = mechanism === undefined ? enabled.includes('oauthbearer') : mechanism === 'oauthbearer'
-  // As in Kafka, which warns too. Only OAUTHBEARER reads this setting: it has no users.
+  // Kafka also warns about this. Only OAUTHBEARER, which has no user list, reads this setting.
   if (setting === USERS && !readsTokens) {
-    return 'nobody can log in as its users: put them into listener.name.LISTENER.MECHANISM.sasl.jaas.config'
+    return 'its users cannot authenticate: put them into listener.name.LISTENER.MECHANISM.sasl.jaas.config'
   }
   if (OF_TOKENS.test(ofMechanism) && !readsTokens)
     return 'only OAUTHBEARER has this setting, and it is not enabled here'
   const isOfAll = mechanism !== undefined && OF_ALL_MECHANISMS.test(ofMechanism)
-  return isOfAll ? `a single mechanism has no such setting: leave out "${mechanism}."` : null
+  return isOfAll ? `this setting cannot be set per mechanism: remove "${mechanism}."` : null
 }
 
 function withoutCertificates(config: BrokerConfig, written: ReadonlyMap<string, string>, hasHttps: boolean): Found[] {
@@ -188,28 +188,27 @@ function withoutCertificates(config: BrokerConfig, written: ReadonlyMap<string, 
     const stores = hasHttps ? [] : [...written.keys()].filter((key) => KEY_STORE.test(key))
     return [...stores, ...(asked === 'none' ? [] : ['ssl.client.auth'])].map((key) => [key, reason])
   }
-  // As in Kafka, which warns too.
+  // Kafka also warns about this.
   const isAsked = listeners.every(({ name, securityProtocol }) => {
     return securityProtocol === 'SSL' || config.ownListenerText(name, 'ssl.client.auth') !== null
   })
   if (asked === 'none' || isAsked) return []
-  const reason =
-    'a listener with SASL_SSL asks for certificates only if its own setting, listener.name.NAME.ssl.client.auth, says so'
+  const reason = 'a SASL_SSL listener requests client certificates only if listener.name.NAME.ssl.client.auth is set'
   return [['ssl.client.auth', reason]]
 }
 
-/** Settings for all listeners that none of them uses. */
+/** Broker-wide settings that no listener uses. */
 function forNoListener(config: BrokerConfig, written: ReadonlyMap<string, string>, hasHttps: boolean): Found[] {
   const mechanisms = new Set(config.listeners.flatMap(({ name }) => mechanismsOf(config, name)))
   const hasTls = config.listeners.some(({ securityProtocol }) => securityProtocol.endsWith('SSL'))
   const uses: readonly (readonly [setting: RegExp, isUsed: boolean, reason: string])[] = [
     [OF_ENCRYPTION, hasTls || hasHttps, 'no listener has the protocol SSL or SASL_SSL, so nothing is encrypted'],
-    [/^connections\.max\.reauth\.ms$/, mechanisms.size > 0, 'no listener has logins'],
-    [/^sasl\.oauthbearer\.(jwks|expected)\./, mechanisms.has('oauthbearer'), 'no listener has OAUTHBEARER'],
+    [/^connections\.max\.reauth\.ms$/, mechanisms.size > 0, 'no listener uses SASL'],
+    [/^sasl\.oauthbearer\.(jwks|expected)\./, mechanisms.has('oauthbearer'), 'no listener enables OAUTHBEARER'],
     [
       /^delegation\.token\.secret\.key$/,
       mechanisms.has('scram-sha-256') || mechanisms.has('scram-sha-512'),
-      'clients log in with tokens by SCRAM, and no listener has it',
+      'delegation tokens authenticate with SCRAM, and no listener enables it',
     ],
   ]
   return [...written]
@@ -220,7 +219,7 @@ function forNoListener(config: BrokerConfig, written: ReadonlyMap<string, string
     })
 }
 
-/** Rules for the names in certificates where clients show none, or log in with another name. */
+/** Principal mapping rules for listeners whose clients present no certificate, or get their principal from SASL. */
 function namesOfNobody(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
   const setting = 'ssl.principal.mapping.rules'
   const used = config.listeners
@@ -229,27 +228,27 @@ function namesOfNobody(config: BrokerConfig, written: ReadonlyMap<string, string
     .map(({ name }) => `${PREFIX}${name.toLowerCase()}.${setting}`)
   const isUsed = (key: string): boolean => used.includes(key) || (key === setting && used.length > 0)
   const reason =
-    'certificates name clients only where the protocol is SSL, and ssl.client.auth is required or requested'
+    'a certificate determines the principal only if the protocol is SSL, and ssl.client.auth is required or requested'
   return [...written]
     .filter(([key, value]) => key.endsWith(setting) && value !== BROKER_KEYS.get(setting)!.defaultValue && !isUsed(key))
     .map(([key]) => [key, reason])
 }
 
-/** The settings that say what a token must have, those that allow tokens without it, and what happens without both. */
+/** For each claim: the setting with its expected value, the setting that disables the check, and the warning if neither is set. */
 const CLAIMS = [
   [
     'sasl.oauthbearer.expected.audience',
     'sasl.oauthbearer.allow.unverified.audience',
-    'it is empty, so every token without an audience is accepted, whatever program it was made for, and none with one: set it to the "aud" of the tokens for this cluster, or sasl.oauthbearer.allow.unverified.audience=true to accept all',
+    'it is empty, so every token without an audience is accepted, whichever application it was issued for, and every token with one is rejected: set it to the "aud" of the tokens for this cluster, or set sasl.oauthbearer.allow.unverified.audience=true to accept all',
   ],
   [
     'sasl.oauthbearer.expected.issuer',
     'sasl.oauthbearer.allow.unverified.issuer',
-    'it is empty, so tokens of every issuer are accepted that has a key there: set it to the "iss" of the tokens, or sasl.oauthbearer.allow.unverified.issuer=true if that is meant',
+    'it is empty, so tokens of every issuer that has a key in the JWKS are accepted: set it to the "iss" of the tokens, or set sasl.oauthbearer.allow.unverified.issuer=true if this is intended',
   ],
 ] as const
 
-/** As in Kafka: a provider gives tokens to many programs, and one for another program would log in here too. */
+/** As in Kafka: a provider issues tokens to many applications, and a token for another application would also be accepted here. */
 function tokensForOthers(config: BrokerConfig): Found[] {
   const listeners = config.listeners.filter(({ name }) => mechanismsOf(config, name).includes('oauthbearer'))
   const textOf = (listener: string, setting: string): string | null =>
@@ -259,26 +258,28 @@ function tokensForOthers(config: BrokerConfig): Found[] {
   ).map(([setting, , reason]) => [setting, reason])
 }
 
-/** An operator may believe that the console wants it too. */
+/** An operator may believe that the console requires the token as well. */
 function tokenBesideLogins(config: BrokerConfig): Found[] {
   const forClients = config.listeners.filter(({ name }) => !config.isOnlyForBrokers(name))
   const haveLogins = forClients.every(({ securityProtocol }) => securityProtocol.startsWith('SASL'))
   if (config.text('console.token') === null || !haveLogins) return []
-  return [['console.token', 'all listeners for clients have logins, so the console wants one of their users instead']]
+  return [['console.token', 'all client listeners use SASL, so the console requires SASL credentials instead']]
 }
 
-/** They may limit what can be read. */
+/** Provider settings that have no effect. They matter because they may be meant to restrict what a provider can read. */
 function ofNoProvider(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
   const providers = config.list('config.providers')
   return [...written.keys()].flatMap((key): Found[] => {
     const [, provider, setting] = OF_PROVIDER.exec(key) ?? []
     if (provider === undefined) return []
-    if (!providers.includes(provider)) return [[key, `config.providers does not name ${provider}`]]
-    return PROVIDER_SETTINGS.includes(setting!) ? [] : [[key, `a provider has only ${PROVIDER_SETTINGS.join(', ')}`]]
+    if (!providers.includes(provider)) return [[key, `${provider} is not in config.providers`]]
+    return PROVIDER_SETTINGS.includes(setting!)
+      ? []
+      : [[key, `a provider supports only ${PROVIDER_SETTINGS.join(', ')}`]]
   })
 }
 
-/** Principals that no client has. Then nobody has the rights that the operator has meant to give. */
+/** Finds super users that no client's principal can match, so that the intended permissions are never granted. */
 export function uselessSuperUsers({ hasAuthorizer, superUsers }: BrokerConfig): IgnoredKey[] {
   return superUsers.flatMap((principal) => {
     const reason = hasAuthorizer ? reasonOfPrincipal(principal) : null
@@ -288,9 +289,9 @@ export function uselessSuperUsers({ hasAuthorizer, superUsers }: BrokerConfig): 
 
 function reasonOfPrincipal(principal: string): string | null {
   const [, name] = /^User:(.*)$/s.exec(principal) ?? []
-  if (name === undefined) return 'no client is called so; write User:NAME, without quotes'
+  if (name === undefined) return 'no client can have this principal; write User:NAME, without quotes'
   // As in CN=admin,O=example.
-  if (/,\s*User:/.test(name)) return 'a comma belongs to the name of a user; write User:alice;User:bob'
-  if (name === '*') return 'it is one user called *, not everybody; name each of them'
-  return name === '' || name !== name.trimStart() ? 'the name of the user has to follow the colon at once' : null
+  if (/,\s*User:/.test(name)) return 'a comma is part of the user name; write User:alice;User:bob'
+  if (name === '*') return '* is a literal user name here, not a wildcard; list each user'
+  return name === '' || name !== name.trimStart() ? 'the user name must follow the colon immediately' : null
 }

@@ -1,26 +1,23 @@
 /**
- * Checks and parses the values of settings. Kafka keeps, shows and stores configuration as text, so text is passed around
- * here too, and is parsed where it is used.
+ * Validates and parses setting values. Kafka holds, reports and stores configuration as strings, so Ottla also passes strings around, and
+ * parses them where they are used.
  */
 import type { ConfigKey, ValidValues, ValueForm } from './key.ts'
 
 const INTEGER = /^[+-]?\d+$/
 const DECIMAL = /^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$/
 const INTEGER_BITS = { short: 16n, int: 32n, long: 64n } as const
-/** Kafka refuses to store longer values. */
+/** Kafka rejects longer values. */
 export const VALUE_LENGTH_MAX = 32767
 
-/**
- * The reason why the text is not valid for the setting, as the end of a sentence that began with the value; null if it is
- * valid.
- */
+/** Returns why the text is invalid for the setting, as the end of a sentence that begins with the value. Returns null if it is valid. */
 export function violation(key: ConfigKey, text: string | null): string | null {
   if (text === null) return mayBeNull(key) ? null : `expected ${expected(key)}`
   const legal = matchesType(key, text) && matchesRules(key, text)
   return legal ? null : `expected ${expected(key)}`
 }
 
-/** The canonical form of a valid value: trimmed, and a list without spaces around its commas and without repeated items, as in Kafka. */
+/** The canonical form of a valid value, as in Kafka: trimmed and, for a list, without spaces around commas or duplicate items. */
 export function canonical(key: ConfigKey, text: string): string {
   switch (key.type) {
     case 'list':
@@ -35,7 +32,7 @@ export function canonical(key: ConfigKey, text: string): string {
   }
 }
 
-/** The items of a list; none for an empty text. */
+/** Splits a list into its items. An empty string has no items. */
 export function items(text: string): string[] {
   return text.trim() === '' ? [] : text.split(',').map((item) => item.trim())
 }
@@ -46,21 +43,21 @@ export function expected(key: ConfigKey): string {
   if (form !== undefined) return FORMS[form].expected
   if (oneOf !== undefined) return `one of ${oneOf.join(', ')}`
   if (list?.itemOneOf !== undefined) return `a comma-separated list of ${list.itemOneOf.join(', ')}`
-  if (nonEmpty) return 'a text that is not empty'
+  if (nonEmpty) return 'a non-empty string'
   if (list !== undefined) return `a${list.emptyAllowed ? '' : ' non-empty'} comma-separated list`
   return `${TYPE_WORDS[key.type]}${rangeWords(key.valid)}`
 }
 
 const TYPE_WORDS = {
   boolean: 'true or false',
-  string: 'a text',
+  string: 'a string',
   int: 'a whole number of 32 bits',
   short: 'a whole number of 16 bits',
   long: 'a whole number of 64 bits',
   double: 'a number',
   list: 'a comma-separated list',
   class: 'the name of a class',
-  password: 'a text',
+  password: 'a string',
 } as const
 
 function rangeWords({ min, max, also }: ValidValues): string {
@@ -91,7 +88,7 @@ function matchesType(key: ConfigKey, text: string): boolean {
 }
 
 function isInteger(text: string, bits: bigint): boolean {
-  // 20 characters are enough for every 64-bit number with its sign. Longer texts are refused before they are parsed.
+  // 20 characters are enough for any signed 64-bit integer. Longer strings are rejected before parsing.
   if (text.length > 20 || !INTEGER.test(text)) return false
   const value = BigInt(text.startsWith('+') ? text.slice(1) : text)
   const limit = 1n << (bits - 1n)

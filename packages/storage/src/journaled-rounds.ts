@@ -1,9 +1,9 @@
 /**
- * Owns a log's side of the journal (journal/journal.ts): its incarnation, and the entry that a round of syncing adds to a group.
+ * Owns a log's side of the journal (journal/journal.ts): its incarnation, and the entry that a sync round adds to a group.
  *
- * The rule: a round goes to the journal if it has only new batches at the end of the active segment, and at most `rangeBytesMax` of them.
- * Everything else, such as the name of a new segment or an index, becomes durable in the log's own files. So the first batches of a segment
- * always do, and each entry can name the batch before it.
+ * A round uses the journal if it contains only new batches at the end of the active segment, totalling at most `rangeBytesMax`. Everything
+ * else, such as the name of a new segment or an index, is fsynced in the log's own files. This always includes the first batches of a
+ * segment, so each entry can refer to the batch before it.
  */
 import { basename } from 'node:path'
 import { type Disk, DiskError } from '@ottla/base/disk'
@@ -19,17 +19,17 @@ import type { Tail } from './tail/tail.ts'
 interface JournaledRoundsOptions extends JournalSummary {
   readonly journal: Journal
   readonly disk: Disk
-  /** Of the log. */
+  /** The log's directory. */
   readonly directory: string
   readonly tail: Tail
-  /** The active segment, as the log was opened. */
+  /** The active segment at the time the log was opened. */
   readonly segment: Segment
 }
 
 /** The last batch of a round. */
 export interface RoundEnd {
   readonly segment: Segment
-  /** Where it ends in the segment's file. */
+  /** The batch's end position in the segment file. */
   readonly position: number
   readonly bytes: number
   readonly crc: number
@@ -43,7 +43,7 @@ interface Incarnation {
 
 export class JournaledRounds {
   readonly journal: Journal
-  /** Where the log is durable. Null if that is not known. */
+  /** The point up to which the log is durable, or null if unknown. */
   lastRound: RoundEnd | null = null
   readonly #disk: Disk
   readonly #directory: string
@@ -62,7 +62,7 @@ export class JournaledRounds {
     this.lastRound = this.end()
   }
 
-  /** For the next start after a clean shutdown. */
+  /** The state to save for the next startup after a clean shutdown. */
   summary(active: Segment): JournalSummary {
     const lastBatch = this.#last?.segment === active ? { bytes: this.#last.bytes, crc: this.#last.crc } : null
     return { lastBatch, incarnation: this.#incarnation?.id ?? null }
@@ -76,20 +76,23 @@ export class JournaledRounds {
     } else this.#last = { segment, bytes, crc }
   }
 
-  /** The end of a round that begins now. All batches are written. */
+  /** The end of a round that starts now. All batches must have been written. */
   end(): RoundEnd | null {
     if (this.#last === null) return null
     const { segment, bytes, crc } = this.#last
     return { segment, position: segment.writtenBytes, bytes, crc }
   }
 
-  /** The last batch may be gone, also for a round that begins before the next append. */
+  /** Forgets the last batch, which may be gone. This also matters for a round that starts before the next append. */
   truncated(): void {
     this.#last = null
     this.lastRound = null
   }
 
-  /** Applies the rule, and counts a fallback. `unsynced` is the segment that the round has to make durable, or null if there is more. */
+  /**
+   * Whether the round can use the journal; if not, counts a fallback. `unsynced` is the segment that the round has to make durable, or null
+   * if other files need an fsync too.
+   */
   takes(unsynced: Segment | null): boolean {
     const { lastRound: last, journal } = this
     const isAppend = last !== null && last.segment === unsynced && this.#incarnation !== null
@@ -110,7 +113,7 @@ export class JournaledRounds {
     const range = { segment: segment.baseOffset, position, previousBytes, previousCrc, bytes }
     group.add(incarnation.key.bytes, range, (into, at) => {
       if (this.#tail.copyNewest(bytes, { into, at })) return
-      // The budget has taken the memory back. The page cache has the bytes, which were just written.
+      // The tail budget has reclaimed the memory. The bytes were just written, so they are in the page cache.
       if (segment.open().readSync(into.subarray(at, at + bytes), position) === bytes) return
       throw new DiskError(`Cannot read "${segment.file.path}": it was truncated by another process`, 'EIO')
     })
@@ -119,8 +122,8 @@ export class JournaledRounds {
   }
 
   /**
-   * Called when a round of the log's own files begins. Returns whether it has created an incarnation file, whose name the round must make
-   * durable. If the disk refuses the file, the next such round retries.
+   * Called at the start of a round that fsyncs the log's own files. Returns whether it created an incarnation file, whose name the round
+   * must make durable. If the file cannot be created, the next such round retries.
    */
   beginIncarnation(): boolean {
     if (this.#incarnation !== null) return false
@@ -134,13 +137,16 @@ export class JournaledRounds {
     return this.#incarnation !== null
   }
 
-  /** If another process has removed the incarnation file, the next round begins a new one. Throws DiskError. */
+  /** If another process has removed the incarnation file, the next round starts a new incarnation. Throws DiskError. */
   checkIncarnation(): void {
     const id = this.#incarnation?.id
     if (id !== undefined && !this.#disk.exists(incarnationPath(this.#directory, id))) this.#incarnation = null
   }
 
-  /** No further entry has the id. Returns the path of its file; null if no entry has it, and it stays in use. */
+  /**
+   * Retires the id, so that no further entry uses it, and returns the path of its file. If no entry has used the id, returns null and keeps
+   * using it.
+   */
   endIncarnation(): string | null {
     if (this.#incarnation?.key == null) return null
     const path = incarnationPath(this.#directory, this.#incarnation.id)

@@ -1,12 +1,11 @@
 /**
- * Owns all changes of one log except appends: it moves the start, removes the oldest segments, replaces segments by compacted ones,
- * and truncates. Retention, the log cleaner and followers ask for them by `Log.changes`.
+ * Owns all changes to one log except appends: advancing the start offset, deleting the oldest segments, swapping in compacted segments, and
+ * truncation. Retention, the log cleaner and followers request them through `Log.changes`.
  *
- * Removals and replacements come one after the other; a truncation and a close wait for them. The log can be read and appended to
- * meanwhile, except that nothing is appended during a truncation. A read that a change has overtaken is repeated
- * (segment-reads.ts).
+ * Deletions and replacements are serialized, and truncation and close wait for them. Reads and appends continue meanwhile, except that
+ * nothing is appended during a truncation. A read that races with a change is retried (segment-reads.ts).
  *
- * If a change fails half-way, nobody knows which names the directory has. The log is then offline until recovery has looked.
+ * If a change fails halfway, the content of the directory is unknown. The log is then offline until it has been recovered.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { CleanedSegment } from './compaction/compaction-job.ts'
@@ -26,13 +25,13 @@ export interface ChangedParts extends TruncatedParts {
 
 export class LogChanges {
   readonly #parts: ChangedParts
-  /** Resolves when segments are removed or replaced, also if that failed. */
+  /** Resolves when the current deletion or replacement has ended, even if it failed. */
   #change: Deferred<void> | null = null
-  /** Resolves when the last truncation has ended, also if it failed. */
+  /** Resolves when the last truncation has ended, even if it failed. */
   #truncation: Deferred<void> | null = null
   /** The target offset of a truncation that has failed. */
   #failedTruncation: number | null = null
-  /** Removing or replacing segments has failed, so some of their files may be gone. */
+  /** Whether deleting or replacing segments has failed, so that some of their files may be gone. */
   #arePartlyRemoved = false
   #restartOffset: number | null = null
 
@@ -40,18 +39,20 @@ export class LogChanges {
     this.#parts = parts
   }
 
-  /** The start and end offsets of the log are about to change. */
+  /** Whether a truncation is in progress, so that the start and end offsets are about to change. */
   get isTruncating(): boolean {
     return this.#parts.state.stage === 'truncating'
   }
-  /** A truncation has failed: `logStartOffset` and `syncedOffset` are those from before it, and only the checkpoints are right. */
+  /**
+   * Whether a truncation has failed. `logStartOffset` and `syncedOffset` then have their old values, and only the checkpoints are correct.
+   */
   get isPartlyTruncated(): boolean {
     return this.#failedTruncation !== null
   }
   get failedTruncation(): number | null {
     return this.#failedTruncation
   }
-  /** `removeOldest` is allowed: also after the disk had no room for new records, because it makes room. */
+  /** Whether `removeOldest` is allowed. It is allowed even after an append failed on a full disk, because it frees space. */
   get canShrink(): boolean {
     const { state, writer, segments } = this.#parts
     if (state.stage !== 'open') return false
@@ -59,15 +60,15 @@ export class LogChanges {
     return state.failure === null || (writer.isFull && areSegmentsSure)
   }
 
-  /** Resolves when no change is under way. */
+  /** Resolves when no change is in progress. */
   async ended(): Promise<void> {
     await this.#truncation?.promise
     await this.#segmentsSettled()
   }
 
   /**
-   * Moves the start of the log to `offset`. The owner must first make the new start durable: see
-   * LogDirectoryCheckpoints. `removeOldest` removes the segments below it.
+   * Advances the log start offset to `offset`. The owner must first make the new offset durable: see LogDirectoryCheckpoints.
+   * `removeOldest` deletes the segments below it.
    */
   advanceLogStartOffset(offset: number): void {
     this.#parts.state.assertUsable()
@@ -82,12 +83,12 @@ export class LogChanges {
   }
 
   /**
-   * Removes the oldest segment if it ends at or below `offset`, and then moves the start of the log behind it. Never
-   * removes the active segment. Resolves to null if there is nothing to remove, or if the log is closed meanwhile.
+   * Deletes the oldest segment if it ends at or below `offset`, and then advances the log start offset past it. Never deletes the active
+   * segment. Resolves to null if there is nothing to delete, or if the log is closed meanwhile.
    *
-   * This needs no free space. The removal is durable before the start moves, and before the next one begins: so a crash leaves
-   * no hole, and the log begins at its first file. Rejects with DiskError if the disk refuses: the log then stays as it is.
-   * Rejects with LogOfflineError if the log has failed.
+   * This needs no free space. The deletion is durable before the start offset advances, and before the next deletion begins. So a crash
+   * leaves no hole, and the log starts at its first file. Rejects with DiskError if the disk operation fails, which leaves the log
+   * unchanged. Rejects with LogOfflineError if the log has failed.
    */
   async removeOldest(offset: number): Promise<RetainedSegment | null> {
     const { state } = this.#parts
@@ -103,8 +104,8 @@ export class LogChanges {
   }
 
   /**
-   * Whether the oldest segment can go. The next one has to be durable, with its name and the snapshot of the producers: nothing
-   * else tells of them then.
+   * Whether the oldest segment can be deleted. The next segment must be durable, including its name and its producer snapshot, which will
+   * then be the only record of the producers.
    */
   async #isOldestNeedless(offset: number): Promise<boolean> {
     const { state, writer, segments } = this.#parts
@@ -172,15 +173,15 @@ export class LogChanges {
   }
 
   /**
-   * Removes all batches that end at or beyond `offset`, durably. Rejects with DiskError if the checkpoints cannot be lowered:
-   * then the log is as it was. Rejects with LogOfflineError if it is cut in part.
+   * Durably removes all batches that end at or after `offset`. Rejects with DiskError if the checkpoints cannot be lowered, which leaves
+   * the log unchanged. Rejects with LogOfflineError if the log was partially truncated.
    */
   async truncateTo(offset: number): Promise<void> {
     const { state } = this.#parts
     assert(offset >= state.logStartOffset, 'A truncated log does not end before its start')
     if (offset >= state.logEndOffset) return
-    // A removal of segments may have moved the start meanwhile. The log continues at `offset` all the same: a follower would
-    // otherwise never get what its leader has between the two.
+    // A segment deletion may have advanced the start offset meanwhile. The log still continues at `offset`, because a follower would
+    // otherwise never fetch the leader's records between the two offsets.
     await this.#truncate(offset, () =>
       offset < state.logStartOffset
         ? restartLog(this.#parts, offset)
@@ -188,17 +189,17 @@ export class LogChanges {
     )
   }
 
-  /** During `truncateFullyAndStartAt`: where the log will start. */
+  /** The new start offset while `truncateFullyAndStartAt` is in progress. */
   get restartOffset(): number | null {
     return this.#restartOffset
   }
 
   /**
-   * Removes all batches, durably; the log continues at `offset`. Rejects as `truncateTo`. After a crash the log may lack the history
-   * that is given here.
+   * Durably removes all batches; the log continues at `offset`. Rejects like `truncateTo`. After a crash the log may lack the given
+   * history.
    */
   async truncateFullyAndStartAt(offset: number, history: LogHistory | null = null): Promise<void> {
-    assert(Number.isSafeInteger(offset) && offset >= 0, 'A log starts at a whole offset, not negative')
+    assert(Number.isSafeInteger(offset) && offset >= 0, 'A log start offset is a non-negative integer')
     this.#parts.state.assertUsable()
     this.#restartOffset = offset
     try {
@@ -208,7 +209,7 @@ export class LogChanges {
     }
   }
 
-  /** Has the checkpoints lowered to `lowest`, and then runs `cut`. */
+  /** Lowers the checkpoints to `lowest`, and then runs `cut`. */
   async #truncate(lowest: number, cut: () => Promise<LogRange>): Promise<void> {
     const { state } = this.#parts
     state.assertUsable()
@@ -237,7 +238,7 @@ export class LogChanges {
       const range = await cut()
       state.truncated(range)
       writer.truncated()
-      // The offset lay inside a batch, which was removed as a whole: the next one is appended below it.
+      // The offset was inside a batch, which was removed entirely, so the next batch is appended below the offset.
       if (range.logEndOffset < lowest && this.isTruncating) await state.observer?.lowerCheckpoints(range.logEndOffset)
     } catch (error) {
       this.#failedTruncation = lowest

@@ -1,4 +1,4 @@
-/** Owns the orderly close of a log: all files durable and as Kafka expects them, and a summary for the next start. */
+/** Closes a log cleanly: makes all files durable in the form that Kafka expects, and produces a summary for the next startup. */
 import type { LeaderEpochs } from './files/leader-epochs.ts'
 import type { LogSegments } from './log-segments.ts'
 import type { LogWriter } from './log-writer.ts'
@@ -29,7 +29,7 @@ export async function finishLog(
     writer.unsynced.namesChanged()
     writer.unsynced.requireLeaderEpochs()
     await writer.whenSynced()
-    // A crash may bring removed snapshots back. They are still correct.
+    // Deleted snapshots may reappear after a crash. They are still correct.
     if (isStored) await producers.snapshots.pruneLast((base) => segments.beginsAt(base))
     marks.writeAtClose()
   } catch (error) {
@@ -37,7 +37,7 @@ export async function finishLog(
   }
 }
 
-/** With this the next start need not read the files of the log. */
+/** Returns a summary with which the next startup need not read the log's files. */
 export function summarizeLog(
   { writer, segments, producers }: ClosingParts,
   log: { readonly logStartOffset: number; readonly logEndOffset: number; readonly leaderEpochs: LeaderEpochs },

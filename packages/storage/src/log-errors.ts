@@ -1,17 +1,17 @@
 /** Owns the errors of a log. Its owner turns them into Kafka's error codes. */
 import { DiskError } from '@ottla/base/disk'
 
-/** A write or sync has failed, now or before. The log refuses appends and reads until it is opened again. */
+/** A write or fsync has failed, now or earlier. The log rejects appends and reads until it is reopened. */
 export class LogOfflineError extends Error {
   override readonly name = 'LogOfflineError'
 }
 
-/** Records that only the object store has cannot be read now. The same read may succeed later. */
+/** Records that exist only in the object store are temporarily unreadable. A retry may succeed. */
 export class RemoteLogError extends Error {
   override readonly name = 'RemoteLogError'
 }
 
-/** Durable bytes are not what the log has written: the disk or another program has changed them. */
+/** Durable bytes differ from what the log wrote: the disk or another process has changed them. */
 export class CorruptLogError extends Error {
   override readonly name = 'CorruptLogError'
 }

@@ -1,6 +1,6 @@
 /**
- * Owns the three ways to open a log: from the summary of its orderly close, without reading a file; as a new log in a
- * new directory; and from its files, by recovery.
+ * The three ways to open a log: from the summary of a clean close, without reading any file; as a new log in a new directory; and from its
+ * files, by recovery.
  */
 import { dirname } from 'node:path'
 import type { Disk, SyncQueue } from '@ottla/base/disk'
@@ -25,17 +25,17 @@ const REWRITE_BYTES_MAX = 1024 * 1024
 export interface OpenedLog {
   readonly logFiles: LogFiles
   readonly segments: Segment[]
-  /** Null if there are none, or if they are only in a snapshot. */
+  /** Null if the log has no producers, or if their state is only in a snapshot. */
   readonly producers: ProducerStates | null
-  /** The snapshot as of the log's end has the producers. It is read when they are needed. */
+  /** Whether the producer state is in the snapshot at the log end offset. It is loaded on demand. */
   readonly areProducersStored: boolean
   readonly leaderEpochs: LeaderEpochs
   readonly snapshots: ProducerSnapshots
   readonly logStartOffset: number
   readonly logEndOffset: number
-  /** Opened by recovery, so the files of an orderly close may be missing. */
+  /** Whether the log was opened by recovery, so that the files of a clean close may be missing. */
   readonly isRecovered: boolean
-  /** Resolves when the name of the first segment is durable. Null if it is. */
+  /** Resolves when the name of the first segment is durable. Null if it already is. */
   readonly named: Promise<void> | null
   /** Whether `partition.metadata` is known to be durable. */
   readonly isOwnerDurable: boolean
@@ -51,7 +51,7 @@ export async function openLog(options: LogOptions): Promise<OpenedLog> {
     : begin(options, logFiles)
 }
 
-/** The log is as it was closed. No file is opened. */
+/** Restores the log to its state at the clean close, without opening any file. */
 function resume(options: LogOptions, logFiles: LogFiles, summary: LogSummary): OpenedLog {
   const { disk, directory, syncs } = options
   const { logStartOffset, logEndOffset } = summary
@@ -75,8 +75,8 @@ function resume(options: LogOptions, logFiles: LogFiles, summary: LogSummary): O
 }
 
 /**
- * Creates an empty log. It may be used before the name of its first segment is durable: thousands of these syncs take seconds.
- * Its other files become durable together with its first record.
+ * Creates an empty log. It may be used before the name of its first segment is durable, because thousands of these fsyncs take seconds. Its
+ * other files become durable together with its first record.
  */
 async function begin(options: LogOptions, logFiles: LogFiles): Promise<OpenedLog> {
   const { disk, directory, logStartOffset, clock, syncs } = options
@@ -84,7 +84,7 @@ async function begin(options: LogOptions, logFiles: LogFiles): Promise<OpenedLog
   const segment = Segment.create(logFiles, { baseOffset: logStartOffset, nowMs: clock.wallMs() })
   segment.unload()
   const named = syncs.syncNamesLater(directory, () => !logFiles.isClosed)
-  // The log handles it, unless the other sync fails as well.
+  // The log handles this rejection, unless the other fsync fails as well.
   named.catch(() => {})
   await syncParent(options)
   return {
@@ -130,7 +130,7 @@ async function recover(
   )
   const unsure = Math.min(failedSyncOffset(names) ?? Infinity, options.rewriteFrom ?? Infinity)
   if (unsure !== Infinity) await rewriteFrom(recovered.segments, { ...options, names, offset: unsure })
-  // Recovery may have truncated the log. The first round of syncing makes this removal durable.
+  // Recovery may have truncated the log. The first sync round makes this removal durable.
   for (const id of incarnationsIn(names)) disk.remove(incarnationPath(directory, id))
   producers.removeExpired(nowMs)
   const known = { producers: producers.count === 0 ? null : producers, areProducersStored: false }
@@ -150,14 +150,14 @@ interface RewriteOptions {
   /** The names of the files in the directory. */
   readonly names: readonly string[]
   readonly syncs: SyncQueue
-  /** All batches below it were durable before the failure. */
+  /** All batches below this offset were durable before the failure. */
   readonly offset: number
   readonly settings: LogSettings
 }
 
 /**
- * Writes and fsyncs the batches of the recovered segments again, unchanged, from `offset` on: files/failed-sync-file.ts says why a failed
- * fsync needs that. Closes the segments on a DiskError.
+ * Rewrites and fsyncs the batches of the recovered segments, unchanged, from `offset` on. files/failed-sync-file.ts explains why this is
+ * needed after a failed fsync. Closes the segments on a DiskError.
  */
 async function rewriteFrom(segments: readonly Segment[], options: RewriteOptions): Promise<void> {
   const { offset, disk, directory, names, syncs } = options

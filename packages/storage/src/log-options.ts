@@ -23,29 +23,27 @@ export interface LogOptions {
   readonly removals: DelayedRemovals
   readonly logger: Logger
   readonly settings: LogSettings
-  /**
-   * The summary of its orderly close, if its files have not changed since. The log is then opened without reading them.
-   */
+  /** The summary of the log's clean close, if its files have not changed since. The log is then opened without reading them. */
   readonly remembered?: LogSummary | null
   /** Called with the number of bytes that recovery has checked. */
   readonly onChecked?: (bytes: number) => void
-  /** If false, recovery scans all batches behind the recovery point. */
+  /** If false, recovery scans all batches after the recovery point. */
   readonly cleanShutdown: boolean
   /** Records below this offset are durable. `LogDirectoryCheckpoints` has the rules for the owner. */
   readonly recoveryPoint: number
   readonly logStartOffset: number
-  /** The log is compacted below this offset, so gaps there are no damage. Default: 0. */
+  /** The log is compacted below this offset, so gaps there do not indicate corruption. Default: 0. */
   readonly compactedOffset?: number
-  /** The base offset of a lost segment. Recovery moves the later segments aside, so that the log is copied from there on again. */
+  /** The base offset of a lost segment. Recovery moves the later segments aside, so that the log is replicated again from there. */
   readonly lostSegment?: number | null
-  /** Another replica has the committed records, so recovery may truncate the log at any damaged batch. Default: false. */
+  /** Whether another replica has the committed records, so that recovery may truncate the log at any corrupt batch. Default: false. */
   readonly isReplicated?: boolean
   /**
-   * Set if a write or sync failed when this process had the log open before: the synced offset at that time. A file in
-   * the directory usually says the same, unless it could not be written; see files/failed-sync-file.ts.
+   * Set if a write or fsync failed while this process previously had the log open: the synced offset at that time. A file in the directory
+   * normally records the same offset, unless it could not be written; see files/failed-sync-file.ts.
    */
   readonly rewriteFrom?: number | null
-  /** Of the log directory. Without it, the log syncs its own files. */
+  /** The log directory's journal. Without one, the log fsyncs its own files. */
   readonly journal?: Journal | null
   /** Default: `DEFAULT_MARK_RULE`. */
   readonly marks?: MarkRule

@@ -1,6 +1,6 @@
 /**
- * Owns which segments one log has, their order, and which one is active. It changes the list together with the files: it begins,
- * cuts, removes and replaces segments. log-changes.ts decides when, and segment-reads.ts reads from them. Only a removal takes longer
+ * Owns the ordered list of a log's segments, the last of which is active. It changes the list together with the files when it rolls,
+ * truncates, deletes and replaces segments. log-changes.ts decides when, and segment-reads.ts reads from them. Only deletion takes longer
  * in a log with more segments.
  */
 import { assert, firstIndex } from '@ottla/base'
@@ -22,10 +22,10 @@ export interface LogSegmentsOptions {
   readonly settings: LogSettings
 }
 
-/** The segments for a compaction, and the state of the log that shows later whether they have changed. */
+/** The segments to compact, and the log state needed to detect later whether they have changed. */
 export interface CompactionSources {
   readonly sources: readonly SourceSegment[]
-  /** Where the last source ends. */
+  /** The end offset of the last source. */
   readonly endOffset: number
   readonly truncations: number
 }
@@ -68,11 +68,11 @@ export class LogSegments {
   get summaries(): SegmentSummary[] {
     return this.#segments.map((segment) => segment.summary)
   }
-  /** How many truncations and replacements there were. A read that overlaps with one of them is repeated. */
+  /** The number of truncations and replacements so far. A read that overlaps with one is retried. */
   get changes(): number {
     return this.#changes
   }
-  /** How often the log was truncated. */
+  /** The number of truncations so far. */
   get truncations(): number {
     return this.#truncations
   }
@@ -81,7 +81,7 @@ export class LogSegments {
     this.#settings = settings
   }
 
-  /** The last segment that begins at or before the offset; the first one if all begin behind it. */
+  /** The last segment that begins at or before the offset, or the first segment if all begin after it. */
   holding(offset: number): Segment {
     return this.#segments[this.#indexOf(offset)]!
   }
@@ -113,12 +113,12 @@ export class LogSegments {
     }
   }
 
-  /** Seals the active segment and begins the next. The next round of syncing makes both durable. */
+  /** Seals the active segment and creates the next. The next sync round makes both durable. */
   roll(baseOffset: number, nowMs: number): void {
     const { logFiles, writer } = this.#options
     const sealed = this.active
-    assert(sealed.writtenBytes === sealed.bytes, 'A sealed segment is written')
-    assert(baseOffset > sealed.baseOffset, 'Segments begin at growing offsets')
+    assert(sealed.writtenBytes === sealed.bytes, 'A sealed segment is fully written')
+    assert(baseOffset > sealed.baseOffset, 'Segment base offsets increase')
     if (sealed.bytes === 0) this.#retire(this.#segments.length - 1)
     else for (const file of sealed.seal()) writer.syncWithNextRound(file, () => file.close())
     this.#begin(Segment.create(logFiles, { baseOffset, nowMs }))
@@ -127,7 +127,7 @@ export class LogSegments {
     writer.unsynced.requireLeaderEpochs()
   }
 
-  /** A marker that was just appended aborts this transaction. Its entry becomes durable with the marker. Throws DiskError. */
+  /** Indexes a transaction whose abort marker was just appended. The entry becomes durable with the marker. Throws DiskError. */
   noteAborted(aborted: AbortedTransaction): void {
     const file = this.transactions.add(this.active, aborted)
     this.#options.writer.syncWithNextRound(file, () => file.close())
@@ -152,7 +152,7 @@ export class LogSegments {
     })
   }
 
-  /** Removes all segments, durably, and begins a new one at `offset`. Until then readers find nothing. */
+  /** Durably deletes all segments, and creates a new one at `offset`. Readers find nothing in between. */
   async replaceAll(offset: number, nowMs: number): Promise<void> {
     const { logFiles } = this.#options
     this.#cut()
@@ -168,7 +168,7 @@ export class LogSegments {
     this.#sealedBytes = 0
   }
 
-  /** What was read before says nothing about the files. */
+  /** Invalidates earlier reads, which no longer reflect the files. */
   #cut(): void {
     this.#changes++
     this.transactions.forget()
@@ -196,7 +196,7 @@ export class LogSegments {
     return { sources, endOffset: ends[count - 1] ?? this.#segments[0]!.baseOffset, truncations: this.#truncations }
   }
 
-  /** Whether the log was truncated since: the sources may be gone, or have other batches. */
+  /** Whether the log has been truncated since, so that the sources may be gone or contain different batches. */
   isCutSince({ truncations }: CompactionSources): boolean {
     return truncations !== this.#truncations
   }
@@ -220,7 +220,7 @@ export class LogSegments {
     assert(this.#segments[first] === old[0], 'Only the end of the log changes meanwhile')
     for (const _ of old) this.#retire(first)
     const segment = Segment.swapped(logFiles, cleaned.baseOffset)
-    assert(segment.bytes === cleaned.bytes, 'The cleaned segment is whole')
+    assert(segment.bytes === cleaned.bytes, 'The cleaned segment is complete')
     segment.createdMs = old.at(-1)!.createdMs
     this.#segments.splice(first, 0, segment)
     this.#sealedBytes += segment.bytes
@@ -248,12 +248,12 @@ export class LogSegments {
     return !this.#retired.areSomeOverdue
   }
 
-  /** Closes each file when its last reader is done. The writer is closed already. */
+  /** Closes each file when its last reader is done. The writer must already be closed. */
   close(): void {
     for (const segment of this.#segments) segment.close()
   }
 
-  /** The owner removes the whole directory, so no file is removed by its name. */
+  /** For a log whose owner removes the whole directory. No file is removed individually. */
   abandon(): void {
     this.#retired.abandon()
     this.close()
@@ -273,7 +273,7 @@ export class LogSegments {
     return Math.max(0, next - 1)
   }
 
-  /** The segment becomes the active one. */
+  /** Makes the segment the active one. */
   #begin(segment: Segment): void {
     const last = this.#segments.at(-1)
     if (last !== undefined) {
@@ -305,15 +305,14 @@ function sealedBytesOf(segments: readonly Segment[]): number {
 }
 
 /**
- * Owns the segments that have left a log until their files can be removed: after `file.delete.delay.ms`, or when the
- * last reader is done if that is later. The files have their `.deleted` names already, so a start after a crash removes
- * them.
+ * Owns the segments that have left a log until their files can be removed: after `file.delete.delay.ms`, or when the last reader is done if
+ * that is later. The files already have their `.deleted` names, so recovery removes them after a crash.
  */
 class RetiredSegments {
   readonly #removals: DelayedRemovals
-  /** Their delay has not begun. */
+  /** Segments whose deletion delay has not started. */
   #retired: Segment[] = []
-  /** Their delay is over, but a reader still uses them. */
+  /** Segments whose delay has elapsed, but that a reader still uses. */
   #overdue: Segment[] = []
   #isAbandoned = false
 
@@ -343,12 +342,12 @@ class RetiredSegments {
     if (this.#overdue.length > 0) this.#removals.remove(this.#takeRemovable())
   }
 
-  /** Whether a reader keeps a segment beyond its delay. */
+  /** Whether a reader is holding a segment past its delay. */
   get areSomeOverdue(): boolean {
     return this.#overdue.length > 0
   }
 
-  /** The owner removes the whole directory. Its name may then belong to another log, so no file is removed by name. */
+  /** For a log whose owner removes the whole directory. Its name may then belong to another log, so no file is removed by name. */
   abandon(): void {
     this.#isAbandoned = true
     this.#overdue = []

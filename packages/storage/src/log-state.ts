@@ -1,25 +1,25 @@
 /**
- * Owns where one log starts and ends, and what may be done with the log now. log.ts appends at the end, and log-changes.ts moves the
- * start and cuts the end.
+ * Owns a log's start and end offsets, and its lifecycle stage. log.ts appends at the end, and log-changes.ts advances the start and
+ * truncates the end.
  *
  *     open ⇄ truncating
- *     open → closing → closed      an orderly close
+ *     open → closing → closed      a clean close
  *     any stage → closed           the owner removes the directory
  *
- * A failure belongs to no stage: a log that has failed can still be closed.
+ * Failure is independent of the stage: a log that has failed can still be closed.
  */
 import { assert } from '@ottla/base'
 import type { LogOfflineError } from './log-errors.ts'
 
-/** The log calls its owner back, also while the owner itself is calling the log. */
+/** Callbacks from the log to its owner. They may be invoked while the owner is itself calling the log. */
 export interface LogObserver {
   /** All batches below `offset` are durable. */
   synced(offset: number): void
   /** The log is offline until it is opened again. Called once. */
   failed(error: LogOfflineError): void
   /**
-   * The log is about to be truncated. Resolves when no checkpoint says more of it than `offset`, durably: see
-   * LogDirectoryCheckpoints. Rejects with DiskError.
+   * Called before the log is truncated. Resolves when all of its checkpoints are durably at or below `offset`: see LogDirectoryCheckpoints.
+   * Rejects with DiskError.
    */
   lowerCheckpoints(offset: number): Promise<void>
 }
@@ -44,7 +44,7 @@ export class LogState {
   observer: LogObserver | null = null
   /** Why the log cannot be used until it is opened again. Only log-writer.ts sets it. */
   failure: LogOfflineError | null = null
-  /** Whether the log has changed since its last orderly close. */
+  /** Whether the log has changed since its last clean close. */
   isTouched: boolean
   /** See `LogSettings.isTiered`. */
   isTiered = false
@@ -69,13 +69,13 @@ export class LogState {
   get stage(): Stage {
     return this.#stage
   }
-  /** The log has not failed, is not closed, and is not being truncated. */
+  /** Whether the log is open, has not failed, and is not being truncated. */
   get isUsable(): boolean {
     return this.failure === null && (this.#stage === 'open' || this.#stage === 'closing')
   }
 
   enter(stage: Stage): void {
-    assert(NEXT_STAGES[this.#stage].includes(stage), `A log that is ${this.#stage} does not become ${stage}`)
+    assert(NEXT_STAGES[this.#stage].includes(stage), `A log that is ${this.#stage} cannot become ${stage}`)
     this.#stage = stage
   }
 
@@ -90,22 +90,22 @@ export class LogState {
     assert(this.isUsable, 'A log is neither truncated nor closed while it is used')
   }
 
-  /** A batch is appended, and the next one has the offset `logEndOffset`. */
+  /** Records an append. The next batch will have the offset `logEndOffset`. */
   extendTo(logEndOffset: number): void {
-    assert(logEndOffset > this.#logEndOffset, 'A batch ends behind all batches before it')
+    assert(logEndOffset > this.#logEndOffset, 'A batch ends after all earlier batches')
     this.isTouched = true
     this.#logEndOffset = logEndOffset
   }
 
-  /** The records below `logStartOffset` are deleted. */
+  /** Records that everything below `logStartOffset` is deleted. */
   startAt(logStartOffset: number): void {
-    assert(logStartOffset >= this.#logStartOffset, 'The start of a log never goes back')
-    assert(logStartOffset <= this.#logEndOffset, 'A log does not start behind its end')
+    assert(logStartOffset >= this.#logStartOffset, 'The log start offset never decreases')
+    assert(logStartOffset <= this.#logEndOffset, 'The log start offset does not exceed the log end offset')
     this.isTouched = true
     this.#logStartOffset = logStartOffset
   }
 
-  /** The log was truncated. */
+  /** Records a truncation. */
   truncated({ logStartOffset, logEndOffset }: LogRange): void {
     assert(this.#stage !== 'open', 'Nothing is appended to a log that is being truncated')
     this.#logStartOffset = logStartOffset
@@ -116,7 +116,7 @@ export class LogState {
   verify(): void {
     assert(
       this.#logStartOffset >= 0 && this.#logStartOffset <= this.#logEndOffset,
-      'A log does not start behind its end',
+      'The log start offset does not exceed the log end offset',
     )
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Owns truncating the segments of a log, and the state that is derived from their batches. Log waits for all syncs
- * before. The caller appends nothing until the truncation has ended. Reads that overlap with it are repeated.
+ * Truncates the segments of a log, and the state derived from their batches. Log first waits for all fsyncs. The caller must not append
+ * until the truncation has ended. Reads that overlap with it are retried.
  */
 import type { Clock } from '@ottla/base/time'
 import type { EpochStart, LeaderEpochs } from './files/leader-epochs.ts'
@@ -24,7 +24,7 @@ export async function cutLog(parts: TruncatedParts, offset: number, logStartOffs
   const { logFiles, segments, producers, leaderEpochs, clock } = parts
   await forgetMark(logFiles)
   const logEndOffset = await segments.truncateTo(offset)
-  // The cut removed the batch that holds the log's start. Recovery would also begin a new log there.
+  // The truncation removed the batch that contains the log start offset. Recovery would also start a new log there.
   if (logEndOffset < logStartOffset) return restartLog(parts, logStartOffset)
   leaderEpochs.truncateFromEnd(logEndOffset)
   await leaderEpochs.save()
@@ -38,15 +38,15 @@ export async function cutLog(parts: TruncatedParts, offset: number, logStartOffs
   return { logStartOffset, logEndOffset }
 }
 
-/** A crash may undo any removal of a name alone: recovery must not believe a mark of a segment behind a hole. */
+/** A crash may undo any individual unlink, and recovery must not trust a recovery checkpoint in a segment after a hole. */
 async function forgetMark(logFiles: LogFiles): Promise<void> {
   if (removeMark(logFiles)) await logFiles.syncNames()
 }
 
-/** What a log knows of the records below its start, which an object store has. */
+/** What a log knows about the records below its start offset, which are in the object store. */
 export interface LogHistory {
   readonly epochs: readonly EpochStart[]
-  /** A snapshot of the producers as of the log's start; null if they are not known. */
+  /** The producer snapshot as of the log start offset, or null if unknown. */
   readonly producers: Buffer | null
 }
 
@@ -62,7 +62,7 @@ export async function restartLog(
   await leaderEpochs.save()
   await segments.replaceAll(offset, clock.wallMs())
   if (history !== null) {
-    // Last: old segments with these epochs would be recovered wrongly.
+    // Assign the epochs last, because old segments would be recovered incorrectly with them.
     for (const { epoch, startOffset } of history.epochs) leaderEpochs.assign(epoch, startOffset)
     const file = history.producers && producers.begin(history.producers, offset)
     if (file !== null) await logFiles.syncs.sync(file).finally(() => file.close())

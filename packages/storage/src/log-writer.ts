@@ -1,15 +1,15 @@
 /**
- * Owns writing the batches of a log from the tail's memory to the file at the end of each turn, when a round of syncing
- * begins, and the promises that wait for a write or a sync.
+ * Writes a log's batches from the in-memory tail to the file at the end of each event loop turn, decides when a sync round starts, and owns
+ * the promises that wait for a write or an fsync.
  *
- * Order of durability: a round of syncing makes the names in the directory, the leader epochs, sealed segments with
- * their indexes and the active segment durable (unsynced-files.ts). Only then `syncedOffset` moves. At most one round
- * runs at a time. Callers that want a sync meanwhile share the next round. A round with only a few new batches makes
- * them durable in the journal of the log directory instead (journaled-rounds.ts). `settledOffset` says how far the log's
- * own files are durable. The journal's checkpoint moves it by `flush`, beside the rounds.
+ * Order of durability: a sync round makes durable the names in the directory, the leader epochs, the sealed segments with their indexes,
+ * and the active segment (unsynced-files.ts). Only then does `syncedOffset` advance. At most one round runs at a time, and callers that
+ * request a sync meanwhile share the next round. A round with only a few new batches makes them durable in the log directory's journal
+ * instead (journaled-rounds.ts). `settledOffset` is how far the log's own files are durable. The journal's checkpoint advances it through
+ * `flush`, concurrently with the rounds.
  *
- * After a failed write or sync the content of the file is unknown, because the kernel may have dropped the pages. So
- * the writer does not try again. All promises reject, and the log is offline until recovery opens it again.
+ * After a failed write or fsync the content of the file is unknown, because the kernel may have dropped the pages. So the writer does not
+ * retry. All promises reject, and the log is offline until recovery reopens it.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
@@ -26,7 +26,7 @@ import type { LogSettings } from './settings.ts'
 import type { TailChunk } from './tail/tail-budget.ts'
 import { UnsyncedFiles } from './unsynced-files.ts'
 
-/** If one turn appends more than this, the writer does not wait for its end. */
+/** If one turn appends more than this, the writer writes without waiting for the end of the turn. */
 export const UNWRITTEN_BYTES_MAX = 8 * 1024 * 1024
 /** The longest delay of a timer. A longer `flush.ms` means never. */
 const FLUSH_MS_MAX = 0x7fff_ffff
@@ -41,10 +41,7 @@ export interface LogWriterOptions {
   readonly settings: LogSettings
 }
 
-/**
- * Called before each round of syncing, when all batches are written. The returned function runs after a successful
- * round.
- */
+/** Called before each sync round, when all batches are written. The returned function runs after a successful round. */
 interface Marking {
   begin(): (() => void) | null
 }
@@ -57,22 +54,22 @@ interface PendingRange {
   to: number
 }
 
-/** A round of syncing that has begun. */
+/** A sync round in progress. */
 interface Round {
-  /** Null if no caller waits for it. */
+  /** Null if no caller is waiting for the round. */
   readonly waiting: Deferred<void> | null
   readonly mark: (() => void) | null
   /** How far the round makes the log durable. */
   offset: number
   end: RoundEnd | null
-  /** It syncs the log's own files. */
+  /** Whether the round fsyncs the log's own files. */
   isOwn: boolean
 }
 
 const DONE = Promise.resolve()
 
 export class LogWriter implements JournaledLog {
-  /** Takes note of changes that the next round has to make durable. */
+  /** Records changes that the next round has to make durable. */
   readonly unsynced: Pick<UnsyncedFiles, 'ownerChanged' | 'namesChanged' | 'requireLeaderEpochs'>
   readonly #options: LogWriterOptions
   readonly #state: LogState
@@ -83,11 +80,11 @@ export class LogWriter implements JournaledLog {
   #writtenOffset: number
   #syncedOffset: number
   #settledOffset: number
-  /** The next round syncs the log's own files. */
+  /** Whether the next round must fsync the log's own files. */
   #isSettlingDue = false
   #written: Deferred<void> | null = null
   #isRoundDue = false
-  /** Null if no caller waits for the next round: a leader learns of each sync as the log's observer. */
+  /** Null if no caller is waiting for the next round. A leader does not wait, because it is notified of each sync as the log's observer. */
   #nextRound: Deferred<void> | null = null
   readonly #unsynced: UnsyncedFiles
   #round: Round | null = null
@@ -96,9 +93,9 @@ export class LogWriter implements JournaledLog {
   #flushTimer: Timer | null = null
   /** The fsync of `flush` that is in progress. */
   #flushing: Promise<void> | null = null
-  /** The owner removes the log's directory, so no batch has to become durable. */
+  /** Whether the owner is removing the log's directory, so that no batch has to become durable. */
   isAbandoned = false
-  /** Marks in the files how far they are written. */
+  /** Writes recovery checkpoints. */
   marking: Marking | null = null
   /** Null if there is no journal. */
   journaling: JournaledRounds | null = null
@@ -114,7 +111,7 @@ export class LogWriter implements JournaledLog {
     this.#settledOffset = options.state.logEndOffset
   }
 
-  /** The disk had no room. */
+  /** Whether the log failed because the disk was full. */
   get isFull(): boolean {
     return isDiskFull(this.#state.failure?.cause)
   }
@@ -124,7 +121,7 @@ export class LogWriter implements JournaledLog {
   get syncedOffset(): number {
     return this.#syncedOffset
   }
-  /** As `Log.settledOffset`. */
+  /** See `Log.settledOffset`. */
   get settledOffset(): number {
     return this.#settledOffset
   }
@@ -139,7 +136,7 @@ export class LogWriter implements JournaledLog {
   configure(settings: LogSettings): void {
     const cachesNoMore = this.#settings.writeCaching && !settings.writeCaching
     this.#settings = settings
-    // Records that were acknowledged before a sync must become durable too, as the later ones.
+    // Records that were acknowledged without an fsync must now become durable, like all later ones.
     if (cachesNoMore && this.#syncedOffset < this.#state.logEndOffset) this.startSync()
   }
 
@@ -158,7 +155,7 @@ export class LogWriter implements JournaledLog {
     if (this.#pendingBytes > UNWRITTEN_BYTES_MAX) this.writeNow()
   }
 
-  /** As `Log.whenWritten`. */
+  /** See `Log.whenWritten`. */
   whenWritten(): Promise<void> {
     if (this.#state.failure !== null) return quietRejection(this.#state.failure)
     if (this.#written !== null) return this.#written.promise
@@ -167,30 +164,30 @@ export class LogWriter implements JournaledLog {
     return this.#written.promise
   }
 
-  /** A new promise for each call, because callers remember whether they already wait for a promise. */
+  /** Returns a new promise for each call, because callers track the promises that they are already waiting for. */
   #writtenAtOnce(): Promise<void> {
     return this.#isFlushDue ? this.whenSynced() : Promise.resolve()
   }
 
-  /** As `Log.whenSynced`. */
+  /** See `Log.whenSynced`. */
   whenSynced(): Promise<void> {
     if (this.#state.failure !== null) return quietRejection(this.#state.failure)
     this.startSync()
     return this.#isRoundDue ? this.#whenNextRoundEnds() : DONE
   }
 
-  /** As `Log.startSync`. */
+  /** See `Log.startSync`. */
   startSync(): void {
     if (this.#state.failure === null && !this.#isRoundDue && !this.#isSynced) this.#askForRound()
   }
 
   get #isSynced(): boolean {
     if (this.#syncedOffset < this.#state.logEndOffset || this.#round !== null) return false
-    // The journal has the batches that the segments have not synced.
+    // The batches that are not yet fsynced in the segments are durable in the journal.
     return this.#unsynced.isEmpty || this.#unsynced.areOnlySegments
   }
 
-  /** As `whenSynced`, but all is durable in the log's own files. */
+  /** Like `whenSynced`, but everything is then durable in the log's own files. */
   whenSettled(): Promise<void> {
     if (this.#state.failure !== null) return quietRejection(this.#state.failure)
     if (this.#isSynced && this.#unsynced.isEmpty && !this.#isRoundDue) return DONE
@@ -210,7 +207,7 @@ export class LogWriter implements JournaledLog {
   }
 
   /**
-   * Called before the log is truncated or compacted: no journal replay brings back the batches that it has now. Rejects with
+   * Called before the log is truncated or compacted, so that no journal replay can restore its current batches. Rejects with
    * LogOfflineError.
    */
   async leaveJournal(): Promise<void> {
@@ -228,12 +225,12 @@ export class LogWriter implements JournaledLog {
     await this.whenSynced()
   }
 
-  /** The next round also syncs `file`, and then calls `synced`, also after a failure. */
+  /** The next round also fsyncs `file`, and then calls `synced`, even after a failure. */
   syncWithNextRound(file: DiskFile, synced: () => void): void {
     this.#unsynced.add({ file, synced })
   }
 
-  /** Writes all batches that wait for the end of the turn. Does not throw: an error is in `failure`. */
+  /** Writes all batches that are waiting for the end of the turn. Does not throw: an error is stored in `failure`. */
   writeNow(): void {
     if (this.#state.failure !== null || this.#pending.length === 0) return
     try {
@@ -246,7 +243,7 @@ export class LogWriter implements JournaledLog {
     this.#pendingBytes = 0
     this.#writtenOffset = this.#state.logEndOffset
     this.#flushIfDue()
-    // The leader role waits for it (`whenWritten`): it answers `acks=1`, and wakes the followers.
+    // The leader waits for this (`whenWritten`) to respond to `acks=1` requests and to wake the followers.
     this.#written?.resolve()
     this.#written = null
   }
@@ -267,16 +264,16 @@ export class LogWriter implements JournaledLog {
     this.#state.observer?.failed(failure)
   }
 
-  /** The log was truncated, and all its batches are durable. */
+  /** Called after a truncation, when all remaining batches are durable. */
   truncated(): void {
-    assert(this.#pending.length === 0 && this.#round === null, 'Nothing is on its way to the disk')
+    assert(this.#pending.length === 0 && this.#round === null, 'No write or fsync is in flight')
     this.#writtenOffset = this.#state.logEndOffset
     this.#syncedOffset = this.#state.logEndOffset
     this.#settledOffset = this.#state.logEndOffset
     this.journaling?.truncated()
   }
 
-  /** Resolves when no round of syncing runs any more, also after a failure. */
+  /** Resolves when no sync round is running, even after a failure. */
   async idle(): Promise<void> {
     while (this.#round !== null || this.#flushing !== null) await (this.#flushing ?? this.#whenRoundOver())
     this.#cancelFlushTimer()
@@ -288,8 +285,8 @@ export class LogWriter implements JournaledLog {
   }
 
   /**
-   * Fsyncs the segment with the batches that only the journal has durably. Rounds of the journal continue meanwhile. Other fsyncs of the
-   * log do not, because the kernel reports a lost write to only one of them.
+   * Fsyncs the segment whose batches are durable only in the journal. Journal rounds continue meanwhile. Other fsyncs of the log wait,
+   * because the kernel reports a lost write to only one of them.
    */
   async flush(): Promise<void> {
     const offset = this.#syncedOffset
@@ -311,7 +308,7 @@ export class LogWriter implements JournaledLog {
     }
   }
 
-  /** Ends writes and syncs, and rejects the promises that wait. Resolves when the writer uses no file any more. */
+  /** Stops writes and fsyncs, and rejects pending promises. Resolves when the writer no longer uses any file. */
   async close(): Promise<void> {
     this.#state.failure ??= new LogOfflineError(`Cannot use "${this.#options.directory}": the log is closed`)
     this.#written?.reject(this.#state.failure)
@@ -324,7 +321,7 @@ export class LogWriter implements JournaledLog {
   }
 
   verify(): void {
-    assert(this.#settledOffset <= this.#syncedOffset, 'What is durable in the files is durable')
+    assert(this.#settledOffset <= this.#syncedOffset, 'The flushed offset does not exceed the synced offset')
     assert(this.#syncedOffset <= this.#writtenOffset, 'Only what is written is synced')
     assert(this.#writtenOffset <= this.#state.logEndOffset, 'Only what is appended is written')
     const pendingBytes = this.#pending.reduce((sum, { from, to }) => sum + to - from, 0)
@@ -349,12 +346,12 @@ export class LogWriter implements JournaledLog {
     if (!segment.unsynced) this.#unsynced.addSegment(segment)
   }
 
-  /** By `flush.messages`. */
+  /** Whether `flush.messages` requires a flush. */
   get #isFlushDue(): boolean {
     return this.#writtenOffset - this.#syncedOffset >= this.#settings.flushMessages
   }
 
-  /** `flush.messages` and `flush.ms`. */
+  /** Applies `flush.messages` and `flush.ms`. */
   #flushIfDue(): void {
     if (this.#isFlushDue) {
       this.#writtenWaitForSync()
@@ -384,7 +381,7 @@ export class LogWriter implements JournaledLog {
     if (!this.#mayBeginRound()) return null
     const round = this.#beginRound()
     try {
-      // The log may have changed while it waited for the group, and a recovery mark may have added files.
+      // The log may have changed while it waited for the group, and a recovery checkpoint may have added files.
       if (group === null) this.journaling!.journal.fallbacks.error.add()
       else if (this.#fitsJournal()) return this.journaling!.addTo(group)
     } catch (error) {
@@ -401,7 +398,7 @@ export class LogWriter implements JournaledLog {
     void this.#syncFiles(round)
   }
 
-  /** A round may begin within a turn: what was appended since the last write is written first. */
+  /** A round may start in the middle of a turn, so anything appended since the last write is written first. */
   #mayBeginRound(): boolean {
     if (this.#round !== null || !this.#isRoundDue) return false
     this.writeNow()
@@ -463,7 +460,7 @@ export class LogWriter implements JournaledLog {
       return
     }
     if (this.journaling !== null) this.journaling.lastRound = end
-    assert(offset >= this.#syncedOffset, 'The synced offset never goes back')
+    assert(offset >= this.#syncedOffset, 'The synced offset never decreases')
     this.#syncedOffset = offset
     if (offset === this.#writtenOffset) this.#cancelFlushTimer()
     waiting?.resolve()
@@ -477,7 +474,7 @@ export class LogWriter implements JournaledLog {
   }
 }
 
-/** Its rejection may stay unhandled: the observer learns of every failure. */
+/** Returns a rejected promise that may be left unhandled, because the observer is notified of every failure. */
 function quietRejection(error: LogOfflineError): Promise<void> {
   const result = quietDeferred()
   result.reject(error)

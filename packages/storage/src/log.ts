@@ -1,14 +1,13 @@
 /**
- * Owns the log of one partition replica: appends to it, and joins its parts. These are tail/ (the newest batches in memory),
- * log-writer.ts (writes and syncs), log-segments.ts (the files), producers/ and leader epochs (the state that follows from the
- * batches), log-changes.ts (truncation, removal and replacement of segments), log-opening.ts and log-closing.ts. It knows no topics,
- * no clients and no replicas.
+ * The log of one partition replica. Appends to it, and ties its components together: tail/ (the newest batches in memory), log-writer.ts
+ * (writes and fsyncs), log-segments.ts (the files), producers/ and leader epochs (the state derived from the batches), log-changes.ts
+ * (truncation, deletion and replacement of segments), log-opening.ts and log-closing.ts. It knows nothing of topics, clients or other
+ * replicas.
  *
- * Offsets, always in this order: settledOffset ≤ syncedOffset ≤ writtenOffset ≤ logEndOffset, and logStartOffset ≤ logEndOffset.
+ * Invariants: settledOffset ≤ syncedOffset ≤ writtenOffset ≤ logEndOffset, and logStartOffset ≤ logEndOffset.
  *
- * An append is synchronous and copies the batch into memory. All batches of one turn of the event loop are written to
- * the file together, at the end of the turn. `whenWritten` and `whenSynced` wait for the file and for the disk. The
- * caller must not append during a truncation.
+ * An append is synchronous and copies the batch into memory. All batches of one event loop turn are written to the file together, at the
+ * end of the turn. `whenWritten` waits for the write, and `whenSynced` for the fsync. The caller must not append during a truncation.
  */
 import { assert } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
@@ -54,7 +53,7 @@ import type { LogSettings } from './settings.ts'
 import { Tail } from './tail/tail.ts'
 import type { TailChunk } from './tail/tail-budget.ts'
 
-/** A segment is ended early only while the disk has more free space than this. */
+/** A segment is rolled early only while the disk has more free space than this. */
 const ROLL_BYTES_MIN = 4 * 1024 * 1024
 
 export class Log {
@@ -72,11 +71,11 @@ export class Log {
   readonly #producers: LogProducers
   readonly #tail: Tail
   #settings: LogSettings
-  /** The name of the first segment may not be durable yet. */
+  /** Whether the name of the first segment may not be durable yet. */
   #isUnnamed: boolean
   #lastMarkerOffset = -1
   #summary: LogSummary | null = null
-  /** The orderly close, once it has begun. */
+  /** The clean close, once it has started. */
   #closing: Promise<void> | null = null
 
   private constructor(options: LogOptions, parts: OpenedLog) {
@@ -117,7 +116,7 @@ export class Log {
       },
       (error) => writer.fail('create', error),
     )
-    // A crash of the machine could still undo renames that the process made before it was killed.
+    // A machine crash could still undo renames that the process made before it was killed.
     if (parts.isRecovered) writer.unsynced.namesChanged()
     if (!parts.isOwnerDurable || this.bytes === 0) writer.unsynced.ownerChanged()
   }
@@ -127,7 +126,7 @@ export class Log {
     return new Log(options, await openLog(options))
   }
 
-  /** From now on the log reports to its owner. If it has failed since it was opened, it reports that at once. */
+  /** Registers the owner's callbacks. If the log has failed since it was opened, it reports that immediately. */
   observe(observer: LogObserver): void {
     this.#state.observer = observer
     if (this.#state.failure !== null) observer.failed(this.#state.failure)
@@ -144,14 +143,14 @@ export class Log {
       throw this.#state.failure
     }
   }
-  /** As `ProducerStates.check`. A batch without a producer id does not load the state. Throws as `producers`. */
+  /** See `ProducerStates.check`. A batch without a producer id does not load the state. Throws like `producers`. */
   checkSequence(buffer: Buffer, at: number, nowMs: number): SequenceCheck {
     return batchProducerId(buffer, at) < 0 || batchBaseSequence(buffer, at) < 0
       ? APPEND
       : this.producers.check(buffer, at, nowMs)
   }
 
-  /** For the next start. Null before the log is closed, and after a close that failed. */
+  /** The summary for the next startup. Null before the log is closed, and after a failed close. */
   get summary(): LogSummary | null {
     return this.#summary
   }
@@ -167,8 +166,8 @@ export class Log {
     return this.#writer.writtenOffset
   }
   /**
-   * Whether written batches count without an fsync: with `write.caching`, unless a transaction marker waits for one. A lost marker would
-   * block `read_committed` consumers indefinitely.
+   * Whether written batches can be acknowledged without an fsync: with `write.caching`, unless a transaction marker is waiting for one. A
+   * lost marker would block `read_committed` consumers indefinitely.
    */
   get isCaching(): boolean {
     return this.#settings.writeCaching && this.#lastMarkerOffset < this.syncedOffset
@@ -177,11 +176,11 @@ export class Log {
   get syncedOffset(): number {
     return this.#writer.syncedOffset
   }
-  /** All batches below this offset are durable in the log's own files. The journal may have some more. */
+  /** All batches below this offset are durable in the log's own files. Later ones may be durable in the journal. */
   get settledOffset(): number {
     return this.#writer.settledOffset
   }
-  /** A write or sync has failed. The log cannot be used until it is opened again. */
+  /** Whether a write or fsync has failed. The log cannot be used until it is reopened. */
   get isOffline(): boolean {
     return this.#state.failure !== null
   }
@@ -194,11 +193,11 @@ export class Log {
   get segmentCount(): number {
     return this.#segments.count
   }
-  /** The log has not failed, is not closed, and is not being truncated. */
+  /** Whether the log is open, has not failed, and is not being truncated. */
   get isUsable(): boolean {
     return this.#state.isUsable
   }
-  /** How often the log was truncated: its offsets may have other records since. */
+  /** The number of truncations so far. After a truncation, the same offsets may hold different records. */
   get truncations(): number {
     return this.#segments.truncations
   }
@@ -210,14 +209,14 @@ export class Log {
     return this.#settings
   }
   /**
-   * `partition.metadata` may be new. It becomes durable with the next record, or now if the log has any: after a power failure, these
-   * would otherwise pass for records of another topic of the same name. Rejects with LogOfflineError.
+   * Call when `partition.metadata` may be new. It becomes durable with the next record, or now if the log has records: after a power
+   * failure, they could otherwise be attributed to another topic of the same name. Rejects with LogOfflineError.
    */
   async settleOwner(): Promise<void> {
     this.#writer.unsynced.ownerChanged()
     if (this.bytes > 0) await this.#writer.whenSynced()
   }
-  /** For an owner that finds out that writes get lost, for example because the directory was deleted. */
+  /** For an owner that detects that writes are being lost, for example because the directory was deleted. */
   takeOffline(cause: Error): void {
     this.#writer.fail('use', cause)
   }
@@ -243,26 +242,26 @@ export class Log {
     return baseOffset
   }
 
-  /** As `append`, but the batch keeps the offset and epoch that the leader gave it. */
+  /** Like `append`, but the batch keeps the offset and epoch that the leader assigned. */
   appendAsFollower(source: Buffer, at: number): void {
     const baseOffset = batchBaseOffset(source, at)
-    assert(baseOffset >= this.logEndOffset, 'A replicated batch lies behind all that the log has')
+    assert(baseOffset >= this.logEndOffset, 'A replicated batch begins at or after the log end offset')
     const place = { baseOffset, nowMs: this.#clock.wallMs() }
     this.#publish(this.#put(source, at, place), place)
   }
 
-  /** Copies the batch behind the used bytes of a chunk. Begins a new segment first if the active one is full. */
+  /** Copies the batch after the used bytes of a chunk. Rolls the active segment first if it is full. */
   #put(source: Buffer, at: number, place: { baseOffset: number; nowMs: number }): TailChunk {
     this.#state.assertUsable()
     const bytes = batchSize(source, at)
-    assert(at + bytes <= source.length, 'The batch is whole')
+    assert(at + bytes <= source.length, 'The batch is complete')
     const batch: IndexedBatch = {
       bytes,
       lastOffset: place.baseOffset + batchLastOffsetDelta(source, at),
       maxTimestamp: batchMaxTimestamp(source, at),
     }
     const { active } = this.#segments
-    // Where the indexes cannot hold the batch, the next segment cannot wait.
+    // If the indexes cannot hold the batch, the roll cannot be deferred.
     if (this.#isFullFor(batch, place.nowMs) && (this.#mayEndSegment() || !canHold(active, batch))) {
       this.#rollAt(Math.max(this.logEndOffset, batch.lastOffset - RELATIVE_OFFSET_MAX), place.nowMs)
     }
@@ -283,7 +282,7 @@ export class Log {
     }
   }
 
-  /** Makes the batch behind the used bytes of the chunk visible to readers. */
+  /** Makes the batch after the chunk's used bytes visible to readers. */
   #publish(chunk: TailChunk, { baseOffset, nowMs }: { baseOffset: number; nowMs: number }): void {
     const from = chunk.usedBytes
     this.leaderEpochs.assign(batchLeaderEpoch(chunk.buffer, from), baseOffset)
@@ -305,14 +304,14 @@ export class Log {
     }
   }
 
-  /** Whether the disk has room for the indexes and the snapshot of the producers that end a segment. */
+  /** Whether the disk has space for the indexes and the producer snapshot that a roll writes. */
   get canRoll(): boolean {
     return this.isUsable && hasRoom(this.#logFiles.disk, this.directory)
   }
 
   /**
-   * Begins a new segment before the active one is full. Does nothing if that is empty, or if the disk is full: the log would go
-   * offline, though nobody writes to it. Throws LogOfflineError.
+   * Rolls the active segment before it is full. Does nothing if the segment is empty, or if the disk is full, which would take the log
+   * offline although no producer is writing to it. Throws LogOfflineError.
    */
   roll(): void {
     this.#state.assertUsable()
@@ -321,8 +320,8 @@ export class Log {
   }
 
   /**
-   * The name of the first segment has to be durable before there is a second one: after a crash, a log without its first segment
-   * would seem to start at its second. Until then the segment becomes larger than the settings say. This asks for the sync.
+   * The name of the first segment must be durable before a second one exists: after a crash, a log without its first segment would appear
+   * to start at its second. Until then the segment grows beyond its configured size. This method requests the fsync.
    */
   #mayEndSegment(): boolean {
     if (this.#isUnnamed && this.syncedOffset === this.#segments.all[0]!.baseOffset) this.#writer.startSync()
@@ -341,7 +340,7 @@ export class Log {
       this.#segments.roll(baseOffset, nowMs)
       this.#producers.snapshots.pruneAfterTake((base) => this.#segments.beginsAt(base))
     } catch (error) {
-      this.#writer.fail('begin a segment of', error)
+      this.#writer.fail('roll a segment of', error)
       this.#state.throwIfFailed()
     }
     this.#writer.startSync()
@@ -362,7 +361,7 @@ export class Log {
     return this.#writer.whenSynced()
   }
 
-  /** As `whenSynced`, for a caller that learns of the sync by `observe`. */
+  /** Like `whenSynced`, for a caller that is notified of the sync through `observe`. */
   startSync(): void {
     this.#writer.startSync()
   }
@@ -387,8 +386,8 @@ export class Log {
   }
 
   /**
-   * The first record with this timestamp or a larger one, or null. Decompresses the batch that holds it. `load` gets the records of a
-   * reference.
+   * The first record with this timestamp or a larger one, or null. Decompresses the batch that contains it. `load` fetches the records of a
+   * diskless reference.
    */
   async offsetForTimestamp(timestamp: number, load?: LoadRecords): Promise<TimestampOffset | null> {
     this.#writer.writeNow()
@@ -409,19 +408,16 @@ export class Log {
     return this.#reads.timestampsOf(baseOffset)
   }
 
-  /**
-   * Reads the retention time of the segment with this number in `retainedSegments`. Rejects with DiskError,
-   * CorruptLogError.
-   */
+  /** Reads the retention time of the segment at this index in `retainedSegments`. Rejects with DiskError, CorruptLogError. */
   async learnRetentionTime(index: number): Promise<void> {
     if (!this.changes.canShrink) this.#state.assertUsable()
     await this.#reads.learnRetentionTime(index)
   }
 
   /**
-   * The aborted transactions that have records from `from` on and below `to`, for records that were read in this turn. A promise where
-   * a file has to be read. Null if the log was cut or compacted meanwhile: then the records have to be read again. Throws, or rejects
-   * with, LogOfflineError, DiskError and CorruptLogError.
+   * The aborted transactions that have records in the range [`from`, `to`), for records that were read in this turn. Returns a promise if a
+   * file has to be read. It resolves to null if the log was truncated or compacted meanwhile, and the records must then be read again.
+   * Throws, or rejects with, LogOfflineError, DiskError and CorruptLogError.
    */
   abortedTransactions(from: number, to: number): AbortedTransaction[] | Promise<AbortedTransaction[] | null> {
     this.#state.throwIfFailed()
@@ -450,21 +446,21 @@ export class Log {
     return this.changes.isTruncating || this.#segments.isCutSince(sources)
   }
 
-  /** Everything below `highWatermark` is on all in-sync replicas. */
+  /** Notifies the log that everything below `highWatermark` is on all in-sync replicas. */
   committed(highWatermark: number): void {
     this.#producers.committed(highWatermark)
   }
 
   /**
-   * Everything below is in no transaction, or in one whose end lies below `highWatermark`. Producers that are not in memory
-   * count only where `isExact` is set: then they are read, which throws as `producers` does.
+   * All records below the returned offset are non-transactional, or in a transaction that ended below `highWatermark`. Producer state that
+   * is not in memory is considered only if `isExact` is set. It is then loaded, which throws like `producers`.
    */
   lastStableOffset(highWatermark: number, { isExact }: { isExact: boolean }): number {
     if (!(isExact ? this.#producers.areAny : this.#producers.areInMemory)) return highWatermark
     return Math.max(this.producers.lastStableOffset(highWatermark), Math.min(this.logStartOffset, highWatermark))
   }
 
-  /** Each start of a client adds a producer, so old ones must expire: see `producer.id.expiration.ms`. */
+  /** Each client restart adds a producer id, so old ones must expire: see `producer.id.expiration.ms`. */
   forgetExpiredProducers(): void {
     this.#producers.forgetExpired()
   }
@@ -513,7 +509,7 @@ export class Log {
     this.#state.enter('closed')
     this.#logFiles.isClosed = true
     await this.#writer.close()
-    // Once this log uses no path any more, they may belong to another one.
+    // Once this log no longer uses its paths, another log may take them over.
     await this.changes.ended()
     this.#tail.clear()
     this.#segments.close()
@@ -524,7 +520,7 @@ function hasRoom(disk: Disk, directory: string): boolean {
   try {
     return disk.space(directory).usableBytes >= ROLL_BYTES_MIN
   } catch (error) {
-    // Some file systems do not tell.
+    // Some file systems do not report their free space.
     if (error instanceof DiskError) return true
     throw error
   }

@@ -1,4 +1,4 @@
-/** Owns what a read of a log is asked for, and what it returns: bytes that do not change until they are released. */
+/** The parameters of a log read, and its result: bytes that do not change until they are released. */
 import {
   BATCH_OVERHEAD,
   batchAttributes,
@@ -10,14 +10,14 @@ import {
 } from '@ottla/protocol/records'
 
 /**
- * What a read of a file does while the budget of replies is used up: wait for its memory, read nothing, or take the memory
- * nevertheless. A reader that holds memory already must not wait for more: all readers could wait for each other then.
+ * What a file read does while the response memory budget is exhausted: wait for memory, read nothing, or exceed the budget. A reader that
+ * already holds memory must not wait for more, because readers could then deadlock.
  */
 export type WhenFull = 'wait' | 'skip' | 'exceed'
 
 export interface ReadRequest {
   readonly offset: number
-  /** No batch that starts here or beyond. */
+  /** Batches that start at or after this offset are excluded. */
   readonly maxOffset: number
   readonly maxBytes: number
   /** The first batch is read even when it is larger than `maxBytes`. */
@@ -26,20 +26,20 @@ export interface ReadRequest {
   readonly whenFull?: WhenFull
 }
 
-/** Whole batches, in order. The parts belong to the reader until it calls `release`, once. */
+/** Complete batches, in order. The parts belong to the reader until it calls `release`, exactly once. */
 export interface ReadLease {
   readonly parts: readonly Buffer[]
   readonly bytes: number
-  /** Whether its memory counts in the budget of replies already. If not, the memory was there before the read. */
+  /** Whether the lease's memory is already charged to the response budget. If not, the memory was allocated before the read. */
   readonly isCounted: boolean
   /** No batch has a later leader epoch. */
   readonly epochMax?: number | undefined
-  /** It holds only the empty batch that stands for the end of a mirror's copy. */
+  /** Whether the lease holds only the empty batch that marks the end of mirroring. */
   readonly isMirrorEnd?: boolean
   release(): void
 }
 
-/** The same batches without Ottla's own control records, which only replicas may get. The result takes over the lease. */
+/** The same batches without Ottla's own control records, which only replicas may receive. The result takes over the lease. */
 export function forClients(lease: ReadLease): ReadLease {
   if (!mayHaveMirrorEnd(lease) || lease.parts.every((part) => withoutMirrorEnds(part) === part)) return lease
   const parts = lease.parts.map(withoutMirrorEnds)
@@ -49,8 +49,8 @@ export function forClients(lease: ReadLease): ReadLease {
 }
 
 /**
- * A mirror ends in a later leader epoch than all copied batches, and before it takes records from producers. So within one epoch the
- * end of a copy never follows records, and most reads need no walk over their batches.
+ * Mirroring ends in a later leader epoch than all mirrored batches, and before the topic accepts records from producers. So within one
+ * epoch the end marker never follows records, and most reads need not scan their batches.
  */
 function mayHaveMirrorEnd({ parts, epochMax }: ReadLease): boolean {
   for (const part of parts) {
@@ -63,12 +63,12 @@ function mayHaveMirrorEnd({ parts, epochMax }: ReadLease): boolean {
   return false
 }
 
-/** Nothing was read in time. A later read may find it in memory. */
+/** The read timed out. A later read may find the data in memory. */
 export const LATE_LEASE: ReadLease = emptyLease()
 
-/** Nothing to read: shared by all, holds nothing. */
+/** There is nothing to read. A shared instance that holds no memory. */
 export const EMPTY_LEASE: ReadLease = emptyLease()
-/** There may be something to read, but no memory for it. */
+/** There may be data to read, but no memory is available for it. */
 export const SKIPPED_LEASE: ReadLease = emptyLease()
 
 function emptyLease(): ReadLease {

@@ -1,6 +1,6 @@
 /**
- * Owns when a log writes its next recovery mark (recovery/recovery-checkpoint.ts). What the mark relies on is synced first,
- * in the same round of syncing as the batches.
+ * Decides when a log writes its next recovery checkpoint (recovery/recovery-checkpoint.ts). The files that the checkpoint depends on are
+ * fsynced first, in the same sync round as the batches.
  */
 import { assert } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -29,8 +29,8 @@ export class MarkWriter {
   }
 
   /**
-   * Called when a round of syncing begins. If a mark is due, the round also syncs what the mark relies on, and the
-   * caller writes the mark with the returned function after the round.
+   * Called when a sync round starts. If a checkpoint is due, the round also fsyncs the files that it depends on, and the caller writes the
+   * checkpoint with the returned function after the round.
    */
   begin(): (() => void) | null {
     const { logFiles, writer, segments, clock, rule, producers } = this.#options
@@ -40,7 +40,7 @@ export class MarkWriter {
     if (!isMarkDue(active, rule, now)) return null
     const mark = this.#markNow()
     for (const file of active.flushIndexes()) writer.syncWithNextRound(file, () => file.close())
-    // The new mark overwrites the last one: a crash of the machine may leave either.
+    // The new checkpoint overwrites the previous one. A machine crash may leave either.
     const last = openMark(logFiles)
     if (last !== null) writer.syncWithNextRound(last, () => last.close())
     if (mark.hasProducers) {
@@ -55,7 +55,7 @@ export class MarkWriter {
     return () => writeMark(logFiles, mark)
   }
 
-  /** For a log that is being closed, when all that a mark relies on is durable. */
+  /** For a log that is closing, once everything that a checkpoint depends on is durable. */
   writeAtClose(): void {
     const { logFiles, segments, rule } = this.#options
     if (segments.active.bytes >= rule.bytesMin) writeMark(logFiles, this.#markNow())
@@ -65,7 +65,7 @@ export class MarkWriter {
     const { writer, segments, producers, leaderEpochs } = this.#options
     const offset = writer.writtenOffset
     const { baseOffset, writtenBytes: position, activeIndexes } = segments.active
-    assert(position === segments.active.bytes, 'A mark follows the last batch of the file')
+    assert(position === segments.active.bytes, 'A recovery checkpoint follows the last batch of the file')
     const leaderEpoch = leaderEpochs.epochAt(offset - 1)
     return { baseOffset, offset, position, leaderEpoch, hasProducers: producers.areAny, indexes: activeIndexes.end }
   }

@@ -1,47 +1,47 @@
 /**
- * Decides which segments retention deletes, by Kafka's rules. Pure.
+ * Decides which segments retention deletes, following Kafka's rules. Pure.
  *
- * Segments are deleted from the oldest on, without a gap, and only if they end at or below the high watermark. An
- * active segment without batches stays. Three rules apply one after the other, each to the segments that are left:
+ * Segments are deleted oldest first, without gaps, and only if they end at or below the high watermark. An empty active segment is
+ * retained. Three rules apply in turn, each to the remaining segments:
  *
- * 1. start offset, for every cleanup policy: the segment ends at or below the start of the log, so no reader needs it.
- * 2. size, where the policy contains delete: without the segment the log still has `retention.bytes` or more.
- * 3. time, where the policy contains delete: the segment's largest timestamp is older than `retention.ms`. If no record
- *    has a timestamp, the time of the last change of the file counts.
+ * 1. start offset, for every cleanup policy: the segment ends at or below the log start offset, so no reader needs it.
+ * 2. size, if the policy contains delete: without the segment the log still has `retention.bytes` or more.
+ * 3. time, if the policy contains delete: the segment's largest timestamp is older than `retention.ms`. If no record has a timestamp, the
+ *    file's modification time is used.
  *
- * The active segment can be deleted too: the log then rolls, and continues with an empty segment. On a full disk it stays.
+ * The active segment can be deleted too: the log then rolls, and continues with an empty segment. On a full disk it is retained.
  */
 import { assert } from '@ottla/base'
 
 export interface RetainedSegment {
   readonly baseOffset: number
   readonly bytes: number
-  /** The largest timestamp, or the last change of the file if no record has one; null if it was not read yet. */
+  /** The largest timestamp, or the file's modification time if no record has one; null if it has not been read yet. */
   readonly retentionTimeMs: number | null
 }
 
-/** A segment of a log on a disk. */
+/** A segment of a local log. */
 export interface OwnSegment extends RetainedSegment {
-  /** When it was begun. */
+  /** When the segment was created. */
   readonly createdMs: number
 }
 
 export interface RetainedLog {
-  /** Ascending, the last is active. */
+  /** In ascending order; the last is active. */
   readonly segments: readonly RetainedSegment[]
   readonly logStartOffset: number
   readonly highWatermark: number
   readonly logEndOffset: number
-  /** Whether the active segment can end, and an empty one follow it: both need space on the disk. */
+  /** Whether the disk has space to seal the active segment and create an empty one. */
   readonly canRoll: boolean
 }
 
 export interface RetentionRules {
   /** Whether `cleanup.policy` contains delete. */
   readonly deletes: boolean
-  /** −1: no limit. */
+  /** −1 means no limit. */
   readonly retentionMs: number
-  /** Negative: no limit. */
+  /** A negative value means no limit. */
   readonly retentionBytes: number
 }
 
@@ -82,8 +82,8 @@ export function decideRetention(log: RetainedLog, rules: RetentionRules, nowMs: 
 }
 
 /**
- * The timestamp in the future that keeps the oldest segment, and so all later ones, whatever their age; null if there is none. The
- * active segment does not count: its newest records may come from a clock that is a little ahead.
+ * The future timestamp that retains the oldest segment, and thus all later ones regardless of their age; null if there is none. The active
+ * segment is ignored, because its newest records may come from a clock that is slightly ahead.
  */
 export function keptByFutureMs(
   { segments }: Pick<RetainedLog, 'segments'>,
@@ -95,13 +95,13 @@ export function keptByFutureMs(
 }
 
 /**
- * The segments with the times that count for everything but `retention.ms`: where a record is from the future, the time at which the segment
- * was closed. Its copy in the object store stays as long as `retention.ms` says.
+ * The segments with the times to use for everything except `retention.ms`: a segment with a future timestamp gets the time at which it was
+ * closed. Its copy in the object store is still retained according to `retention.ms`.
  */
 export function datedByClosing(segments: readonly OwnSegment[], nowMs: number): readonly RetainedSegment[] {
   if (segments.every(({ retentionTimeMs }) => (retentionTimeMs ?? 0) <= nowMs)) return segments
   const dated: RetainedSegment[] = []
-  // If the clock was ahead for a while, a later segment seems to be older, and tells more.
+  // If the clock was ahead for a while, a later segment appears older, and gives the tighter bound.
   let closedMs = Number.POSITIVE_INFINITY
   for (const segment of segments.toReversed()) {
     const { baseOffset, bytes, retentionTimeMs, createdMs } = segment

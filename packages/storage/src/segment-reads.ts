@@ -1,9 +1,9 @@
 /**
- * Owns reads from the segments of one log: records, the records of a timestamp, aborted transactions. It does not wait for batches
- * that are not written yet.
+ * Reads from the segments of one log: records by offset or timestamp, and aborted transactions. It does not wait for batches that are not
+ * written yet.
  *
- * A reader pins its segment while it waits for the disk, so that the file of a removed segment stays (log-segments.ts). A read
- * that a truncation or a replacement of segments has overtaken is repeated.
+ * A reader pins its segment while it waits for the disk, so that the file of a deleted segment remains (log-segments.ts). A read that races
+ * with a truncation or a segment replacement is retried.
  */
 import type { LogSegments } from './log-segments.ts'
 import { EMPTY_LEASE, type ReadLease, type ReadRequest } from './read-lease.ts'
@@ -29,7 +29,7 @@ export class SegmentReads {
     this.#openSegments = openSegments
   }
 
-  /** As `Log.read`, from the files. */
+  /** Like `Log.read`, but always from the files. */
   async read(request: ReadRequest): Promise<ReadLease> {
     const segments = this.#segments
     let { offset } = request
@@ -56,13 +56,13 @@ export class SegmentReads {
     try {
       return await this.#segments.using(segment, () => readSegment(segment, request, this.#openSegments))
     } catch (error) {
-      // The segment was cut or replaced during the read. The caller reads again.
+      // The segment was truncated or replaced during the read. The caller retries.
       if (changes !== this.#segments.changes) return null
       throw error
     }
   }
 
-  /** The segment is being removed, and the start of the log is about to move behind it. */
+  /** Whether the segment is being deleted, and the log start offset is about to advance past it. */
   #isBeingRemoved(offset: number): boolean {
     const { all, active } = this.#segments
     return offset < all[0]!.baseOffset || active.isRetired
@@ -141,7 +141,7 @@ export class SegmentReads {
     return largest < 0 ? null : this.#findTimestamp({ ...target, timestamp: largest })
   }
 
-  /** Repeats `run` if a truncation or a replacement came between, because it may have read removed files. */
+  /** Retries `run` if a truncation or a replacement intervened, because it may have read deleted files. */
   async #undisturbed<T>(run: () => Promise<T>): Promise<T> {
     for (;;) {
       const { changes } = this.#segments
@@ -156,8 +156,8 @@ export class SegmentReads {
 }
 
 /**
- * Null if the segment must be loaded first. For a segment that was not open since the start, this reads one entry of the time index;
- * loading it would read both indexes.
+ * Returns null if the segment must be loaded first. For a segment that has not been opened since startup, this reads one entry of the time
+ * index, whereas loading would read both indexes.
  */
 async function largestTimestampOf(segment: Segment): Promise<number | null> {
   if (segment.largestTimestamp === null) await segment.learnRetentionTime()

@@ -1,6 +1,6 @@
 /** Owns the settings of one log, from the configuration of its topic and broker. */
 export interface LogSettings {
-  /** `segment.bytes`: a batch that would make the active segment larger than this begins the next segment. */
+  /** `segment.bytes`: a batch that would make the active segment larger than this goes into a new segment. */
   readonly segmentBytes: number
   /** `segment.ms`: how much record time one segment covers. */
   readonly segmentMs: number
@@ -9,24 +9,24 @@ export interface LogSettings {
    * time.
    */
   readonly segmentJitterMs: number
-  /** `segment.index.bytes`: the largest size of an index. A full index ends its segment. */
+  /** `segment.index.bytes`: the maximum size of an index. A full index rolls its segment. */
   readonly segmentIndexBytes: number
   /** `index.interval.bytes`: about how many bytes of batches share one index entry. */
   readonly indexIntervalBytes: number
-  /** `flush.messages`: with so many unsynced offsets, `whenWritten` also waits for a sync. */
+  /** `flush.messages`: with this many unflushed offsets, `whenWritten` also waits for an fsync. */
   readonly flushMessages: number
   /** `flush.ms`: how long written bytes may stay unsynced. */
   readonly flushMs: number
-  /** `file.delete.delay.ms`: how long the files of a removed segment stay, under another name. */
+  /** `file.delete.delay.ms`: how long the renamed files of a deleted segment are retained. */
   readonly fileDeleteDelayMs: number
-  /** `producer.id.expiration.ms`, the broker's: how long a producer is remembered after its last batch. */
+  /** The broker's `producer.id.expiration.ms`: how long a producer's state is retained after its last batch. */
   readonly producerIdExpirationMs: number
   /**
-   * `remote.storage.enable`: an object store has the records below the log's start, so the log keeps their leader epochs until its
-   * owner forgets them.
+   * `remote.storage.enable`: an object store has the records below the log start offset, so the log retains their leader epochs until its
+   * owner discards them.
    */
   readonly isTiered: boolean
-  /** `write.caching`: whether written bytes count as replicated before they are synced. Read by the log's owner. */
+  /** `write.caching`: whether written bytes are considered replicated before they are fsynced. Read by the log's owner. */
   readonly writeCaching: boolean
 }
 

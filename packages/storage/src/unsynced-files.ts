@@ -1,7 +1,6 @@
 /**
- * Owns what the next round of syncing makes durable besides the offsets: the segments that were written to, sealed
- * segments with their indexes, snapshots, the leader epochs, and the names in the log's directory. When a round begins
- * and what it means for the log is decided by log-writer.ts.
+ * Tracks what the next sync round makes durable: the segments that were written to, sealed segments with their indexes, snapshots, the
+ * leader epochs, and the names in the log's directory. log-writer.ts decides when a round starts, and which offsets it advances.
  */
 import { assert } from '@ottla/base'
 import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
@@ -11,7 +10,7 @@ import { PARTITION_METADATA_NAME } from './files/partition-metadata.ts'
 import { isDiskFull } from './log-errors.ts'
 import type { Segment } from './segment/segment.ts'
 
-/** A file for the next round, and what to do after that round, also if it failed. */
+/** A file for the next round, and a callback that runs after that round, even if it failed. */
 interface UnsyncedFile {
   readonly file: DiskFile
   readonly synced: () => void
@@ -27,7 +26,7 @@ interface UnsyncedFilesOptions {
 export class UnsyncedFiles {
   readonly #options: UnsyncedFilesOptions
   #files: UnsyncedFile[] = []
-  /** Written to since the last round began. */
+  /** The segments written to since the last round started. */
   #segments: Segment[] = []
   #areNamesChanged = false
   #isOwnerChanged = false
@@ -41,7 +40,7 @@ export class UnsyncedFiles {
     return this.#files.length === 0 && this.#segments.length === 0 && !this.#areNamesChanged
   }
 
-  /** Nothing besides the content of the log's segments needs a sync. */
+  /** Whether nothing except the content of the log's segments needs an fsync. */
   get areOnlySegments(): boolean {
     return this.#files.length === 0 && !this.#areNamesChanged && this.#areEpochsSure
   }
@@ -69,12 +68,12 @@ export class UnsyncedFiles {
     this.#segments.push(segment)
   }
 
-  /** Names in the directory have changed. */
+  /** Records that names in the directory have changed. */
   namesChanged(): void {
     this.#areNamesChanged = true
   }
 
-  /** The directory, or the file that says which topic it belongs to, may be new. */
+  /** Records that the directory, or its `partition.metadata`, may be new. */
   ownerChanged(): void {
     this.#isOwnerChanged = true
     this.#areNamesChanged = true
@@ -94,8 +93,8 @@ export class UnsyncedFiles {
   }
 
   /**
-   * Makes the taken files, the segments and the changed names durable. Adds to `files` what it opens. `offset`: all batches below it
-   * are durable.
+   * Makes the taken files, the segments and the changed names durable. Adds the files that it opens to `files`. All batches below `offset`
+   * are already durable.
    */
   sync(files: UnsyncedFile[], offset: number): Promise<void> {
     this.#pinSegments(files)
@@ -105,8 +104,8 @@ export class UnsyncedFiles {
   }
 
   /**
-   * Keeps the segments open until the round has synced them. A segment may have been closed since it was written to, so
-   * it is opened again: a sync covers all bytes of the file, and reports an earlier error of writing them back.
+   * Keeps the segments open until the round has fsynced them. A segment may have been closed since it was written to, so it is reopened: an
+   * fsync covers all bytes of the file, and reports an earlier write-back error.
    */
   #pinSegments(files: UnsyncedFile[]): void {
     const segments = this.#segments
@@ -140,8 +139,8 @@ export class UnsyncedFiles {
   }
 
   /**
-   * As `LeaderEpochs.save`. Recovery rebuilds the newest epochs from the batches, so a full disk only postpones their checkpoint to a
-   * later round. Otherwise a new leader would lose an intact log to a round that retention has started.
+   * Like `LeaderEpochs.save`. Recovery rebuilds the newest epochs from the batches, so a full disk only postpones their checkpoint to a
+   * later round. Otherwise a round started by retention would take a new leader's intact log offline.
    */
   async #saveEpochs(): Promise<boolean> {
     const isRequired = this.#areEpochsRequired
@@ -154,7 +153,7 @@ export class UnsyncedFiles {
     }
   }
 
-  /** A failure is noted at once: the process may be killed while the other syncs hang. */
+  /** A failure is recorded immediately, because the process may be killed while the other fsyncs hang. */
   async #syncFiles(files: readonly UnsyncedFile[], offset: number): Promise<void> {
     await allEnded(files.map(({ file }) => syncOrNote(file, { ...this.#options, offset })))
   }

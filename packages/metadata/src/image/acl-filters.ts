@@ -1,4 +1,4 @@
-/** Finds entries of access control lists, by Kafka's rules for filters. Pure. */
+/** Matches ACLs against filters, following Kafka's rules. Pure. */
 import type { Acl, AclFilter } from '@ottla/protocol'
 import type { MetadataImage } from './metadata-image.ts'
 
@@ -8,7 +8,7 @@ export function findAcls({ acls }: Pick<MetadataImage, 'acls'>, filter: AclFilte
   return [...acls.values().filter((acl) => matches(filter, acl))]
 }
 
-/** `all` is an operation like the others, and `User:*` and `*` are texts like others. */
+/** The operation `all`, the principal `User:*` and the host `*` are compared literally, not as wildcards. */
 function matches(filter: AclFilter, acl: Acl): boolean {
   return (
     (filter.resourceType === 'any' || filter.resourceType === acl.resourceType) &&

@@ -1,11 +1,11 @@
 /**
- * The names of topics that were deleted and not asked for since. A program that deletes a topic looks whether it is gone, often by
- * a Metadata request that may create topics. It must see the deletion, not a new topic of the same name.
+ * The names of deleted topics that no client has requested since. An application that deletes a topic often checks that it is gone with a
+ * Metadata request that allows auto-creation. It must observe the deletion rather than a new topic of the same name.
  */
 import { emptyImage, type MetadataImage } from './metadata-image.ts'
 import { imageChange } from './topic-changes.ts'
 
-/** The oldest names are forgotten first. */
+/** The oldest names are evicted first. */
 const NAMES_MAX = 10_000
 
 export class DeletedTopics {
@@ -15,7 +15,7 @@ export class DeletedTopics {
   publish(image: MetadataImage): void {
     const before = this.#image
     this.#image = image
-    // The first image has no deletions, but maybe many topics.
+    // The first image contains no deletions, but may contain many topics.
     if (before.topicsByName.size === 0 || image.topicsByName === before.topicsByName) return
     for (const { name, after } of imageChange(before, image).topics) {
       this.#names.delete(name)

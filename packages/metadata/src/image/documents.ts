@@ -1,61 +1,61 @@
 /**
- * The documents of the metadata store: their keys, their JSON and their schema versions. `image-builder.ts` makes an image of
- * them.
+ * The documents of the metadata store: their keys, their JSON and their schema versions. `image-builder.ts` builds an image
+ * from them.
  *
- *   key                        document (JSON, compact; `v` is the schema version, 1 where nothing else is said)
+ *   key                        document (JSON, compact; `v` is the schema version, 1 unless stated)
  *   cluster                    { v, clusterId }                    written once, by the first broker
  *   features                   { v: 2, levels: { name: level } }   finalized features
- *   controller                 { v, broker, listener? }            tied to the controller's lease; its revision is the
+ *   controller                 { v, broker, listener? }            attached to the controller's lease; its revision is the
  *                                                                  controller's epoch, compared by each of its commits;
- *                                                                  listener: the name of the one for other brokers' calls
+ *                                                                  listener: the name of its inter-broker listener
  *   brokers/<id>               { v, incarnation, rack, listeners, fenced, epoch, directories?, lostData?,
  *                                                                    intactLogs?: { topic id: [index] }, stoppedUncleanly? }
- *                                                                  epoch null: the revision of this very document
+ *                                                                  epoch null: the revision of this document
  *   supports/<id>              { v, incarnation, features: { name: [min, max] }, controlsAccess?, protection?: { setting: value },
  *                                machine?, cordoned? }
- *                                                                  the levels that the broker of this incarnation can
- *                                                                  work at; a document of its own, because controllers of
+ *                                                                  the feature levels that this incarnation of the broker
+ *                                                                  supports; a separate document, because controllers of
  *                                                                  earlier versions write registrations without new fields;
  *                                                                  controlsAccess: the broker has an authorizer;
  *                                                                  machine: the same for all brokers of one machine
  *   data/<id>                  { v, generation, directories: { id: path }, missing?: { id: path } }
- *                                                                  how new the data of the broker are: `data-generations.ts`
+ *                                                                  the generation of the broker's data: `data-generations.ts`
  *   alive/<id>                 { v, incarnation, stopping }        the broker's session key, from when it is ready to serve;
- *                                                                  tied to the broker's lease
- *   silent/<id>/<by>           { v, sign }                         leader <id> does not answer its follower <by>; sign: the
- *                                                                  revision of the leader's session key; tied to <by>'s lease
- *   names/<name>               { v, id }                           prevents two topics of one name
- *   topics/<id>                { v, name, partitions, configs, createdRevision? }    partitions: their number
+ *                                                                  attached to the broker's lease
+ *   silent/<id>/<by>           { v, sign }                         leader <id> does not respond to follower <by>; sign: the
+ *                                                                  revision of the leader's session key; attached to <by>'s lease
+ *   names/<name>               { v, id }                           prevents duplicate topic names
+ *   topics/<id>                { v, name, partitions, configs, createdRevision? }    partitions: the partition count
  *   partitions/<id>/<first>    { v, partitions: [[replicas, isr, leader, leaderEpoch, partitionEpoch, elr?]] }
  *                                                                  consecutive, from index <first> (6 digits) on; v 2
- *                                                                  while one of them is reassigned: its row goes on
+ *                                                                  while one of them is reassigned: its row continues
  *                                                                  [… elr (may be empty), adding, removing]. With a last
- *                                                                  known ELR it goes on [… adding, removing, [1, last?],
+ *                                                                  known ELR it continues [… adding, removing, [1, last?],
  *                                                                  others]. `last` is its last member, while there is no
  *                                                                  leader, and is also appended to elr: earlier versions
  *                                                                  know only that member, or treat it as eligible. The 1
  *                                                                  makes them remove crashed brokers from this ELR
  *   configs/<type>/<name>      { v, values: { key: value } }       type: broker, group, client-metrics, link
- *   acls/<entry>               { v }                               an entry of an access control list: a JSON list of
+ *   acls/<entry>               { v }                               one ACL: a JSON list of
  *                                                                  resource type, pattern type, resource name, principal,
  *                                                                  host, operation and permission
  *   scram/<mechanism>/<user>   { v, salt, storedKey, serverKey, iterations }
- *                                                                  what the user logs in with; the first three are base64
- *   first-users/<mechanism>/<user>  { v }                         the user was there when a broker was told to add it
+ *                                                                  the user's SCRAM credential; the first three are base64
+ *   first-users/<mechanism>/<user>  { v }                          the user existed when a broker was asked to add it
  *   tokens/<id>                { v, owner, requester, renewers, issuedMs, maxMs, expiryMs }
  *                                                                  a delegation token, without its secret
  *   quotas/<entity>            { v, values: { quota: limit } }     client quotas; the entity is a JSON list of its types and
  *                                                                  names; the name null is the default
- *   producer-ids               { v, next }                         the first id that no broker was given
+ *   producer-ids               { v, next }                         the first id not yet allocated to a broker
  *
- * Validity: a partitions document has at most DOCUMENT_PARTITIONS_MAX partitions. It is planned for PARTITIONS_BYTES_MAX bytes,
+ * Validity: a partitions document has at most DOCUMENT_PARTITIONS_MAX partitions. It is sized for PARTITIONS_BYTES_MAX bytes,
  * and never has more than PARTITIONS_BYTES_LIMIT, even after reassignments. Together the documents of a topic hold its
  * partitions without gaps.
  *
- * Several versions: a broker stops when it reads a schema version that it does not know. So a form that earlier versions
- * cannot read, or would damage when they write the document, gets a new `v`. It is written only when the level of
- * `ottla.metadata` says that every broker knows it (`features.ts`). A field may be added without a new `v` only if its loss does
- * no harm: a broker ignores unknown fields, and drops them when it writes the document. It leaves unknown keys alone.
+ * Mixed versions: a broker stops when it reads a schema version that it does not know. So a format that earlier versions
+ * cannot read, or would corrupt when they write the document, gets a new `v`. It is written only when the level of
+ * `ottla.metadata` says that every broker supports it (`features.ts`). A field may be added without a new `v` only if its loss does
+ * no harm: a broker ignores unknown fields, and drops them when it writes the document. It never modifies unknown keys.
  *
  * Crash rule: a topic that does not fit into one commit is written with its partitions documents first and the topic document
  * last. It is removed in the opposite order. So a topic exists completely or not at all. Partitions documents without a topic,
@@ -90,20 +90,20 @@ import {
 } from './metadata-image.ts'
 
 const SCHEMA_VERSION = 1
-/** Documents of version 1 have the same fields. */
+/** Version 1 documents have the same fields. */
 const FEATURES_SCHEMA_VERSION = 2
-/** For partitions documents in which a partition is reassigned. */
+/** For partitions documents that contain a partition being reassigned. */
 const MOVING_SCHEMA_VERSION = 2
 export const DOCUMENT_PARTITIONS_MAX = 64
 export const PARTITIONS_BYTES_MAX = 16 * 1024
-/** The limit if partitions get more replicas than their document was planned for. */
+/** The hard limit, for partitions that gain more replicas than their document was sized for. */
 const PARTITIONS_BYTES_LIMIT = 64 * 1024
 /** The limit for one partition. A document that is full of such partitions stays within PARTITIONS_BYTES_LIMIT. */
 export const PARTITION_BYTES_MAX = 1000
 /** The size of a partition's row without its lists: an index, two epochs, brackets and commas. */
 const ROW_BYTES_MAX = 64
 
-/** A document that this version cannot read: written by a later version, or damaged. */
+/** A document that this version cannot read, because it is corrupt or was written by a later version. */
 export class DocumentError extends Error {
   override readonly name = 'DocumentError'
 }
@@ -132,7 +132,7 @@ export const topicKey = (id: Uuid): string => `topics/${id}`
 export const partitionsKey = (id: Uuid, first: number): string => `partitions/${id}/${String(first).padStart(6, '0')}`
 export const configDocumentKey = (type: ConfigResourceType, name: string): string => `configs/${type}/${name}`
 
-/** The key is the entry itself, so no entry exists twice. */
+/** The key is the ACL itself, so there are no duplicates. */
 export function aclKey(acl: Acl): string {
   const { resourceType, patternType, resourceName, principal, host, operation, permission } = acl
   const entry = [resourceType, patternType, resourceName, principal, host, operation, permission]
@@ -141,7 +141,7 @@ export function aclKey(acl: Acl): string {
 
 export const scramKey = (user: Pick<ScramUser, 'mechanism' | 'user'>): string => `${SCRAM_PREFIX}${scramUserKey(user)}`
 
-/** Not a part of the image. */
+/** These keys are not part of the image. */
 export const firstUserKey = (user: Pick<ScramUser, 'mechanism' | 'user'>): string => `first-users/${scramUserKey(user)}`
 
 export const tokenKey = (id: string): string => `${TOKEN_PREFIX}${id}`
@@ -168,7 +168,7 @@ export interface TopicDocument {
   readonly name: string
   readonly partitionCount: number
   readonly configs: ReadonlyMap<string, string>
-  /** Left out in the first version of the document, whose own revision it is. */
+  /** Omitted in the first version of the document, where it equals the document's own revision. */
   readonly createdRevision?: number | undefined
 }
 
@@ -286,7 +286,7 @@ export function decodeSession(key: string, text: string): SessionDocument {
   return { incarnation: stringOf(fields['incarnation']), stopping: fields['stopping'] === true }
 }
 
-/** The revision of the silent broker’s session key, so that the report never concerns a later session. */
+/** Stores the revision of the unresponsive broker's session key, so that the report never applies to a later session. */
 export function encodeSilentReport(sessionRevision: number): string {
   return encode({ sign: sessionRevision })
 }
@@ -478,13 +478,13 @@ function decode(key: string, text: string, versionMax = SCHEMA_VERSION): Fields 
   try {
     fields = objectOf(JSON.parse(text))
   } catch (cause) {
-    throw new DocumentError(`Cannot read metadata document "${key}": it is damaged`, { cause })
+    throw new DocumentError(`Cannot read metadata document "${key}": it is corrupt`, { cause })
   }
   const version = fields['v']
   if (!Number.isInteger(version) || Number(version) < 1 || Number(version) > versionMax) {
     throw new DocumentError(
-      `Cannot read metadata document "${key}": schema version ${String(version)}, this version of Ottla knows ` +
-        `${versionMax === 1 ? '1 only' : `1 to ${versionMax}`}: start a later one`,
+      `Cannot read metadata document "${key}": it has schema version ${String(version)}, but this version of Ottla supports ` +
+        `${versionMax === 1 ? '1 only' : `1 to ${versionMax}`}: upgrade this broker`,
     )
   }
   return fields

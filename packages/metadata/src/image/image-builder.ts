@@ -1,6 +1,6 @@
 /**
- * Makes images from documents. Pure. `applyRevision` makes every image, both from a snapshot at the start and from each
- * revision of the watch. The plans in `controller/` write the documents.
+ * Builds images from documents. Pure. `applyRevision` builds every image, both from the snapshot at startup and from each watched revision.
+ * The plans in `controller/` write the documents.
  */
 import { assert, LayeredMap } from '@ottla/base'
 import type { Uuid } from '@ottla/protocol'
@@ -22,13 +22,13 @@ import {
   type TopicImage,
 } from './metadata-image.ts'
 
-/** The image of everything that a store holds. */
+/** Builds the image of a full snapshot of the store. */
 export function imageOf(snapshot: Snapshot): MetadataImage {
   return applyRevision(emptyImage, snapshot.revision, snapshot.entries)
 }
 
 /**
- * The image after `changes`, which belong to the revisions after the image's up to `revision`. Throws DocumentError for a
+ * Returns the image after applying `changes`, which cover the revisions after the image's, up to `revision`. Throws DocumentError for a
  * document of a later version, because this broker must not act on a document that it cannot read.
  */
 export function applyRevision(image: MetadataImage, revision: number, changes: readonly Change[]): MetadataImage {
@@ -40,7 +40,7 @@ export function applyRevision(image: MetadataImage, revision: number, changes: r
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
-/** Copies each map of the image on its first change. `finish` puts the topics together from all their documents. */
+/** Copies each map of the image on first write. `finish` assembles the topics from their documents. */
 class Draft {
   readonly #before: MetadataImage
   readonly #image: Mutable<MetadataImage>
@@ -204,7 +204,7 @@ function set<Key, Value extends object>(map: LayeredMap<Key, Value>, key: Key, v
   else map.set(key, value)
 }
 
-/** The first `count` partitions. Later ones belong to an unfinished growth of the topic. */
+/** The first `count` partitions. Any others belong to an unfinished partition count increase. */
 function joinPartitions(
   partitionsDocuments: readonly PartitionsDocument[],
   topic: { id: Uuid; count: number },

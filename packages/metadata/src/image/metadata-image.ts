@@ -1,7 +1,7 @@
 /**
- * The state of the cluster at one revision of the metadata store, as an immutable value with pure look-ups.
- * `image-builder.ts` makes it from the store's documents. Images of successive revisions share everything that did not
- * change, so `before.topicsById.get(id) === after.topicsById.get(id)` means that the topic is unchanged.
+ * The state of the cluster at one revision of the metadata store, as an immutable value with pure lookups. `image-builder.ts` builds it
+ * from the store's documents. Images of successive revisions share everything that did not change, so `before.topicsById.get(id) ===
+ * after.topicsById.get(id)` means that the topic is unchanged.
  */
 import type { Acl, QuotaEntity, Uuid } from '@ottla/protocol'
 import type { ScramMechanism } from '@ottla/protocol/sasl'
@@ -28,114 +28,112 @@ export interface BrokerRegistration {
   readonly listeners: readonly BrokerListener[]
   /** A fenced broker leads no partition, joins no ISR, and is hidden from clients. */
   readonly fenced: boolean
-  /** The ids of its log directories; empty if a version registered it that did not write them. */
+  /** The ids of the broker's log directories. Empty if it was registered by a version that did not record them. */
   readonly directories: readonly Uuid[]
   /**
-   * The broker came back without one of its log directories, or with an older copy of its data. So it may lack records that it
-   * had (KIP-858). Until it is unfenced.
+   * Whether the broker restarted without one of its log directories, or with an older copy of its data, and so may have lost records
+   * (KIP-858). Cleared when the broker is unfenced.
    */
   readonly lostData: boolean
-  /**
-   * With `lostData`: the logs that were not affected, as partition indexes by topic id. All other logs are lost. Left out: none.
-   */
+  /** With `lostData`: the unaffected logs, as partition indexes by topic id. All other logs are lost. Absent means none. */
   readonly intactLogs?: ReadonlyMap<Uuid, ReadonlySet<number>>
   /**
-   * The last process of the broker did not shut down cleanly, so its logs may lack their last records. Until the broker is
-   * unfenced. Left out: no.
+   * Whether the broker's previous process had an unclean shutdown, so that its logs may lack their last records. Cleared when the broker is
+   * unfenced. Absent means false.
    */
   readonly stoppedUncleanly?: boolean
-  /** The revision of its document, which every change of it compares. */
+  /** The document's revision, which every update of the document compares. */
   readonly revision: number
 }
 
 /** The feature levels that a broker supports (`features.ts`). */
 export interface SupportsImage {
-  /** The process that wrote them. They say nothing about another process with the same broker id. */
+  /** The incarnation that wrote these levels. They do not apply to another incarnation with the same broker id. */
   readonly incarnation: Uuid
-  /** The lowest and the highest level of each feature that it knows. */
+  /** The minimum and maximum level of each feature that the broker supports. */
   readonly ranges: ReadonlyMap<string, readonly [min: number, max: number]>
-  /** Whether the broker has an authorizer: then other brokers have to introduce themselves. Left out: no. */
+  /** Whether the broker has an authorizer, in which case other brokers must identify themselves to it. Absent means false. */
   readonly controlsAccess?: boolean
-  /** The settings that protect the broker, with their values. Left out: an earlier version, or a test. */
+  /** The broker's security settings, with their values. Absent for earlier versions and in tests. */
   readonly protection?: ReadonlyMap<string, string>
-  /** Brokers with the same text run on the same machine. Left out: unknown. */
+  /** Equal for brokers that run on the same machine. Absent if unknown. */
   readonly machine?: string
-  /** The log directories that its file cordons (cordoned-brokers.ts). Left out: none. */
+  /** The log directories that the broker's static configuration cordons (cordoned-brokers.ts). Absent means none. */
   readonly cordoned?: readonly string[]
 }
 
-/** What a broker has told last about its log directories (`data-generations.ts`). */
+/** What a broker last reported about its log directories (`data-generations.ts`). */
 export interface BrokerDataImage {
-  /** Each of these directories had at least this generation of the data. */
+  /** Each of these directories had at least this data generation. */
   readonly generation: number
   /** The path of each directory, by its id. */
   readonly directories: ReadonlyMap<Uuid, string>
-  /** Directories that the broker was started without, and that partitions wait for. Left out: none. */
+  /** Directories that were missing when the broker started, and that partitions are waiting for. Absent means none. */
   readonly missing?: ReadonlyMap<Uuid, string>
-  /** The revision of the document, which every change of it compares. */
+  /** The document's revision, which every update of the document compares. */
   readonly revision: number
 }
 
 /** A broker's session. The store removes its key when the broker's lease ends. */
 export interface SessionImage {
-  /** The process that has the session. It may not be the registered one. */
+  /** The incarnation that owns the session. It may differ from the registered one. */
   readonly incarnation: Uuid
-  /** The broker is in controlled shutdown, and must not lead any more. */
+  /** Whether the broker is in controlled shutdown, and so must no longer lead partitions. */
   readonly stopping: boolean
-  /** The revision of the session key, which every change of it compares. */
+  /** The session key's revision, which every update of the key compares. */
   readonly revision: number
 }
 
 export interface PartitionImage {
   readonly index: number
   /**
-   * In order of preference: the first is the preferred leader. Never empty, no broker twice. During a reassignment: the target
-   * replicas in their order, then the removed replicas.
+   * In order of preference: the first is the preferred leader. Never empty, and without duplicates. During a reassignment, the target
+   * replicas come first, followed by the replicas being removed.
    */
   readonly replicas: readonly number[]
   /** A subset of `replicas`. */
   readonly isr: readonly number[]
   /** A member of `isr`, or NO_LEADER. */
   readonly leader: number
-  /** +1 at each change of the leader. */
+  /** Incremented on each leader change. */
   readonly leaderEpoch: number
-  /** +1 at each change of anything here. */
+  /** Incremented on each change to the partition. */
   readonly partitionEpoch: number
-  /** Eligible leader replicas (KIP-966), while fewer than `min.insync.replicas` are in `isr`; none of them is in it. */
+  /** The eligible leader replicas (KIP-966), while the ISR is smaller than `min.insync.replicas`. Disjoint from `isr`. */
   readonly elr?: readonly number[]
   /**
-   * Replicas that would be in `isr` or `elr`, but whose broker had an unclean shutdown (KIP-966). They had all committed records,
-   * and may have lost the last ones, so they lead only after their logs were compared. Left out: none.
+   * Replicas that would be in `isr` or `elr`, but whose broker had an unclean shutdown (KIP-966). They had all committed records but may
+   * have lost the last ones, so they are elected only after their logs have been compared. Absent means none.
    */
   readonly lastKnownElr?: readonly number[]
-  /** Members of `replicas` that the running reassignment adds (KIP-455). Left out: none. */
+  /** Members of `replicas` that the ongoing reassignment is adding (KIP-455). Absent means none. */
   readonly addingReplicas?: readonly number[]
-  /** Members of `replicas` that are removed when all target replicas are in sync. Left out: none. */
+  /** Members of `replicas` that are removed once all target replicas are in sync. Absent means none. */
   readonly removingReplicas?: readonly number[]
 }
 
 export interface TopicImage {
   readonly id: Uuid
   readonly name: string
-  /** An internal topic of Kafka, which clients may read but not write. */
+  /** Whether this is one of Kafka's internal topics, which clients may read but not write. */
   readonly internal: boolean
-  /** The topic's own values. See `packages/config/src/topic-config.ts` for the effective ones. */
+  /** The topic's overrides. See `packages/config/src/topic-config.ts` for the effective values. */
   readonly configs: ReadonlyMap<string, string>
   /** Dense: `partitions[i].index === i`. */
   readonly partitions: readonly PartitionImage[]
-  /** The revision of the topic's document, which every change of it compares. */
+  /** The topic document's revision, which every update of the document compares. */
   readonly revision: number
   /** See `createdRevisionOf`. */
   readonly createdRevision?: number
 }
 
-/** The revision at which the topic was created. For a topic that an earlier release has changed, that of its last such change. */
+/** The revision at which the topic was created. If an earlier release has modified the topic, the revision of the last such change. */
 export function createdRevisionOf(topic: TopicImage): number {
-  // A document that was copied to another store has a revision of the first one.
+  // A document that was copied from another store may contain a revision of that store.
   return Math.min(topic.createdRevision ?? topic.revision, topic.revision)
 }
 
-/** A document with consecutive partitions. Its topic may not exist yet, or any more: see `documents.ts`. */
+/** A document with consecutive partitions. Its topic may not exist yet, or may have been deleted: see `documents.ts`. */
 export interface PartitionsDocument {
   readonly first: number
   readonly revision: number
@@ -164,7 +162,7 @@ export interface SilentReport {
 }
 
 export interface ProducerIdsImage {
-  /** The first producer id that no broker has got yet. */
+  /** The first producer id that has not been allocated to a broker. */
   readonly next: number
   /** 0 before the first allocation. */
   readonly revision: number
@@ -181,7 +179,7 @@ export function scramUserKey({ mechanism, user }: Pick<ScramUser, 'mechanism' | 
   return `${mechanism}/${user}`
 }
 
-/** What a user logs in with by SCRAM. The bytes are base64; no password can be made from them. */
+/** A user's SCRAM credential. The bytes are base64, and the password cannot be derived from them. */
 export interface ScramUser {
   readonly user: string
   readonly mechanism: ScramMechanism
@@ -191,22 +189,22 @@ export interface ScramUser {
   readonly iterations: number
 }
 
-/** A delegation token (KIP-48). Its secret is not stored: it is made from the id and `delegation.token.secret.key`. */
+/** A delegation token (KIP-48). Its secret is not stored, but derived from the id and `delegation.token.secret.key`. */
 export interface TokenImage {
   readonly id: string
   /** Principals, as `type:name`. */
   readonly owner: string
   readonly requester: string
   readonly renewers: readonly string[]
-  /** In wall time. */
+  /** Wall-clock time. */
   readonly issuedMs: number
-  /** The latest `expiryMs` that it can get. */
+  /** The upper bound for `expiryMs`. */
   readonly maxMs: number
   readonly expiryMs: number
 }
 
 export interface MetadataImage {
-  /** The last revision of the store that this image includes. 0: nothing was read yet. */
+  /** The last store revision that this image includes, or 0 if nothing has been read yet. */
   readonly revision: number
   /** Empty until the first broker has registered. */
   readonly clusterId: string
@@ -214,29 +212,29 @@ export interface MetadataImage {
   readonly controllerId: number
   /** The revision at which the controller was elected. Each commit of the controller compares it. */
   readonly controllerEpoch: number
-  /** The name of the controller's listener for other brokers; null if its version does not write it. */
+  /** The name of the controller's inter-broker listener. Null if the controller's version does not record it. */
   readonly controllerListener: string | null
   readonly brokers: ReadonlyMap<number, BrokerRegistration>
   readonly supports: ReadonlyMap<number, SupportsImage>
   readonly brokerData: ReadonlyMap<number, BrokerDataImage>
   readonly sessions: ReadonlyMap<number, SessionImage>
-  /** Reports of followers whose leader does not answer, by `silentReportKey`. */
+  /** Followers' reports of unresponsive leaders, keyed by `silentReportKey`. */
   readonly silentReports: ReadonlyMap<string, SilentReport>
   readonly topicsById: ReadonlyMap<Uuid, TopicImage>
   readonly topicsByName: ReadonlyMap<string, TopicImage>
   /** Keyed by `configKey`. */
   readonly configs: ReadonlyMap<string, ConfigImage>
-  /** The access control lists, by the keys of their documents. */
+  /** The ACLs, by document key. */
   readonly acls: ReadonlyMap<string, Acl>
-  /** The client quotas, by the keys of their documents. */
+  /** The client quotas, by document key. */
   readonly quotas: ReadonlyMap<string, QuotasImage>
-  /** By `scramUserKey`. */
+  /** Keyed by `scramUserKey`. */
   readonly scramUsers: ReadonlyMap<string, ScramUser>
-  /** By id. Also those that have expired, until the controller removes them. */
+  /** Keyed by id. Includes expired tokens until the controller removes them. */
   readonly tokens: ReadonlyMap<string, TokenImage>
   readonly features: FeaturesImage
   readonly producerIds: ProducerIdsImage
-  /** By topic id, in order of `first`. Includes ids whose topic does not exist yet, or any more. */
+  /** Keyed by topic id, and sorted by `first`. Includes ids whose topic does not exist yet or has been deleted. */
   readonly partitionsDocuments: ReadonlyMap<Uuid, readonly PartitionsDocument[]>
 }
 
@@ -287,7 +285,7 @@ export function configuredNames(image: MetadataImage, type: ConfigResourceType):
 
 const NO_CONFIG: ConfigImage = { values: new Map(), revision: 0 }
 
-/** The dynamic configuration of a resource; of type broker the name is an id, or empty for the cluster's default. */
+/** The dynamic configuration of a resource. For a broker, the name is its id, or empty for the cluster-wide default. */
 export function dynamicConfig(image: MetadataImage, type: ConfigResourceType, name: string): ConfigImage {
   return image.configs.get(configKey(type, name)) ?? NO_CONFIG
 }
@@ -306,16 +304,15 @@ export function controlsAccess(image: Pick<MetadataImage, 'brokers' | 'supports'
   return told?.controlsAccess === true && told.incarnation === image.brokers.get(brokerId)?.incarnation
 }
 
-/** Whether a reassignment of the partition is running. */
+/** Whether the partition is being reassigned. */
 export function isReassigned({ addingReplicas = [], removingReplicas = [] }: PartitionImage): boolean {
   return addingReplicas.length > 0 || removingReplicas.length > 0
 }
 
 /**
- * How many replicas must be in sync for `acks=all`: `min.insync.replicas`, and at most the number of replicas. Replicas that a
- * reassignment adds do not count before its end, when all target replicas are in sync. Otherwise a topic that gets more replicas
- * would take no records until they have copied everything. Leader and controller must agree on this number, because eligible
- * leader replicas depend on it.
+ * The ISR size required for `acks=all`: `min.insync.replicas`, capped at the number of replicas. Replicas being added by a reassignment are
+ * excluded until it completes, when all target replicas are in sync. Otherwise a topic whose replication factor is raised would reject
+ * writes until the new replicas had caught up. The leader and the controller must agree on this number, because the ELR depends on it.
  */
 export function requiredInSync(
   { replicas, addingReplicas = [] }: Pick<PartitionImage, 'replicas' | 'addingReplicas'>,
@@ -324,17 +321,17 @@ export function requiredInSync(
   return Math.min(minInSyncReplicas, replicas.length - addingReplicas.length)
 }
 
-/** Whether the partition has a leader that serves. A fenced broker stays the `leader` of a partition without other replicas. */
+/** Whether the partition has an active leader. A fenced broker remains the `leader` of a partition that has no other replicas. */
 export function hasLeader(image: MetadataImage, { leader }: Pick<PartitionImage, 'leader'>): boolean {
   return isAlive(image, leader)
 }
 
-/** Whether the broker may lead or be in sync: it is not fenced, and not in controlled shutdown. */
+/** Whether the broker may lead or join an ISR: it is neither fenced nor in controlled shutdown. */
 export function isEligible(image: MetadataImage, brokerId: number): boolean {
   return isAlive(image, brokerId) && image.sessions.get(brokerId)?.stopping !== true
 }
 
-/** In order of their ids. */
+/** Sorted by id. */
 export function aliveBrokers(image: MetadataImage): BrokerRegistration[] {
   return [...image.brokers.values()].filter((broker) => !broker.fenced).sort((a, b) => a.id - b.id)
 }

@@ -1,6 +1,6 @@
 /**
- * This broker's view of the metadata: reads the store once, then watches its revisions, and publishes each new image in order.
- * Reads everything again when the history of the store no longer reaches back to the last image.
+ * This broker's view of the metadata: reads the store once, then watches its revisions, and publishes each new image in order. Reloads
+ * everything if the store's history has been compacted past the last image.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Uuid } from '@ottla/protocol'
@@ -10,19 +10,19 @@ import type { MetadataImage } from './metadata-image.ts'
 
 export interface MetadataWatcherOptions {
   readonly store: MetadataStore
-  /** Called with the first image by `open`, then with each later image. It is synchronous, so that no part sees half a change. */
+  /** Called with the first image by `open`, then with each later image. It is synchronous, so that no component sees a partial change. */
   readonly onImage: (image: MetadataImage) => void
-  /** The watcher cannot continue: a document of a later version, a broken store, or an error thrown by `onImage`. */
+  /** Called when the watcher cannot continue: a document is of a later version, the store is broken, or `onImage` threw. */
   readonly onFailure: (error: unknown) => void
 }
 
-/** Rejects the waits for an image when the broker stops, or when the caller ends its wait. */
+/** The error with which a wait for an image is rejected when the broker stops, or when the caller aborts the wait. */
 export class WatcherClosed extends Error {
   override readonly name = 'WatcherClosed'
 }
 
 export interface WaitOptions {
-  /** Ends the wait. No image comes while the store cannot be reached. */
+  /** Aborts the wait. No image arrives while the store is unreachable. */
   readonly signal?: AbortSignal
 }
 
@@ -31,7 +31,7 @@ interface Waiter {
   readonly done: Deferred<MetadataImage>
 }
 
-/** More is a bug: a part that waits on behalf of clients limits the number of its waits. */
+/** Exceeding this is a bug: components that wait on behalf of clients must bound their own waits. */
 export const IMAGE_WAITERS_MAX = 10_000
 
 export class MetadataWatcher implements AsyncDisposable {
@@ -55,17 +55,17 @@ export class MetadataWatcher implements AsyncDisposable {
     return watcher
   }
 
-  /** The newest image that was published. */
+  /** The latest published image. */
   get image(): MetadataImage {
     return this.#image
   }
 
-  /** The incarnation of each broker's last session that an image showed, by broker id. The session may have ended. */
+  /** The incarnation of each broker's last session seen in an image, by broker id. The session may have ended. */
   get seenSessions(): ReadonlyMap<number, Uuid> {
     return this.#seenSessions
   }
 
-  /** No more images come: the broker stops, or `onFailure` was called. */
+  /** Whether no more images will arrive, because the broker is stopping or `onFailure` was called. */
   get isClosed(): boolean {
     return this.#stop.signal.aborted
   }
@@ -75,11 +75,11 @@ export class MetadataWatcher implements AsyncDisposable {
     return this.until((image) => image.revision >= revision, options)
   }
 
-  /** Resolves with the present image or the first later one for which `isReady` is true. Rejects with WatcherClosed. */
+  /** Resolves with the current image, or the first later one, for which `isReady` is true. Rejects with WatcherClosed. */
   async until(isReady: (image: MetadataImage) => boolean, { signal }: WaitOptions = {}): Promise<MetadataImage> {
     if (isReady(this.#image)) return this.#image
     if (this.#stop.signal.aborted || signal?.aborted) throw new WatcherClosed('The broker is stopping')
-    assert(this.#waiters.length < IMAGE_WAITERS_MAX, `At most ${IMAGE_WAITERS_MAX} wait for an image`)
+    assert(this.#waiters.length < IMAGE_WAITERS_MAX, `At most ${IMAGE_WAITERS_MAX} callers wait for an image`)
     const waiter = { isReady, done: deferred<MetadataImage>() }
     this.#waiters.push(waiter)
     const leave = (): void => this.#endWait(waiter)
@@ -110,7 +110,7 @@ export class MetadataWatcher implements AsyncDisposable {
     }
   }
 
-  /** Null if the store does not answer. The next watch then ends with `compacted` again, and this is tried again. */
+  /** Returns null if the store is unavailable. The next watch then ends with `compacted` again, which causes a retry. */
   async #readAnew(): Promise<Snapshot | null> {
     try {
       return await this.#options.store.read('', { signal: this.#stop.signal })
@@ -129,7 +129,7 @@ export class MetadataWatcher implements AsyncDisposable {
     return 'ended'
   }
 
-  /** Also publishes an image of the same revision: a new read may contain what an interrupted watch has left out. */
+  /** Publishes the image even if its revision is unchanged, because a full read may contain changes that an interrupted watch missed. */
   #publish(image: MetadataImage): void {
     if (this.#stop.signal.aborted || image.revision < this.#image.revision) return
     this.#image = image
@@ -142,7 +142,7 @@ export class MetadataWatcher implements AsyncDisposable {
 
   #endWait(waiter: Waiter): void {
     this.#waiters = this.#waiters.filter((other) => other !== waiter)
-    waiter.done.reject(new WatcherClosed('The wait for an image was ended'))
+    waiter.done.reject(new WatcherClosed('The wait for a metadata image was aborted'))
   }
 
   #noteSessions(): void {

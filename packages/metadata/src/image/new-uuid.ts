@@ -1,8 +1,8 @@
-/** Ids for topics, clusters and processes as Kafka makes them. */
+/** Generates ids for topics, clusters and incarnations in the same way as Kafka. */
 import type { Random } from '@ottla/base'
 import { type Uuid, ZERO_UUID } from '@ottla/protocol'
 
-/** Never the zero id, never with a '-' in front, which command lines would take for an option. */
+/** Never returns the zero id, or an id that starts with '-', which command-line tools would parse as an option. */
 export function newUuid(random: Random): Uuid {
   for (;;) {
     const id = random.bytes(16).toString('base64url')

@@ -1,6 +1,6 @@
 import type { MetadataImage } from './metadata-image.ts'
 
-/** Returns how many partitions the cluster has. They are counted once for each change of the topics. */
+/** Returns a function that reports the cluster's partition count. The count is cached until the topics change. */
 export function partitionCounter(image: () => MetadataImage): () => number {
   let topics: MetadataImage['topicsById'] | null = null
   let count = 0

@@ -1,15 +1,15 @@
 /**
- * The topics that differ between two images. Pure. They are computed once for all readers: otherwise each of the fifty
- * partitions of a coordinator would compare all topics at every change.
+ * The topics that differ between two images. Pure. The result is computed once for all readers, because otherwise each of a coordinator's
+ * fifty partitions would compare all topics on every change.
  */
 import { LayeredMap } from '@ottla/base'
 import type { MetadataImage, TopicImage } from './metadata-image.ts'
 
 export interface TopicChange {
   readonly name: string
-  /** Undefined: the topic is new. */
+  /** Undefined if the topic is new. */
   readonly before: TopicImage | undefined
-  /** Undefined: the topic was deleted. Another id: it was deleted and created again. */
+  /** Undefined if the topic was deleted. Has a different id if the topic was deleted and recreated. */
   readonly after: TopicImage | undefined
 }
 
@@ -19,7 +19,7 @@ export interface ImageChange {
   readonly topics: readonly TopicChange[]
 }
 
-/** Images of neighbouring revisions share what did not change. */
+/** Images of consecutive revisions share what did not change. */
 export function imageChange(before: MetadataImage, image: MetadataImage): ImageChange {
   const [known, now] = [before.topicsByName, image.topicsByName]
   const topics = LayeredMap.changedKeys(known, now).map((name) => ({

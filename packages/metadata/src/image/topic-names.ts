@@ -1,9 +1,9 @@
-/** Which names a topic may have. Kafka's rules. Pure. */
+/** Kafka's rules for valid topic names. Pure. */
 
 const NAME_LENGTH_MAX = 249
 const LEGAL = /^[a-zA-Z0-9._-]+$/
 
-/** What is wrong with the name, as a sentence; null when it is legal. */
+/** Returns why the name is invalid, or null if it is valid. */
 export function topicNameProblem(name: string): string | null {
   if (name === '') return 'Topic name is invalid: the empty string is not allowed'
   if (name === '.' || name === '..') return `Topic name is invalid: '${name}' is not allowed`
@@ -14,14 +14,14 @@ export function topicNameProblem(name: string): string | null {
   return null
 }
 
-/** Names collide when this is the same: Kafka's metrics turn '.' into '_'. */
+/** Two names collide if their keys are equal, because Kafka's metrics turn '.' into '_'. */
 export function collisionKey(name: string): string {
   return name.replaceAll('.', '_')
 }
 
 /**
- * The name of another topic that collides with this one. Looks up the names that can collide, as they are few: with two dots
- * there are four. Only a name with very many dots is compared with all topics.
+ * Returns the name of another topic that collides with this one. Looks up each possible collision, because there are few: four for a name
+ * with two dots. Only a name with very many dots is compared with all topics.
  */
 export function collidingName(name: string, topics: ReadonlyMap<string, unknown>): string | undefined {
   const [first = '', ...parts] = name.split(/[._]/)

@@ -1,13 +1,13 @@
 /**
- * For tests and the simulator: asserts what is true of every image whose documents this version has written. Not for a running
- * broker: a store may hold documents of other versions, and the checks look at every partition.
+ * For tests and the simulator: asserts the invariants of every image whose documents this version has written. Not for a running broker,
+ * because a store may hold documents of other versions, and the checks visit every partition.
  */
 import { assert } from '@ottla/base'
 import { type MetadataImage, NO_LEADER, type PartitionImage, type TopicImage } from './metadata-image.ts'
 
 export function verifyImage(image: MetadataImage): void {
   const { topicsById, topicsByName } = image
-  assert(topicsById.size === topicsByName.size, 'Each topic has a name of its own')
+  assert(topicsById.size === topicsByName.size, 'Topic names are unique')
   for (const topic of topicsById.values()) {
     assert(topicsByName.get(topic.name) === topic, `Topic "${topic.name}" is found by its name`)
     for (const [index, partition] of topic.partitions.entries()) {
@@ -24,14 +24,14 @@ function verifyPartition({ name }: TopicImage, partition: PartitionImage): void 
   const sets = [isr, elr, lastKnownElr, partition.addingReplicas ?? [], partition.removingReplicas ?? []]
   for (const set of sets) for (const id of set) assert(replicas.includes(id), `Broker ${id} is a replica of ${where}`)
   assert(leader === NO_LEADER || isr.includes(leader), `The leader of ${where} is in sync`)
-  assert(!elr.some((id) => isr.includes(id)), `No replica of ${where} is both in sync and eligible`)
+  assert(!elr.some((id) => isr.includes(id)), `No replica of ${where} is in both the ISR and the ELR`)
   const isTrusted = (id: number): boolean => isr.includes(id) || elr.includes(id)
-  assert(!lastKnownElr.some(isTrusted), `No replica of ${where} that is in doubt is in the ISR or the ELR`)
+  assert(!lastKnownElr.some(isTrusted), `No last known ELR member of ${where} is in the ISR or the ELR`)
 }
 
-/** Asserts that nothing has gone back since an earlier image. */
+/** Asserts that nothing has regressed since an earlier image. */
 export function verifySuccession(before: MetadataImage, image: MetadataImage): void {
-  assert(image.revision >= before.revision, 'The revision of the image does not go back')
+  assert(image.revision >= before.revision, 'The revision of the image does not decrease')
   for (const [id, { name, partitions }] of before.topicsById) {
     const now = image.topicsById.get(id)?.partitions
     if (now === undefined || now === partitions) continue
@@ -41,9 +41,9 @@ export function verifySuccession(before: MetadataImage, image: MetadataImage): v
       if (next === partition) continue
       assert(
         next.partitionEpoch >= partition.partitionEpoch,
-        `The partition epoch of ${name}-${index} does not go back`,
+        `The partition epoch of ${name}-${index} does not decrease`,
       )
-      assert(next.leaderEpoch >= partition.leaderEpoch, `The leader epoch of ${name}-${index} does not go back`)
+      assert(next.leaderEpoch >= partition.leaderEpoch, `The leader epoch of ${name}-${index} does not decrease`)
     }
   }
 }

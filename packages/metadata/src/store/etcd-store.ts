@@ -1,19 +1,19 @@
 /**
- * The metadata store of a cluster: an etcd of version 3.4 or later. Owns the keys below its prefix, and translates each call
- * of the port into requests to etcd; the parts are in `etcd/`.
+ * The metadata store of a cluster, on etcd 3.4 or later. Owns the keys under its prefix, and translates each call of the port into etcd
+ * requests. Its components are in `etcd/`.
  *
  *   <prefix>/<key>           one document
- *   <prefix>/~leases/<id>    one lease, tied to itself; its revision is the lease's epoch
+ *   <prefix>/~leases/<id>    one lease, attached to itself; its revision is the lease's epoch
  *   <prefix>/~mark           written when a new revision is needed and nothing else is put
  *
  * Rules, learned from incidents of other etcd users (ARCHITECTURE.md, decision 6):
- * - A commit is one transaction that compares revisions, with at most 128 operations and 1.5 MiB. It is sent once. Without
- *   an answer its outcome is `unknown`.
+ * - A commit is one transaction that compares revisions, with at most 128 operations and 1.5 MiB. It is sent once. Without a response its
+ *   outcome is `unknown`.
  * - Reads are linearizable. All pages of a read have the revision of the first page.
- * - A watch continues after the last revision that it showed, at any member. The store also asks for the newest revision
- *   regularly, to find a watch that is silent (`etcd/guarded-watch.ts`). If the history was compacted at exactly the last
- *   revision, the watch reads everything again: etcd drops the removals of that revision.
- * - The store refuses an etcd whose revision went back (`etcd/revisions.ts`), and logs etcd's alarms (`store/etcd/permanent-errors.ts`).
+ * - A watch resumes after the last revision that it delivered, on any member. The store also polls the latest revision to detect a stalled
+ *   watch (`etcd/guarded-watch.ts`). If the history was compacted at exactly the last revision, the watch reloads everything, because etcd
+ *   drops the delete events of that revision.
+ * - The store rejects an etcd whose revision has regressed (`etcd/revisions.ts`), and logs etcd's alarms (`etcd/permanent-errors.ts`).
  */
 
 import { assert } from '@ottla/base'
@@ -44,9 +44,9 @@ import {
 } from './metadata-store.ts'
 
 export interface EtcdStoreOptions extends Pick<ChannelOptions, 'addresses' | 'tls' | 'account'> {
-  /** Without '/' at its end. */
+  /** Without a trailing '/'. */
   readonly prefix: string
-  /** Whether this store compacts etcd's history. The watches of other programs may need that history. */
+  /** Whether this store compacts etcd's history, which the watches of other applications may need. */
   readonly compacts: boolean
   readonly clock: Clock
   readonly timers: Timers
@@ -54,19 +54,19 @@ export interface EtcdStoreOptions extends Pick<ChannelOptions, 'addresses' | 'tl
   readonly logger: Logger
 }
 
-/** The time limit for revoking a lease. A lease that is not revoked expires. */
+/** The timeout for revoking a lease. A lease that is not revoked expires. */
 const REVOKE_MS_MAX = 2_000
 const PAGE_ENTRIES = 500
-/** A read whose revision was compacted away between two pages starts over. */
+/** A read restarts if its revision is compacted between two pages. */
 const READ_ATTEMPTS_MAX = 5
-/** The pause before a watch is opened again. */
+/** The backoff before a watch is reopened. */
 const RETRY_MS = 250
 const MS_PER_SECOND = 1000
 
 const LEASES = '~leases'
 const MARK = '~mark'
 
-/** Connects, and checks etcd's version and the account's rights. Rejects with StoreUnavailable or StoreBroken. */
+/** Connects, and checks etcd's version and the user's permissions. Rejects with StoreUnavailable or StoreBroken. */
 export async function openEtcdStore(options: EtcdStoreOptions): Promise<EtcdStore> {
   const store = new EtcdStore(options, await EtcdChannel.open(options))
   try {
@@ -109,7 +109,7 @@ export class EtcdStore implements MetadataStore {
     })
   }
 
-  /** Checks etcd's version and the account's rights, and watches etcd's alarms from then on. */
+  /** Checks etcd's version and the user's permissions, and starts monitoring etcd's alarms. */
   async check(): Promise<void> {
     const { compacts, logger } = this.#options
     await checkAccess(this.#channel, { root: this.#root, compacts, logger })
@@ -160,8 +160,8 @@ export class EtcdStore implements MetadataStore {
         if (ended.aborted) return
         if (isPassing(error)) {
           this.#options.logger.warn(
-            'This broker has lost its watch of the metadata in etcd: connecting again. Until then it learns of no changes',
-            { reason: (error as Error).message },
+            'Lost the metadata watch on etcd; reconnecting. This broker receives no metadata changes until then',
+            { event: 'etcd.watch-lost', reason: (error as Error).message },
           )
         } else if (!(await this.#refusals.pauseAfter(error))) throw explained(error)
       }
@@ -170,7 +170,7 @@ export class EtcdStore implements MetadataStore {
   }
 
   async lease(ttlMs: number): Promise<Lease> {
-    assert(!this.#disposed.signal.aborted, 'Cannot take a lease of a disposed store')
+    assert(!this.#disposed.signal.aborted, 'Cannot acquire a lease from a disposed store')
     const askedAtMs = this.#leases.time.nowMs()
     const ttlSeconds = Math.ceil(ttlMs / MS_PER_SECOND)
     const id = await this.#grant(ttlSeconds)
@@ -181,7 +181,7 @@ export class EtcdStore implements MetadataStore {
     }
     await this.#revoke(id)
     throw new StoreUnavailable(
-      `Cannot take a lease of etcd at ${this.#channel.endpoints}: it could not be written down`,
+      `Cannot acquire a lease from etcd at ${this.#channel.endpoints}: its key could not be written`,
     )
   }
 
@@ -191,16 +191,17 @@ export class EtcdStore implements MetadataStore {
     try {
       await this.#requests.ask(api.COMPACT, { revision: before })
     } catch (error) {
-      // Another controller or etcd itself has compacted already.
+      // Another controller, or etcd itself, has already compacted.
       if (isCompacted(error) || this.#disposed.signal.aborted) return
       if (isForbidden(error))
         return this.#options.logger.error(CANNOT_COMPACT, {
+          event: 'etcd.compaction-denied',
           ...taskFields('metadata-compaction'),
           endpoints: this.#channel.endpoints,
         })
       this.#options.logger.warn(
-        'Cannot compact the history of etcd: a later change tries again. If this lasts, etcd runs out of space',
-        { ...taskFields('metadata-compaction'), error },
+        "Cannot compact etcd's history; a later metadata change retries. If this persists, etcd will run out of space",
+        { event: 'etcd.compaction-failed', ...taskFields('metadata-compaction'), error },
       )
     }
   }
@@ -240,7 +241,7 @@ export class EtcdStore implements MetadataStore {
     const compare = request.ifRevision.map(({ key, revision }) => equals(this.#root + key, revision))
     if (request.lease !== undefined) compare.push(equals(this.#leaseKey(leaseId), request.lease.epoch))
     const puts = request.puts.map(({ key, value }) => ({ put: { key: this.#root + key, value, lease: leaseId } }))
-    // Deletes alone may find nothing to remove, and then make no new revision.
+    // Deletes alone may find nothing to remove, and then create no new revision.
     if (puts.length === 0) puts.push(this.#mark())
     const deletes = request.deletes.map((key) => ({ deleteRange: { key: this.#root + key } }))
     return { compare, success: [...puts, ...deletes] }
@@ -264,8 +265,8 @@ export class EtcdStore implements MetadataStore {
       if (error instanceof EtcdError && error.isLeaseGone) return 'lease gone'
       if (isPassing(error)) {
         this.#options.logger.warn(
-          'etcd has not said whether it has stored a change of the metadata: the broker looks, and there is nothing to do',
-          { reason: (error as Error).message },
+          'The outcome of a metadata commit to etcd is unknown. The broker checks whether it was applied; no action is needed',
+          { event: 'etcd.commit-outcome-unknown', reason: (error as Error).message },
         )
       } else if (!(await this.#refusals.pauseAfter(error))) throw explained(error)
       return { type: 'unknown' }
@@ -285,7 +286,7 @@ export class EtcdStore implements MetadataStore {
     }
   }
 
-  /** The document's key for a key of etcd; null for the store's own keys. */
+  /** Maps an etcd key to its document key. Returns null for the store's internal keys. */
   readonly #nameOf = (key: string): string | null => {
     const name = key.slice(this.#root.length)
     return name < KEY_END ? name : null
@@ -302,10 +303,10 @@ export class EtcdStore implements MetadataStore {
       const { id } = await this.#requests.during(this.#channel.tell(api.LEASE_GRANT, { ttlSeconds }, options))
       return id
     } catch (error) {
-      // If the lease was granted all the same, it holds no key, and expires.
+      // If the lease was granted anyway, it has no keys attached, and expires.
       const isPast = this.#disposed.signal.aborted || isPassing(error) || (await this.#refusals.pauseAfter(error))
       if (!isPast) throw explained(error)
-      throw new StoreUnavailable(`Cannot take a lease: ${(error as Error).message}`, { cause: error })
+      throw new StoreUnavailable(`Cannot acquire a lease: ${(error as Error).message}`, { cause: error })
     }
   }
 
@@ -316,12 +317,12 @@ export class EtcdStore implements MetadataStore {
   }
 }
 
-/** Turns an error that is not transient into StoreBroken: a missing right, an unknown host name, a bad certificate. */
+/** Converts a permanent error, such as a missing permission, an unknown host name or a bad certificate, into StoreBroken. */
 function explained(error: unknown): unknown {
   if (!(error instanceof EtcdError)) return error
   if (error.isTransient) return unavailable(error)
   if (error.isWithoutAccount)
-    return new StoreBroken(`etcd asks for an account: name one in metadata.store (${error.message})`)
+    return new StoreBroken(`etcd requires authentication: set a user in metadata.store (${error.message})`)
   return new StoreBroken(`Cannot use the metadata store: ${error.message}`, { cause: error })
 }
 
@@ -337,7 +338,7 @@ function equals(key: string, modRevision: number) {
   return { result: api.COMPARE_EQUAL, target: api.COMPARE_MOD_REVISION, key, modRevision }
 }
 
-/** The first key, in the order of bytes, after all keys that start with the prefix. UTF-8 has no byte 0xff. */
+/** The first key, in byte order, after all keys that start with the prefix. UTF-8 never contains the byte 0xff. */
 function endOfPrefix(prefix: string): Buffer {
   const end = Buffer.from(prefix)
   end[end.length - 1]! += 1

@@ -1,13 +1,13 @@
 /**
- * The port to the metadata store: a small consistent key-value store with revisions, watches and leases. Implemented by
- * `sqlite-store.ts` (one machine), `etcd-store.ts` (several), `store/thread/shared-store.ts` (asks the process that owns the store) and
- * `memory-store.ts` (embedded brokers, tests, the simulator); `store-contract.ts` is what all of them promise.
+ * The port to the metadata store: a small consistent key-value store with revisions, watches and leases. Implemented by `sqlite-store.ts`
+ * (one machine), `etcd-store.ts` (several), `thread/shared-store.ts` (a proxy for the process that owns the store) and `memory-store.ts`
+ * (embedded brokers, tests, the simulator). `store-contract.ts` tests the guarantees that all of them give.
  *
  * Rules for callers (ARCHITECTURE.md, decision 6):
- * - A lease only shows that a process has died. What a process may write depends on the revisions that its commits compare.
- * - After the outcome `unknown` the commit may have happened, or may still happen: read before the next write, and compare.
+ * - A lease only detects that a process has died. What a process may write depends on the revisions that its commits compare.
+ * - After the outcome `unknown`, the commit may have been applied, or may still be: read before the next write, and compare.
  * - A watch may end with `compacted` at any time: read everything again.
- * - After a pause of the process (SIGSTOP, a closed lid) its lease may have ended: ask `lease.isLive()` before acting on it.
+ * - After a process pause (SIGSTOP, a closed lid), its lease may have expired: call `lease.isLive()` before acting on it.
  * - After `StoreUnavailable` a later call may succeed; after `StoreBroken` none does.
  */
 import { assert } from '@ottla/base'
@@ -16,36 +16,36 @@ export interface MetadataStore extends AsyncDisposable {
   /** Whether several brokers may use the store: each of them has its own view of it. */
   readonly isShared: boolean
   /**
-   * All entries whose keys start with the prefix, in order of keys, at one revision. That revision includes every commit
-   * before the call, by any process. Rejects with StoreUnavailable.
+   * Reads all entries whose keys start with the prefix, in key order, at one revision. That revision includes every commit that any process
+   * completed before the call. Rejects with StoreUnavailable.
    */
   read(prefix: string, options?: { signal?: AbortSignal }): Promise<Snapshot>
-  /** All or nothing, as one new revision. Durable once it resolves with `committed`. */
+  /** Applies the changes atomically, as one new revision. They are durable once the promise resolves with `committed`. */
   commit(request: CommitRequest): Promise<CommitOutcome>
   /**
-   * Every revision after `after` that changed this store's keys, complete and in order. Then waits for more, also while the
-   * store does not answer. Ends after `compacted` if the history no longer reaches back to `after`, when the signal aborts,
-   * and when the store is disposed. Throws StoreBroken.
+   * Yields every revision after `after` that changed this store's keys, complete and in order, then waits for more, even while the store is
+   * unavailable. Ends after `compacted` if the history no longer reaches back to `after`, when the signal aborts, and when the store is
+   * disposed. Throws StoreBroken.
    */
   watch(after: number, options: { signal: AbortSignal }): AsyncIterable<WatchEvent>
   /**
-   * A lease that ends when it is released, when the store has not heard from this process for `ttlMs`, or when the store is
-   * disposed. When it ends, the keys that were put with it are removed, in one revision. Rejects with StoreUnavailable.
+   * Acquires a lease that ends when it is released, when this process has not renewed it for `ttlMs`, or when the store is disposed. When
+   * it ends, the keys attached to it are deleted in one revision. Rejects with StoreUnavailable.
    */
   lease(ttlMs: number): Promise<Lease>
   /**
-   * Allows the store to drop the history before this revision. Stores that limit their history themselves do nothing. Does not
-   * reject if the store does not answer.
+   * Allows the store to drop the history before this revision. A no-op for stores that bound their own history. Does not reject if the
+   * store is unavailable.
    */
   compact(before: number): Promise<void>
 }
 
-/** The store does not answer, or refuses for now. Nothing was changed. The message names the servers and the reason. */
+/** The store is unreachable, or temporarily rejects requests. Nothing was changed. The message names the servers and the reason. */
 export class StoreUnavailable extends Error {
   override readonly name = 'StoreUnavailable'
 }
 
-/** The content or an answer of the store is unusable, and the broker must stop. The message says what to do. */
+/** The store's content or one of its responses is unusable, and the broker must stop. The message says what to do. */
 export class StoreBroken extends Error {
   override readonly name = 'StoreBroken'
 }
@@ -53,7 +53,7 @@ export class StoreBroken extends Error {
 export interface StoreEntry {
   readonly key: string
   readonly value: string
-  /** The revision of the commit that put it last. */
+  /** The revision of the last commit that wrote the entry. */
   readonly revision: number
 }
 
@@ -75,15 +75,15 @@ export type WatchEvent =
   | { readonly type: 'compacted' }
 
 export interface ChangeSet {
-  /** Each key must have exactly this revision, 0 meaning that it must not exist. */
+  /** Each key must have exactly this revision. 0 means that the key must not exist. */
   readonly ifRevision: readonly { readonly key: string; readonly revision: number }[]
   readonly puts: readonly { readonly key: string; readonly value: string }[]
-  /** Removing what is not there is no error. */
+  /** Deleting a key that does not exist is not an error. */
   readonly deletes: readonly string[]
 }
 
 export interface CommitRequest extends ChangeSet {
-  /** Ties what is put to the lease. A lease that has ended makes the commit a conflict. */
+  /** Attaches the written keys to the lease. If the lease has ended, the commit fails with a conflict. */
   readonly lease?: Lease
 }
 
@@ -98,26 +98,26 @@ export interface Lease extends AsyncDisposable {
   /** Aborts when the lease is released, has expired, or may have expired in the store. */
   readonly lost: AbortSignal
   /**
-   * Whether the lease is certain to be live in the store, by the clock at this moment. If not, `lost` has aborted. After a
-   * pause of the process this is right at once, while timers may abort `lost` only later.
+   * Whether the lease is certain to be live in the store, according to the current clock. If not, `lost` has aborted. After a process pause
+   * this is correct immediately, whereas timers may abort `lost` only later.
    */
   isLive(): boolean
   /** Idempotent. */
   release(): Promise<void>
 }
 
-/** The length of the history that stores keep. A watch that is further behind must read everything again. */
+/** The number of revisions that stores retain. A watch that lags by more must read everything again. */
 export const HISTORY_REVISIONS_MAX = 1000
 
-/** etcd's default limits. Every store has them, so that a commit that works with one broker works in a cluster. */
+/** etcd's default limits. Every store enforces them, so that a commit that works on a single broker also works in a cluster. */
 export const COMMIT_OPERATIONS_MAX = 128
 /** A third below etcd's limit of 1.5 MiB, which includes etcd's framing. */
 export const COMMIT_BYTES_MAX = 1024 * 1024
 
-/** Keys from here on, in the order of bytes, are reserved for the store itself. */
+/** This key and all keys after it, in byte order, are reserved for the store itself. */
 export const KEY_END = '~'
 
-/** Throws for a commit that no store accepts: a bug of the caller. */
+/** Throws for a commit that no store accepts, which indicates a bug in the caller. */
 export function assertCommittable(request: CommitRequest): void {
   assert(changeSetOperations(request) <= COMMIT_OPERATIONS_MAX, 'A commit has too many operations')
   assert(changeSetBytes(request) <= COMMIT_BYTES_MAX, 'A commit has too many bytes')
@@ -138,7 +138,7 @@ export function changeSetBytes(changes: ChangeSet): number {
   return bytes
 }
 
-/** The store adds up to two operations: it compares the lease, and puts a mark if nothing else is put. */
+/** The store adds up to two operations: it compares the lease, and writes a dummy key if there are no other puts. */
 export function changeSetOperations(changes: ChangeSet & { readonly lease?: Lease }): number {
   const { ifRevision, puts, deletes, lease } = changes
   const compares = ifRevision.length + (lease === undefined ? 0 : 1)

@@ -24,8 +24,8 @@ export async function retryWhileUnavailable<Answer>(
     if (!(error instanceof StoreUnavailable)) return false
     if (failures === 1)
       logger.warn(
-        'The metadata store cannot be reached: trying until it answers. See whether it runs, and whether its address is right',
-        { reason: error.message },
+        'The metadata store is unreachable; retrying until it responds. Check that it is running and that its address is correct',
+        { event: 'metadata-store.unreachable', reason: error.message },
       )
     return true
   }

@@ -1,17 +1,17 @@
 /**
- * The metadata store of the brokers of one machine: an SQLite file in their data directory. Each write waits for the disk, so a
- * broker has it in a thread (store/thread/threaded-store.ts).
+ * The metadata store of the brokers of one machine: an SQLite file in their data directory. Each write blocks on the disk, so a
+ * broker runs it in a thread (thread/threaded-store.ts).
  *
  *   entries(key TEXT PRIMARY KEY, value TEXT, revision INTEGER, lease INTEGER)   the content; lease null: not leased
  *   history(revision INTEGER, seq INTEGER, key TEXT, value TEXT)                 the last revisions, for watches; value
  *                                                                               null: removed; key null: nothing changed
  *   counters(name TEXT PRIMARY KEY, value INTEGER)                               revision, lease (the last epoch)
  *
- * Durability: WAL with synchronous=FULL, so a commit is on the disk when its transaction returns; SQLite itself recovers
- * after a crash. The process holds the lock of the data directory, so it is the only one, and the leases of earlier processes
+ * Durability: WAL with synchronous=FULL, so a commit is durable when its transaction returns; SQLite itself recovers
+ * after a crash. The process holds the lock of the data directory, so it is the only user, and the leases of earlier processes
  * have ended: their keys are removed when the file is opened. A lease lasts as long as its store, whatever its `ttlMs`.
  *
- * Only the owner of the files can read them, because whoever knows their content can act as a broker (commands/introduction.ts).
+ * Only the owner of the files can read them, because their content allows impersonating a broker (commands/introduction.ts).
  */
 import { DatabaseSync, type StatementSync } from 'node:sqlite'
 import { assert, deferred } from '@ottla/base'
@@ -29,7 +29,7 @@ import {
   type WatchEvent,
 } from './metadata-store.ts'
 
-/** The reserved size of the write-ahead log. Larger changes make it longer. */
+/** The preallocated size of the write-ahead log. Larger changes extend it. */
 const RESERVED_BYTES = 1024 * 1024
 /**
  * The number of 4 KiB pages in the write-ahead log at which a checkpoint copies them to the file, and the log starts again. Half
@@ -37,8 +37,8 @@ const RESERVED_BYTES = 1024 * 1024
  */
 const CHECKPOINT_PAGES = 128
 /**
- * Free pages that are kept in the file. A checkpoint copies committed pages there. If the file had to grow on a full disk, the
- * checkpoint would fail, and the write-ahead log would fill up.
+ * The number of free pages reserved in the file, into which a checkpoint copies committed pages. If the file had to grow on a full disk,
+ * the checkpoint would fail, and the write-ahead log would fill up.
  */
 const FREE_PAGES = CHECKPOINT_PAGES
 const PAGE_BYTES = 4096
@@ -46,7 +46,7 @@ const PAGE_BYTES = 4096
 const FREE_PAGES_LOOK = 100
 /** SQLite's code for a file that cannot grow. */
 const SQLITE_FULL = 13
-/** SQLite's `user_version` of the file. A file of a later form is refused. */
+/** The file's SQLite `user_version`. A file in a later format is rejected. */
 const FORMAT_VERSION = 1
 
 const SCHEMA = `
@@ -59,19 +59,19 @@ const SCHEMA = `
 
 export interface SqliteStoreOptions {
   readonly path: string
-  /** Where the path is. */
+  /** The disk that contains `path`. */
   readonly disk: Pick<NodeDisk, 'open' | 'makePrivate'>
   readonly historyRevisionsMax?: number | undefined
 }
 
-/** Opens or creates the file. Throws StoreBroken if it is no metadata store, or has a later form. */
+/** Opens or creates the file. Throws StoreBroken if it is not a metadata store, or is in a later format. */
 export function openSqliteStore(options: SqliteStoreOptions): SqliteStore {
   let database: DatabaseSync | null = null
   try {
     makePrivate(options)
     database = new DatabaseSync(options.path)
     database.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA temp_store = MEMORY')
-    // On macOS a sync without this leaves the data in the cache of the drive. Other systems ignore it.
+    // Without this, fsync on macOS leaves the data in the drive's cache. Other systems ignore it.
     database.exec('PRAGMA fullfsync = ON')
     database.exec(`PRAGMA wal_autocheckpoint = ${CHECKPOINT_PAGES}`)
     prepareSchema(database)
@@ -84,7 +84,7 @@ export function openSqliteStore(options: SqliteStoreOptions): SqliteStore {
   }
 }
 
-/** SQLite gives its other files the mode of the first one. Earlier versions have left files that everybody could read. */
+/** SQLite gives its other files the mode of the main file. Earlier versions left world-readable files. */
 function makePrivate({ disk, path }: SqliteStoreOptions): void {
   disk.makePrivate(path, { create: true })
   for (const end of ['-wal', '-shm']) disk.makePrivate(`${path}${end}`)
@@ -94,13 +94,13 @@ function prepareSchema(database: DatabaseSync): void {
   const version = Number(database.prepare('PRAGMA user_version').get()?.['user_version'])
   if (version === 0) database.exec(`BEGIN IMMEDIATE; ${SCHEMA} COMMIT`)
   else if (version !== FORMAT_VERSION) {
-    throw new Error(`its form is ${version}, this version of Ottla knows ${FORMAT_VERSION} only`)
+    throw new Error(`its format version is ${version}, but this version of Ottla supports only ${FORMAT_VERSION}`)
   }
 }
 
 /**
- * If records have filled the disk, an operator deletes topics or lowers their retention. That change is written here before it
- * frees any space. So the write-ahead log gets its space in advance: SQLite overwrites what lies after the last valid frame.
+ * If records have filled the disk, an operator deletes topics or lowers their retention. That change must be written here before it frees
+ * any space. So the write-ahead log is preallocated: SQLite overwrites whatever follows the last valid frame.
  */
 function reserveSpace({ disk, path }: SqliteStoreOptions): void {
   const log = disk.open(`${path}-wal`, { create: true })
@@ -108,7 +108,7 @@ function reserveSpace({ disk, path }: SqliteStoreOptions): void {
     const size = log.size()
     if (size < RESERVED_BYTES) log.write(Buffer.alloc(RESERVED_BYTES - size), size)
   } catch (error) {
-    // The disk is full already. The space that was available is reserved.
+    // The disk is already full. Whatever space was available is now reserved.
     if (!(error instanceof DiskError)) throw error
   } finally {
     log.close()
@@ -116,9 +116,9 @@ function reserveSpace({ disk, path }: SqliteStoreOptions): void {
 }
 
 /**
- * SQLite writes to free pages before its file grows. This takes two transactions, because one would never write the pages. The
- * first is longer than the write-ahead log may get, so a checkpoint copies it to the file at once. It needs no sync, because
- * its content is not used.
+ * SQLite reuses free pages before it grows its file. Reserving them takes two transactions, because a single one would never write the
+ * pages. The first exceeds the write-ahead log's limit, so a checkpoint copies it to the file immediately. It needs no fsync, because its
+ * content is unused.
  */
 function reservePages(database: DatabaseSync): void {
   if (numberAt(database.prepare('PRAGMA freelist_count').get(), 'freelist_count') >= FREE_PAGES / 2) return
@@ -129,7 +129,7 @@ function reservePages(database: DatabaseSync): void {
     database.exec(`INSERT INTO room VALUES (zeroblob(${FREE_PAGES * PAGE_BYTES})); COMMIT; DROP TABLE room`)
   } catch (error) {
     if (database.isTransaction) database.exec('ROLLBACK')
-    // The disk is full already, as above.
+    // The disk is already full, as above.
     if (!isFull(error)) throw error
   } finally {
     database.exec('PRAGMA synchronous = FULL')
@@ -146,7 +146,7 @@ export class SqliteStore implements MetadataStore {
   readonly #sql: Statements
   readonly #historyRevisionsMax: number
   readonly #leases = new Map<number, AbortController>()
-  /** Leases that have ended, and whose keys are still there because the file could not be written. */
+  /** Leases that have ended, but whose keys remain because the file could not be written. */
   readonly #ended = new Set<number>()
   readonly #disposed = new AbortController()
   #revision: number
@@ -198,7 +198,7 @@ export class SqliteStore implements MetadataStore {
   }
 
   async lease(_ttlMs: number): Promise<Lease> {
-    assert(!this.#disposed.signal.aborted, 'Cannot take a lease of a disposed store')
+    assert(!this.#disposed.signal.aborted, 'Cannot acquire a lease from a disposed store')
     const epoch = numberAt(this.#sql.nextLease.get(), 'value')
     const lost = new AbortController()
     this.#leases.set(epoch, lost)
@@ -233,8 +233,8 @@ export class SqliteStore implements MetadataStore {
   }
 
   /**
-   * A process whose broker has died ends its lease, and must not die too if the file cannot be written, as with a full disk. Then the
-   * next commit tries again, and tells the error.
+   * When a broker dies, the owning process ends its lease, and must not crash if the file cannot be written, as on a full disk. The next
+   * commit then retries, and reports the error.
    */
   #removeEnded(): void {
     for (const epoch of this.#ended) {
@@ -287,7 +287,7 @@ export class SqliteStore implements MetadataStore {
     for (const key of request.deletes) {
       if (this.#sql.remove.run(key).changes > 0) this.#sql.remember.run(to.revision, seq++, key, null)
     }
-    // A revision that changed nothing is in the history too, because a watch shows every revision.
+    // A revision without changes is also recorded in the history, because a watch delivers every revision.
     if (seq === 0) this.#sql.remember.run(to.revision, seq, null, null)
   }
 }
@@ -320,7 +320,7 @@ function changeOf(row: Row, revision: number): Change[] {
 
 function textAt(row: Row | undefined, column: string): string {
   const value = row?.[column]
-  assert(typeof value === 'string', `Column ${column} of the metadata store is a text`)
+  assert(typeof value === 'string', `Column ${column} of the metadata store is a string`)
   return value
 }
 

@@ -1,4 +1,4 @@
-/** Owns reading the batches of a sealed segment one after another, in pieces of bounded size. Checks each checksum. */
+/** Reads the batches of a sealed segment sequentially, in chunks of bounded size, and verifies each checksum. */
 import { assert } from '@ottla/base'
 import type { Disk, DiskFile } from '@ottla/base/disk'
 import type { JobStep } from '@ottla/base/threads'
@@ -14,15 +14,12 @@ export class BatchReader {
   bytesRead = 0
 
   constructor(disk: Disk, readBytes: number) {
-    assert(readBytes >= BATCH_OVERHEAD, 'A read has room for a header')
+    assert(readBytes >= BATCH_OVERHEAD, 'The read buffer can hold a batch header')
     this.#disk = disk
     this.#buffer = Buffer.allocUnsafeSlow(readBytes)
   }
 
-  /**
-   * Visits each batch in the first `bytes` of the file, one step for each read. Returns false if the visitor stopped
-   * it.
-   */
+  /** Visits each batch in the first `bytes` of the file, one step per read. Returns false if the visitor stopped the scan. */
   *read(path: string, bytes: number, visit: BatchVisitor): Generator<JobStep<never>, boolean> {
     const file = this.#disk.open(path, { readOnly: true })
     try {
@@ -46,7 +43,7 @@ export class BatchReader {
 
 function readPiece(file: DiskFile, into: Buffer, position: number): Buffer {
   const read = file.readSync(into, position)
-  if (read < into.length) throw corrupt(file.path, position + read, 'the file ends there')
+  if (read < into.length) throw corrupt(file.path, position + read, 'unexpected end of file')
   return into
 }
 
@@ -72,13 +69,13 @@ function checkRest(piece: Buffer, used: number, { path, position, bytes }: Piece
   const left = piece.length - used
   if (left === 0) return
   if (left < BATCH_OVERHEAD) {
-    if (position + piece.length === bytes) throw corrupt(path, position + used, 'it is cut off')
+    if (position + piece.length === bytes) throw corrupt(path, position + used, 'it is truncated')
     return
   }
   const size = batchSize(piece, used)
-  if (size <= left || position + used + size > bytes) throw corrupt(path, position + used, 'its size is impossible')
+  if (size <= left || position + used + size > bytes) throw corrupt(path, position + used, 'its size is invalid')
 }
 
 function corrupt(path: string, position: number, reason: string): CorruptLogError {
-  return new CorruptLogError(`Cannot compact "${path}": the batch at ${position} is not whole: ${reason}`)
+  return new CorruptLogError(`Cannot compact "${path}": the batch at ${position} is corrupt: ${reason}`)
 }

@@ -1,6 +1,6 @@
 /**
- * Owns the files that a compaction writes: one segment with its indexes, whose names end with `.cleaned`. They are
- * complete and durable when `finish` has ended, and must not be used before.
+ * Owns the files that a compaction writes: one segment with its indexes, whose names end with `.cleaned`. They are complete and durable
+ * once `finish` has returned, and must not be used earlier.
  */
 import { assert } from '@ottla/base'
 import type { BlockingDisk, BlockingDiskFile } from '@ottla/base/disk'
@@ -16,7 +16,7 @@ import {
 import { indexedBatch, SegmentIndexes } from '../segment/segment-indexes.ts'
 import { type AbortedTransaction, formatAbortedTransactions } from '../segment/transaction-index.ts'
 
-/** The file is synced in pieces: one sync of a whole segment would delay the syncs of producers. */
+/** The file is fsynced incrementally, because one fsync of a whole segment would delay the producers' fsyncs. */
 const UNSYNCED_BYTES_MAX = 16 * 1024 * 1024
 /** The largest position that an index can hold. */
 const POSITION_MAX = 0x7fff_ffff
@@ -28,7 +28,7 @@ export interface CleanedFilesOptions {
   readonly indexIntervalBytes: number
   /** The size of the write buffer. */
   readonly writeBytes: number
-  /** Whether a source has an index of aborted transactions. A new one then replaces it, even without entries. */
+  /** Whether a source has a transaction index. If so, a new one replaces it, even if it is empty. */
   readonly hasTransactionIndex: boolean
 }
 
@@ -56,7 +56,7 @@ export class CleanedFiles {
 
   append(batch: Buffer): void {
     const position = this.bytes
-    assert(position + batch.length <= POSITION_MAX, 'A cleaned segment is not larger than an index can tell')
+    assert(position + batch.length <= POSITION_MAX, 'A position in a cleaned segment fits into an index entry')
     this.#indexes.add(indexedBatch(batch, 0), position, this.#options.indexIntervalBytes)
     if (this.#buffered + batch.length > this.#buffer.length) this.#flush()
     if (batch.length > this.#buffer.length) {
@@ -71,7 +71,7 @@ export class CleanedFiles {
     this.#aborted.push(transaction)
   }
 
-  /** Syncs the file if much was written since the last sync. Returns whether it did. */
+  /** Fsyncs the file if enough has been written since the last fsync. Returns whether it did. */
   syncIfMuch(): boolean {
     if (this.#unsynced < UNSYNCED_BYTES_MAX) return false
     this.#file.syncNow()

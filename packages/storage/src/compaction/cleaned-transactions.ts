@@ -1,6 +1,6 @@
 /**
- * Owns the state of the transactions while compaction reads the batches of a log in order: which batches belong to
- * aborted transactions, and which markers belong to transactions without any batches left.
+ * Tracks transaction state while compaction reads a log's batches in order: which batches belong to aborted transactions, and which markers
+ * belong to transactions that have no batches left.
  */
 import { unreachable } from '@ottla/base'
 import {
@@ -15,7 +15,7 @@ import {
 import type { AbortedTransaction } from '../segment/transaction-index.ts'
 
 export class CleanedTransactions {
-  /** Sorted by first offset. Those from `#next` on begin behind the batches that were read. */
+  /** Sorted by first offset. The entries from `#next` on begin after the batches read so far. */
   readonly #aborted: readonly AbortedTransaction[]
   #next = 0
   /** By producer id: the open aborted transactions, and whether they have a batch in the log. */
@@ -39,7 +39,7 @@ export class CleanedTransactions {
     if (!isTransactional(batchAttributes(batch, 0))) return false
     const producerId = batchProducerId(batch, 0)
     const aborted = this.#openAborted.get(producerId)
-    // Its marker may be gone: if Kafka stopped while it replaced a segment, the old index is left.
+    // The transaction's marker may be gone: if Kafka stopped while replacing a segment, the old index remains.
     if (aborted === undefined || aborted.transaction.lastOffset < batchBaseOffset(batch, 0)) {
       this.#openCommitted.add(producerId)
       return false
@@ -48,10 +48,10 @@ export class CleanedTransactions {
     return true
   }
 
-  /** Whether the control batch is not needed, because its transaction has no batches any more. */
+  /** Whether the control batch is obsolete, because its transaction has no batches left. */
   onControlBatchRead(batch: Buffer): boolean {
     this.#openUpTo(batchLastOffset(batch, 0))
-    // An earlier compaction has removed its record, because it was not needed.
+    // An earlier compaction removed the batch's record as obsolete.
     if (batchRecordCount(batch, 0) === 0) return true
     const control = readControlRecord(batch)
     switch (control.kind) {

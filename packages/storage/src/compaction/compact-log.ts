@@ -1,7 +1,7 @@
 /**
- * Owns one compaction of one log on the event loop: it starts the job (compact.ts) in a thread, and replaces segments
- * as soon as their cleaned segment is complete. If the log is truncated, deleted or closed meanwhile, the compaction
- * ends; the segments that it has replaced until then stay.
+ * Runs one compaction of one log from the event loop: starts the job (compact.ts) in a thread, and replaces segments as soon as their
+ * cleaned segment is complete. If the log is truncated, deleted or closed meanwhile, the compaction is aborted, and the segments replaced
+ * so far remain.
  */
 import { JobError, JobStoppedError, type Threads } from '@ottla/base/threads'
 import type { Log } from '../log.ts'
@@ -20,18 +20,17 @@ export interface CompactLogOptions {
   /** `log.cleaner.io.max.bytes.per.second`, for reads and writes together. */
   readonly bytesPerSecondMax: number
   readonly signal: AbortSignal
-  /** Whether the topic is still compacted. Once it is not, nothing more is removed, and the compaction is overtaken. Default: it is. */
+  /** Whether the topic is still compacted. Once it is not, nothing more is removed, and the outcome is `overtaken`. Defaults to true. */
   readonly isWanted?: () => boolean
   /**
-   * Called before a segment is replaced by one without some deletions, all of them below `endOffset`. Resolves when that is
-   * durable.
+   * Called before a segment is replaced by one from which tombstones below `endOffset` were removed. Resolves when that fact is durable.
    */
   readonly onDeletionsRemoved: (endOffset: number) => Promise<void>
 }
 
 export type CompactionOutcome =
   | ({ readonly kind: 'compacted' } & CompactionResult)
-  /** The log's segments were removed or cut meanwhile, or the log is not in use any more. */
+  /** The log's segments were deleted or truncated meanwhile, or the log is no longer in use. */
   | { readonly kind: 'overtaken' }
   /** The signal aborted. */
   | { readonly kind: 'stopped' }
@@ -53,15 +52,14 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
     if (cleaned.removedDeletionsEnd > 0 && log.isUsable) await options.onDeletionsRemoved(cleaned.removedDeletionsEnd)
     if (!isOver() && !(await log.changes.replaceCompacted(cleaned, plan))) overtaken.abort()
   }
-  // One after the other, while the thread cleans the next segments.
+  // Replacements run sequentially, while the thread cleans the next segments.
   let replaced = Promise.resolve()
   const onReport = (cleaned: CleanedSegment) => {
     replaced = replaced.then(() => replace(cleaned))
     replaced.catch(() => overtaken.abort())
   }
   try {
-    // Files of an earlier compaction whose log failed. Recovery would take them for a sign that this one had not
-    // finished.
+    // Remove files left by an earlier compaction whose log failed. Recovery would conclude from them that this compaction had not finished.
     log.changes.removeCleanedFiles()
     const input = {
       ...limits,
@@ -75,14 +73,14 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
     }
     const stop = AbortSignal.any([signal, overtaken.signal])
     const running = threads.run(compactionJob, input, { onReport, signal: stop, costPerSecondMax: bytesPerSecondMax })
-    // Its error is the reason why the job was stopped.
+    // If a replacement failed, its error is the reason why the job was stopped.
     const result = await running.finally(() => replaced)
-    // A truncation after the last step: the records that were appended since are not compacted.
+    // The log may have been truncated after the last step. Records appended since then are not compacted.
     if (overtaken.signal.aborted || log.isCutSince(plan)) return { kind: 'overtaken' }
     return signal.aborted ? { kind: 'stopped' } : { kind: 'compacted', ...result }
   } catch (error) {
     if (signal.aborted) return { kind: 'stopped' }
-    // A segment that is truncated while the job reads it looks damaged.
+    // A segment that is truncated while the job reads it looks corrupt.
     if (error instanceof JobStoppedError || isMissing(error) || log.isCutSince(plan)) return { kind: 'overtaken' }
     throw error
   } finally {
@@ -90,7 +88,7 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
   }
 }
 
-/** A source was removed before it was read. */
+/** Whether a source was deleted before it was read. */
 function isMissing(error: unknown): boolean {
   return error instanceof JobError && error.code === 'ENOENT'
 }

@@ -1,15 +1,15 @@
 /**
- * Owns the work of one compaction: a generator that does one step of bounded size at a time and can be stopped between
- * any two. It writes new files and changes none of the log's own files. LogSegments replaces the segments afterwards.
+ * The work of one compaction: a generator that performs one bounded step at a time, and can be stopped between any two. It writes new files
+ * and modifies none of the log's own files. LogSegments replaces the segments afterwards.
  *
- * 1. It reads the dirty section, and puts the newest offset of each key into a map, until the map is full. Records of
- *    aborted transactions do not count.
- * 2. It reads the segments from the start of the log up to the last offset in the map. Groups of them become one new
- *    segment each. That contains the newest record of each key, and all records behind the last offset in the map.
+ * 1. It reads the dirty section, and puts the latest offset of each key into a map, until the map is full. Records of aborted transactions
+ *    are ignored.
+ * 2. It reads the segments from the start of the log up to the last offset in the map. Each group of them becomes one new segment, which
+ *    contains the latest record of each key, and all records after the last offset in the map.
  *
- * As in Kafka it also keeps tombstones until their delete horizon, the last batch of each producer, and the marker of a
- * transaction that still has batches. These batches stay even if they are empty. It also keeps the last batch of each
- * group, so that a segment ends where the next one begins: recovery would take a gap there for lost batches.
+ * As in Kafka, it also retains tombstones until their delete horizon, the last batch of each producer, and the marker of a transaction that
+ * still has batches. These batches are retained even if they are empty. It also retains the last batch of each group, so that a segment
+ * ends where the next one begins: recovery would mistake a gap there for lost batches.
  */
 import type { BlockingDisk } from '@ottla/base/disk'
 import type { JobPorts, JobStep, ThreadJob } from '@ottla/base/threads'
@@ -209,9 +209,7 @@ class Compaction {
     return isControl(batchAttributes(batch, 0)) && batchProducerEpoch(batch, 0) === last.epoch
   }
 
-  /**
-   * From the transaction indexes of all segments, because the marker of a transaction may lie far behind its batches.
-   */
+  /** Reads the transaction indexes of all segments, because a transaction's marker may come long after its batches. */
   #readAborted(): AbortedTransaction[] {
     const { directory, sources } = this.#input
     const from = sources[0]?.baseOffset ?? 0
@@ -222,7 +220,7 @@ class Compaction {
     })
   }
 
-  /** Without the transactions that ended before `offset`: reading from there on would never find their marker. */
+  /** Excludes the transactions that ended before `offset`, because a scan from there would never find their marker. */
   #transactionsFrom(offset: number): Transactions {
     return new Transactions(this.#aborted.filter(({ lastOffset }) => lastOffset >= offset))
   }
@@ -259,14 +257,14 @@ class Transactions {
   }
 }
 
-/** Whether the keys of the batch count. Those of markers and of aborted transactions do not. */
+/** Whether the batch's keys belong in the offset map. The keys of markers and of aborted transactions do not. */
 function haveKeysToKeep(batch: Buffer, transactions: CleanedTransactions): boolean {
   if (!isControl(batchAttributes(batch, 0))) return !transactions.onBatchRead(batch)
   transactions.onControlBatchRead(batch)
   return false
 }
 
-/** Puts the keys of the dirty section into the offset map, and knows the last offset for which the map had room. */
+/** Puts the keys of the dirty section into the offset map, and tracks the last offset that fit. */
 class DirtyKeys {
   readonly #map: OffsetMap
   readonly #options: { readonly firstOffset: number; readonly decompressedBytesMax: number }
@@ -280,7 +278,7 @@ class DirtyKeys {
     this.lastMappedOffset = options.firstOffset - 1
   }
 
-  /** Returns false if the map was full at the record behind `lastMappedOffset`. */
+  /** Returns false if the map was full at the record after `lastMappedOffset`. */
   add(batch: Buffer): boolean {
     const { firstOffset, decompressedBytesMax } = this.#options
     const section = recordsOf(batch, decompressedBytesMax, this.#scratch)
@@ -307,11 +305,11 @@ interface SizedSegment extends SourceSegment {
 interface GroupLimits {
   readonly segmentBytes: number
   readonly segmentIndexBytes: number
-  /** Where the last segment ends. */
+  /** The end offset of the last segment. */
   readonly endOffset: number
 }
 
-/** Decides which neighbouring segments become one cleaned segment: as many as fit, so that a log has few small segments. */
+/** Groups adjacent segments into cleaned segments, as many per group as fit, so that a log has few small segments. */
 function groupSegments(segments: readonly SizedSegment[], limits: GroupLimits): SizedSegment[][] {
   const groups: SizedSegment[][] = []
   let sums = { bytes: 0, offsetIndexBytes: 0, timeIndexBytes: 0 }

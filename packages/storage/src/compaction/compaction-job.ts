@@ -1,11 +1,11 @@
-/** Owns the input and the results of a compaction. They are plain data, because a compaction runs in another thread. */
+/** The input and the results of a compaction. They are plain data, because a compaction runs in another thread. */
 import type { LastOfProducer } from '../producers/producer-state.ts'
 
-/** From the configuration of the topic and of the broker. */
+/** Limits from the topic and broker configuration. */
 export interface CompactionLimits {
-  /** `segment.bytes`: the source segments of one cleaned segment have at most so many bytes together. */
+  /** `segment.bytes`: the maximum total size of the source segments of one cleaned segment. */
   readonly segmentBytes: number
-  /** `segment.index.bytes`: the same for each of their indexes. */
+  /** `segment.index.bytes`: the same limit for each of their indexes. */
   readonly segmentIndexBytes: number
   readonly indexIntervalBytes: number
   /** `delete.retention.ms` */
@@ -16,7 +16,7 @@ export interface CompactionLimits {
   readonly mapLoadFactor: number
   /** Half of `log.cleaner.io.buffer.size`: how much one step reads, and how much is written at once. */
   readonly readBytes: number
-  /** The largest size of the decompressed records of one batch. */
+  /** The maximum decompressed size of one batch's records. */
   readonly decompressedBytesMax: number
 }
 
@@ -29,14 +29,14 @@ export interface CompactionInput extends CompactionLimits {
   readonly directory: string
   /** The log's segments up to `endOffset`, all sealed, in order. */
   readonly sources: readonly SourceSegment[]
-  /** The log was compacted below this offset before. */
+  /** The log has already been compacted below this offset. */
   readonly firstDirtyOffset: number
   /** The end of the last source, at or below the last stable offset. */
   readonly endOffset: number
   readonly nowMs: number
   /**
-   * Tombstones, and markers of transactions without records, are removed if their delete horizon is not later than this time.
-   * −Infinity keeps all of them.
+   * Tombstones, and markers of empty transactions, are removed if their delete horizon is at or before this time. −Infinity retains all of
+   * them.
    */
   readonly deletionsDueMs: number
   readonly lastOfProducers: ReadonlyMap<number, LastOfProducer>
@@ -51,7 +51,7 @@ export interface CleanedSegment {
   readonly baseOffset: number
   readonly sources: readonly SourceSegment[]
   readonly bytes: number
-  /** The deletions that this compaction has removed so far are below this offset; 0 if there are none. */
+  /** The tombstones and markers that this compaction has removed so far are below this offset. 0 if there are none. */
   readonly removedDeletionsEnd: number
 }
 
@@ -62,7 +62,7 @@ export interface CompactionStats {
   recordsKept: number
   /** Records without a key, which a compacted log cannot keep. */
   recordsWithoutKey: number
-  /** Tombstones and markers past their delete horizon that stay, because a replica may need them. */
+  /** Tombstones and markers that are retained past their delete horizon, because a replica may need them. */
   deletionsKept: number
   keys: number
 }

@@ -1,43 +1,43 @@
 /**
- * Owns the map of a compaction from each key to its newest offset, in one block of memory of fixed size.
+ * A compaction's map from each key to its latest offset, in one fixed-size block of memory.
  *
  * Open addressing with linear probing; a slot is six 32-bit words:
  *
- * | word | content                                                                                     |
- * | ---- | ------------------------------------------------------------------------------------------- |
- * | 0–3  | the first 16 bytes of the key's SHA-256; word 0 gives the slot where a search begins         |
- * | 4–5  | offset + 1, high word first; 0: the slot is empty                                            |
+ * | word | content                                                                              |
+ * | ---- | ------------------------------------------------------------------------------------ |
+ * | 0–3  | the first 16 bytes of the key's SHA-256; word 0 gives the slot where a search begins |
+ * | 4–5  | offset + 1, high word first; 0 if the slot is empty                                  |
  *
- * The map has no keys, only hashes. Two keys with the same 128 bits would count as one key, but nobody can find such a
- * pair. `hash` returns a string because that is three times faster than a buffer.
+ * The map stores only hashes, not keys. Two keys with the same 128 bits would be treated as one, but finding such a pair is infeasible.
+ * `hash` returns a string because that is three times faster than a buffer.
  */
 import { hash } from 'node:crypto'
 import { assert } from '@ottla/base'
 
 const SLOT_WORDS = 6
 export const SLOT_BYTES = SLOT_WORDS * 4
-/** As Kafka: beyond this a buffer is not used. */
+/** As in Kafka, any buffer space beyond this is unused. */
 const BYTES_MAX = 0x7fff_ffff
 const TWO_TO_32 = 0x1_0000_0000
 
 export interface OffsetMapOptions {
   /** `log.cleaner.dedupe.buffer.size` */
   readonly bytesMax: number
-  /** `log.cleaner.io.buffer.load.factor`: the share of the slots that may be taken. */
+  /** `log.cleaner.io.buffer.load.factor`: the fraction of the slots that may be occupied. */
   readonly loadFactor: number
-  /** The largest possible number of keys: the map needs no memory for more. */
+  /** An upper bound on the number of keys. The map allocates no memory for more. */
   readonly keysMax: number
 }
 
 export class OffsetMap {
   readonly #words: Uint32Array
   readonly #slots: number
-  /** The largest number of keys. */
+  /** The maximum number of keys. */
   readonly capacity: number
   #count = 0
 
   constructor({ bytesMax, loadFactor, keysMax }: OffsetMapOptions) {
-    assert(loadFactor > 0 && loadFactor <= 1, 'A load factor is a share')
+    assert(loadFactor > 0 && loadFactor <= 1, 'A load factor is above 0 and at most 1')
     const affordable = Math.floor(Math.min(bytesMax, BYTES_MAX) / SLOT_BYTES)
     // One slot stays empty, so that the search for a missing key ends.
     const needed = Math.ceil(keysMax / loadFactor) + 1
@@ -65,7 +65,7 @@ export class OffsetMap {
     return true
   }
 
-  /** The newest offset of the key; −1 if the map does not have it. */
+  /** The latest offset of the key, or −1 if the key is not in the map. */
   get(key: Buffer): number {
     const at = this.#find(hash('sha256', key, 'binary'))
     return this.#words[at + 4]! * TWO_TO_32 + this.#words[at + 5]! - 1

@@ -1,6 +1,6 @@
 /**
- * Decides which deletions a compaction removes: tombstones, and markers of transactions without records. Notes up to which
- * offset it has removed any, because a replica that has missed them must not continue behind them.
+ * Decides which tombstones, and markers of empty transactions, a compaction removes. Records the offset up to which it has removed any,
+ * because a replica that has missed them must not continue past them.
  */
 import { batchAttributes, batchBaseTimestamp, batchLastOffset, hasDeleteHorizon } from '@ottla/protocol/records'
 import type { CompactionInput, CompactionStats } from './compaction-job.ts'
@@ -8,7 +8,7 @@ import type { CompactionInput, CompactionStats } from './compaction-job.ts'
 export class RemovedDeletions {
   readonly #input: Pick<CompactionInput, 'nowMs' | 'deletionsDueMs'>
   readonly #stats: CompactionStats
-  /** All removed deletions are below this offset. */
+  /** All removed tombstones and markers are below this offset. */
   endOffset = 0
 
   constructor(input: Pick<CompactionInput, 'nowMs' | 'deletionsDueMs'>, stats: CompactionStats) {
@@ -16,7 +16,7 @@ export class RemovedDeletions {
     this.#stats = stats
   }
 
-  /** Whether a deletion in this batch is removed. The caller has found that no record needs it here. */
+  /** Whether a tombstone or marker in this batch is removed. The caller has established that no record in this log needs it. */
   removes(batch: Buffer): boolean {
     const { nowMs, deletionsDueMs } = this.#input
     const horizonMs = batchBaseTimestamp(batch, 0)

@@ -1,14 +1,12 @@
 /**
- * Owns what compaction keeps of one batch: it selects the records, and builds a new batch of them. The records keep
- * their offsets and timestamps, and the batch its producer id, epoch and sequence, so that a reader only sees gaps.
+ * Determines what compaction retains of one batch: selects the records, and builds a new batch from them. The records keep their offsets
+ * and timestamps, and the batch keeps its producer id, epoch and sequence, so that a reader only sees gaps.
  *
- * Tombstones, and markers of transactions without records, get a delete horizon (KIP-534): attribute bit 6 is set, and
- * the base timestamp of the batch becomes the time until which they stay. The timestamp deltas of the records change
- * with it.
+ * Tombstones, and markers of empty transactions, get a delete horizon (KIP-534): attribute bit 6 is set, and the batch's base timestamp
+ * becomes the time until which they are retained. The records' timestamp deltas are adjusted accordingly.
  *
- * The horizon of a tombstone begins with the compaction that removes the older records of its key: until then consumers
- * may read these records, and must learn of the deletion. So a horizon in the dirty section, which a leader that
- * compacted earlier has written, is replaced.
+ * A tombstone's horizon starts with the compaction that removes the older records of its key: until then consumers may read those records,
+ * and must also see the tombstone. So a horizon in the dirty section, written by a leader that compacted earlier, is replaced.
  */
 import { assert } from '@ottla/base'
 import {
@@ -43,7 +41,7 @@ import type { CompactionStats } from './compaction-job.ts'
 import type { OffsetMap } from './offset-map.ts'
 import type { RemovedDeletions } from './removed-tombstones.ts'
 
-/** A longer size (varint), and the longest timestamp delta (varlong) instead of one byte. */
+/** A record can grow by a longer size (varint), and by the longest timestamp delta (varlong) in place of one byte. */
 const RECORD_GROWTH_BYTES_MAX = 5 + 10
 const VARLONG_BYTES_MAX = 10
 
@@ -62,11 +60,11 @@ export interface RetentionOptions {
 
 /** What compaction decides about a batch before it reads the records. */
 export interface BatchFate {
-  /** All its records are removed. */
+  /** Whether all its records are removed. */
   readonly discards: boolean
-  /** The batch stays even without records, because it is the last one of its producer or of its segment. */
+  /** Whether the batch is retained even if empty, because it is the last one of its producer or of its segment. */
   readonly keepsEmpty: boolean
-  /** A control batch whose transaction has no batches any more. It is removed after its delete horizon. */
+  /** Whether this is a control batch whose transaction has no batches left. It is removed after its delete horizon. */
   readonly isSpentMarker: boolean
 }
 
@@ -79,7 +77,7 @@ export class BatchRetention {
     this.#options = options
   }
 
-  /** The batch itself if it does not change; null if nothing is kept. Valid until the next call. */
+  /** Returns the retained part of the batch: the batch itself if unchanged, or null if nothing is retained. Valid until the next call. */
   retained(batch: Buffer, fate: BatchFate): Buffer | null {
     const { stats } = this.#options
     const count = batchRecordCount(batch, 0)
@@ -158,10 +156,10 @@ export class BatchRetention {
   }
 }
 
-/** The records that are kept, as ranges of the uncompressed batch. */
+/** The retained records, as ranges of the uncompressed batch. */
 class KeptRecords {
   #section: Buffer = Buffer.alloc(0)
-  /** Start and end of each range of neighbouring records. */
+  /** The start and end of each range of consecutive records. */
   readonly #runs: number[] = []
   readonly #starts: number[] = []
   #maxDeltaMs = Number.NEGATIVE_INFINITY
@@ -200,7 +198,7 @@ class KeptRecords {
     return parts.length === 1 ? parts[0]! : Buffer.concat(parts)
   }
 
-  /** The bytes of the records, with other timestamp deltas. */
+  /** The bytes of the records, with new timestamp deltas. */
   rewritten(newDelta: (deltaMs: bigint) => bigint): Buffer {
     const bytesMax = this.#section.length + this.count * RECORD_GROWTH_BYTES_MAX
     const into = Buffer.allocUnsafe(bytesMax)
@@ -210,7 +208,7 @@ class KeptRecords {
     for (const start of this.#starts) {
       cursor.moveTo(start)
       const isRecord = cursor.next()
-      assert(isRecord, 'A record that was read once is read again')
+      assert(isRecord, 'A record that was parsed once can be parsed again')
       const deltaAt = behindVarint(this.#section, start) + 1
       const bytes = writeVarlong64(delta, newDelta(readVarlong64(this.#section, deltaAt)), 0)
       at = writeRecord(into, at, { cursor, deltaAt, delta: delta.subarray(0, bytes) })
@@ -219,7 +217,7 @@ class KeptRecords {
   }
 }
 
-/** Writes the record at the cursor with another timestamp delta, which is a varlong. Returns the position behind it. */
+/** Writes the record at the cursor with a new timestamp delta, which is a varlong. Returns the position after the record. */
 function writeRecord(
   into: Buffer,
   start: number,
@@ -229,7 +227,7 @@ function writeRecord(
   const restAt = behindVarint(buffer, deltaAt)
   const bodyBytes = 1 + delta.length + (position - restAt)
   let at = writeVarint(into, bodyBytes, start)
-  assert(at === start + varintBytes(bodyBytes), 'A varint has the size that it was measured to have')
+  assert(at === start + varintBytes(bodyBytes), 'A varint has its computed size')
   // The attributes.
   into[at++] = buffer[deltaAt - 1]!
   at += delta.copy(into, at)
@@ -247,7 +245,7 @@ function rebuilt(batch: Buffer, kept: KeptRecords): Buffer {
   return assemble(batch, kept.joined(), keptHeader(batch, kept))
 }
 
-/** The header for the kept records. The base timestamp stays the same, so the deltas do too. */
+/** The header for the retained records. The base timestamp is unchanged, and so are the deltas. */
 function keptHeader(batch: Buffer, kept: KeptRecords): NewBatchHeader {
   const header = headerToRewrite(batch, 0)
   const newestMs = exactTimestamp(batch, 0, kept.maxDeltaMs)

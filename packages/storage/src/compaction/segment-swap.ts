@@ -1,17 +1,17 @@
 /**
- * Owns the renames by which a cleaned segment replaces its source segments. After a crash between any two renames,
- * recovery/interrupted-operations.ts either finishes or undoes the replacement:
+ * The renames by which a cleaned segment replaces its source segments. After a crash between any two renames,
+ * recovery/interrupted-operations.ts either completes or rolls back the replacement:
  *
- * 1. `.cleaned` files are renamed to `.swap`, the `.log` file last; then the names are synced. After an earlier crash
- *    the start finds a `.cleaned` file and removes all of them; the sources are unchanged.
- * 2. The source files are renamed to `.deleted`; then the names are synced. After a crash the start finds the `.swap`
- *    files and finishes the replacement.
- * 3. `.swap` is removed from the names, the `.log` file last; then the names are synced. After a crash the start finds
- *    the `.swap` files, or only those of some indexes, which belong to the segment that has its final name already.
+ * 1. `.cleaned` files are renamed to `.swap`, the `.log` file last; then the directory is fsynced. After a crash before that, recovery
+ *    finds a `.cleaned` file and removes all of them; the sources are unchanged.
+ * 2. The source files are renamed to `.deleted`; then the directory is fsynced. After a crash, recovery finds the `.swap` files and
+ *    completes the replacement.
+ * 3. `.swap` is removed from the names, the `.log` file last; then the directory is fsynced. After a crash, recovery finds the `.swap`
+ *    files, or only those of some indexes, which belong to a segment that already has its final name.
  *
- * Each step is durable before the next one. So a start never finds `.cleaned` files of the next compaction beside
- * `.swap` files whose sources are gone. The log serves meanwhile, and reads the new segment from its `.swap` files. But it is
- * neither truncated nor shortened: a start could then take the `.swap` files for a finished compaction of removed records.
+ * Each step is durable before the next one begins. So recovery never finds `.cleaned` files of the next compaction next to `.swap` files
+ * whose sources are gone. The log remains available meanwhile, and reads the new segment from its `.swap` files. But it is not truncated at
+ * either end, because recovery could then mistake the `.swap` files for a finished compaction of removed records.
  */
 import type { Disk } from '@ottla/base/disk'
 import {
@@ -26,7 +26,7 @@ import {
 import type { LogFiles } from '../segment/log-files.ts'
 import type { Segment } from '../segment/segment.ts'
 
-/** The `.log` file comes last: until it has its new name, a start can repeat the other renames. */
+/** The `.log` file comes last: until it has its new name, recovery can redo the other renames. */
 const SUFFIXES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, LOG_SUFFIX]
 
 export function hasCleanedFiles(disk: Disk, directory: string, baseOffset: number): boolean {
@@ -53,7 +53,7 @@ export async function renameSwapToFinal(logFiles: LogFiles, segment: Segment): P
     if (disk.exists(path + SWAP_SUFFIX)) disk.rename(path + SWAP_SUFFIX, path)
   }
   segment.named()
-  // An index without entries was only needed to replace the old one: a segment without entries has no file.
+  // An empty index was only needed to replace the old one. A segment without aborted transactions has no such file.
   const aborted = `${directory}/${fileName(baseOffset, TRANSACTION_INDEX_SUFFIX)}`
   if (disk.stat(aborted)?.size === 0) disk.remove(aborted)
   await logFiles.syncNames()

@@ -1,10 +1,10 @@
 /**
- * Keeps chunks of shared objects on the disk of this broker, so that neither readers nor the merge ask the object store for what this broker
- * has just written or read. The chunks are in a few files, in the order in which they came. The oldest file goes when there are too many
- * bytes, or when other files need the space.
+ * Caches chunks of shared objects on this broker's disk, so that neither readers nor the merge fetch from the object store what this broker
+ * has just written or read. The chunks are stored in a few files, in arrival order. The oldest file is evicted when the cache is too large,
+ * or when other files need the space.
  *
- * Only memory knows what is in the files, so each start begins with none, and they are never synced. A disk that fails costs nothing but
- * requests to the object store.
+ * The index is held only in memory, so the cache is empty after each start, and its files are never fsynced. A disk failure only causes
+ * additional requests to the object store.
  */
 
 import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk'
@@ -20,19 +20,19 @@ export interface ChunkCacheOptions {
   readonly logger: Logger
 }
 
-/** Space is given back in so many steps, or more. */
+/** The cache is split into at least this many files, which are the unit of eviction. */
 const FILES_MIN = 16
 const FILE_BYTES_MAX = 64 * 1024 * 1024
-/** To remove more files in one call would hold up the event loop. */
+/** Removing more in one call would block the event loop. */
 const REMOVED_BYTES_MAX = 4 * FILE_BYTES_MAX
-/** What other files may need until the next call of `giveBack`. */
+/** The space that other files may need before the next call of `giveBack`. */
 const FREE_BYTES_MIN = REMOVED_BYTES_MAX
 
 interface CacheFile {
   readonly file: DiskFile
   readonly keys: string[]
   bytes: number
-  /** Reads that are running: the file cannot be closed before they end. */
+  /** The number of reads in flight. The file cannot be closed until they complete. */
   reads: number
   isRemoved: boolean
 }
@@ -45,7 +45,7 @@ interface Place {
 
 export class ChunkCache implements Disposable {
   readonly #options: ChunkCacheOptions
-  /** The oldest first. */
+  /** Oldest first. */
   readonly #files: CacheFile[] = []
   readonly #places = new Map<string, Place>()
   #bytes = 0
@@ -83,7 +83,7 @@ export class ChunkCache implements Disposable {
     }
   }
 
-  /** Called every second: other files may need the space. */
+  /** Evicts files if others need the space. Called every second. */
   giveBack(): void {
     if (this.#bytes === 0) return
     try {
@@ -93,14 +93,14 @@ export class ChunkCache implements Disposable {
     }
   }
 
-  /** False if that takes more than one call. */
+  /** Returns false if more than one call is needed. */
   #shrinkTo(bytes: number): boolean {
     const least = this.#bytes - REMOVED_BYTES_MAX
     while (this.#bytes > bytes && this.#bytes > least) this.#removeOldest()
     return this.#bytes <= bytes
   }
 
-  /** Half of what would be free without the cache: the logs need room, too. */
+  /** Half of the space that would be free without the cache, because the logs also need space. */
   get #bytesMax(): number {
     const { disk, directory, bytesMax } = this.#options
     const freeBytes = this.#bytes + disk.space(directory).usableBytes
@@ -129,17 +129,17 @@ export class ChunkCache implements Disposable {
   #failed(error: unknown): void {
     if (!(error instanceof DiskError)) throw error
     this.#removeAll()
-    // A full disk is the logs' trouble, and passes.
+    // A full disk is temporary, and is handled by the logs.
     if (error.code === 'ENOSPC' || this.#hasFailed) return
     this.#hasFailed = true
     const { logger, directory } = this.#options
     logger.warn(
-      'Cannot keep records of diskless topics on this broker: it reads them from the object store until it is started again. Look at the disk',
-      { ...taskFields('diskless-cache'), directory, error },
+      'Cannot write the diskless cache. This broker reads diskless topics from the object store until it is restarted. Check the disk',
+      { event: 'diskless-cache.failed', ...taskFields('diskless-cache'), directory, error },
     )
   }
 
-  /** The disk may have changed what it has. */
+  /** Drops all cached chunks, because the content of the disk may have changed. */
   forget(): void {
     this.#removeAll()
   }
@@ -149,7 +149,7 @@ export class ChunkCache implements Disposable {
       try {
         this.#removeOldest()
       } catch (error) {
-        // The next start tries again.
+        // The next startup retries.
         if (!(error instanceof DiskError)) throw error
       }
     }
@@ -159,7 +159,7 @@ export class ChunkCache implements Disposable {
     return this.#places.has(key)
   }
 
-  /** False if the chunk is not here. Then `into` may have any content. */
+  /** Returns false if the chunk is not cached. The content of `into` is then undefined. */
   async read(key: string, into: Uint8Array, position: number): Promise<boolean> {
     const place = this.#places.get(key)
     if (place === undefined || position + into.length > place.size) return false

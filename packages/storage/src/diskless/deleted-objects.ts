@@ -1,14 +1,15 @@
 /**
- * Remembers which shared objects were deleted. A replica that was away may still have references to them. If it is elected although it was not
- * in sync, and the leader before it as well, nobody has copied these records. They are lost, and the copy of the partition goes on without
- * them. A missing object alone does not say this: `object.store` may name the wrong place, and then nothing may be given up.
+ * Records which shared objects were deleted. A replica that was offline may still have references to them. If it becomes leader in an
+ * unclean election, and so did the previous leader, no broker has uploaded these records. They are lost, and the partition's upload
+ * continues without them. A missing object alone does not prove this: `object.store` may point to the wrong location, and then nothing may
+ * be discarded.
  *
- * The object store has a ledger for each broker. The broker changes it, and once the broker is removed, the controller:
+ * The object store holds one ledger per broker. The broker updates it, or the controller once the broker is removed:
  * `{ "version": 1, "writers": [["writer", 17], …], "quarantined": [["writer", 40, 1700000000000], …] }`.
  *
- * - `writers`: the objects of this writer below this number were deleted, or will be at any moment. New writers are added at the end.
- * - `quarantined`: the objects of this writer below this number have been in quarantine since this time (object-sweep.ts). Earlier
- *   releases ignore the field and drop it when they write, which starts the quarantine again.
+ * - `writers`: this writer's objects below this number were deleted, or are about to be. New writers are appended.
+ * - `quarantined`: this writer's objects below this number have been in quarantine since this time (object-sweep.ts). Earlier releases
+ *   ignore the field and drop it when they write, which restarts the quarantine.
  */
 import { bytesSource, hasFailed } from '@ottla/base/objects'
 import type { Uuid } from '@ottla/protocol'
@@ -16,9 +17,9 @@ import type { TimedStore } from '../remote/timed-store.ts'
 import { deletedKey, isReference, placeOf, withoutRecords } from '../segment/diskless-reference.ts'
 
 const VERSION = 1
-/** Each start of a broker with diskless topics adds one. The oldest are forgotten. */
+/** Each start of a broker with diskless topics adds a writer. The oldest are evicted. */
 const WRITERS_MAX = 1000
-/** The objects of further writers stay until there is a place for them. */
+/** The objects of additional writers are retained until the list has space for them. */
 export const QUARANTINED_MAX = 400
 /** Enough for both lists at their limits. Earlier releases read no more. */
 const BYTES_MAX = 64 * 1024
@@ -30,11 +31,11 @@ export interface DeletedObjectsOptions {
 
 export interface Quarantine {
   readonly belowNumber: number
-  /** By the wall clock. */
+  /** Wall-clock time. */
   readonly sinceMs: number
 }
 
-/** By writer. */
+/** Both maps are keyed by writer. */
 export interface Ledger {
   /** The number below which objects are deleted. */
   readonly deleted: ReadonlyMap<Uuid, number>
@@ -42,7 +43,7 @@ export interface Ledger {
 }
 
 interface StoredLedger extends Ledger {
-  /** Of the object; null if there is none. */
+  /** The version of the ledger object, or null if it does not exist. */
   readonly version: string | null
 }
 
@@ -62,8 +63,8 @@ export class DeletedObjects {
   }
 
   /**
-   * Called before objects are deleted. `decide` returns the further deletions, and all that is in quarantine from now on. Rejects with
-   * ObjectStoreError, also if another process has changed the ledger meanwhile.
+   * Called before objects are deleted. `decide` returns the additional deletions, and the complete new quarantine list. Rejects with
+   * ObjectStoreError, including when another process has changed the ledger concurrently.
    */
   async update(
     brokerId: number,
@@ -83,7 +84,7 @@ export class DeletedObjects {
     return { before, after }
   }
 
-  /** The batches of a log, without records where a reference names a deleted object. Rejects with ObjectStoreError. */
+  /** Returns the batches, with each reference to a deleted object replaced by an empty batch. Rejects with ObjectStoreError. */
   async emptied(batches: readonly Buffer[]): Promise<readonly Buffer[]> {
     const brokerIds = new Set(
       batches.filter((one) => isReference(one, 0)).map((one) => placeOf(one, 0).object.brokerId),

@@ -11,11 +11,11 @@ import { type BatchPlace, followsInObject, isReference, placeOf } from '../segme
 import { readInParallel } from './parallel-reads.ts'
 import { type ReadObject, ReferencedBatches } from './referenced-batches.ts'
 
-/** The requests to the object store for one merged segment: one for each object. */
+/** The maximum number of object store requests for one merged segment. Each object takes one. */
 const READS_MAX = 1024
 /** A read of this size adds a quarter of a second to the timeout of the upload, and several run in parallel. */
 const STREAMED_BYTES_MIN = 64 * 1024
-/** In memory until the upload ends. */
+/** Prefetched bytes stay in memory until the upload ends. */
 const PREFETCHED_BYTES_MAX = 16 * 1024 * 1024
 
 export interface PrefetchOptions extends WithProbes {
@@ -26,7 +26,7 @@ export interface PrefetchOptions extends WithProbes {
 }
 
 export interface Prefetched {
-  /** The first of the given batches, at least one. */
+  /** A non-empty prefix of the given batches. */
   readonly batches: readonly Buffer[]
   /** The batches that were read, by their references. */
   readonly loaded: ReadonlyMap<Buffer, Buffer>
@@ -58,7 +58,7 @@ export async function prefetch(batches: readonly Buffer[], options: PrefetchOpti
   return { batches: batches.slice(0, readable), loaded }
 }
 
-/** The number of batches within the limits, and their runs that are read before the upload. */
+/** Returns how many batches are within the limits, and which of their runs are read before the upload. */
 function plan(batches: readonly Buffer[], { isCached, probes }: PrefetchOptions): { small: Run[]; count: number } {
   const readsMax = probes?.knob('diskless.merge-reads-max') ?? READS_MAX
   const small: Run[] = []

@@ -1,6 +1,6 @@
 /**
- * Turns the references of a closed segment into an ordinary segment for tiered storage: the batches of one partition beside each other, with
- * indexes of their own.
+ * Turns the references of a closed segment into an ordinary segment for tiered storage: one partition's batches, stored contiguously, with
+ * their own indexes.
  */
 import type { ObjectSource } from '@ottla/base/objects'
 import { batchBaseOffset, batchLastOffset, batchMaxTimestamp, checkCrc, nextBatchAt } from '@ottla/protocol/records'
@@ -11,14 +11,14 @@ import { SegmentIndexes } from '../segment/segment-indexes.ts'
 import { type PrefetchOptions, prefetch } from './merge-prefetch.ts'
 import { ReferencedBatches } from './referenced-batches.ts'
 
-/** Each reference takes some hundred bytes of memory while it is merged. */
+/** Each reference takes a few hundred bytes of memory during the merge. */
 const BATCHES_MAX = 50_000
 const INDEX_INTERVAL_BYTES = 4096
 
 export interface MergeOptions extends PrefetchOptions {
-  /** From the batch that holds this offset on. */
+  /** The merge starts at the batch that contains this offset. */
   readonly startOffset: number
-  /** Of the merged segment. It has at least one batch. */
+  /** The maximum size of the merged segment, which always contains at least one batch. */
   readonly bytesMax: number
   /** What to copy in place of these batches, with the same offsets. */
   readonly replace?: ((batches: readonly Buffer[]) => Promise<readonly Buffer[]>) | null
@@ -26,14 +26,17 @@ export interface MergeOptions extends PrefetchOptions {
 
 export interface MergedSegment {
   readonly baseOffset: number
-  /** The rest of the segment comes later, if this is before its end. */
+  /** If this is before the end of the source segment, the rest is merged later. */
   readonly endOffset: number
   readonly maxTimestamp: number
   readonly log: ObjectSource
   readonly indexes: SegmentIndexes
 }
 
-/** The segment is pinned, and has a batch that ends behind `startOffset`. Rejects with DiskError, CorruptLogError and ObjectSourceError. */
+/**
+ * The segment must be pinned, and contain a batch that ends after `startOffset`. Rejects with DiskError, CorruptLogError and
+ * ObjectSourceError.
+ */
 export async function mergeSegment(segment: Segment, options: MergeOptions): Promise<MergedSegment> {
   const { startOffset, bytesMax, read, clusterId, replace } = options
   const found: Buffer[] = []
@@ -49,7 +52,7 @@ export async function mergeSegment(segment: Segment, options: MergeOptions): Pro
   })
   const [first] = found
   if (first === undefined) {
-    throw new CorruptLogError(`Cannot merge "${segment.file.path}": it is damaged at position ${position}`)
+    throw new CorruptLogError(`Cannot merge "${segment.file.path}": it is corrupt at position ${position}`)
   }
   const baseOffset = batchBaseOffset(first, 0)
   const indexes = SegmentIndexes.empty(baseOffset)

@@ -1,4 +1,4 @@
-/** Lists the shared objects in the store by broker and writer. Keys that `objectKey` cannot have made are ignored. */
+/** Lists the shared objects in the store by broker and writer. Keys that `objectKey` cannot have produced are ignored. */
 import type { Uuid } from '@ottla/protocol'
 import type { TimedStore } from '../remote/timed-store.ts'
 import { afterFolder, foldersIn } from '../remote/topic-descriptor.ts'
@@ -12,7 +12,7 @@ export interface ObjectListingOptions {
 /** The objects of one writer at the time of a listing. */
 export interface FoundWriter {
   readonly id: Uuid
-  /** All of them have a lower number. */
+  /** All of the writer's objects have a lower number. */
   readonly belowNumber: number
   readonly objects: number
   readonly bytes: number
@@ -26,14 +26,14 @@ export class ObjectListing {
     this.#options = options
   }
 
-  /** The brokers that have objects. Takes one request for each. */
+  /** The brokers that have objects. Takes one request per broker. */
   async brokerIds(): Promise<number[]> {
     const { store, clusterId } = this.#options
     const folders = await Array.fromAsync(foldersIn(store, objectPrefix(clusterId())))
     return folders.filter((name) => /^(0|[1-9]\d{0,9})$/.test(name)).map(Number)
   }
 
-  /** The caller's own objects are skipped, not counted: they are most of the objects. */
+  /** Skips the caller's own objects without listing them, because they are the majority. */
   async writersOf(
     brokerId: number,
     { isOwn }: { readonly isOwn: (writer: Uuid) => boolean },
@@ -55,7 +55,7 @@ export class ObjectListing {
           continue
         }
         const { objects = 0, bytes = 0 } = others.get(name.writer) ?? {}
-        // The keys of a writer are in the order of their numbers.
+        // A writer's keys sort in the order of their numbers.
         others.set(name.writer, {
           id: name.writer,
           belowNumber: name.number + 1,

@@ -1,10 +1,10 @@
 /**
- * Collects batches of many partitions, and stores them together: one object for each interval, or for each `objectBytesMax` if that is
- * sooner. So the number of requests to the object store does not grow with the number of partitions. An object consists of nothing but
- * batches; the references in the logs say where each one is.
+ * Collects batches of many partitions, and stores them together: one object per interval, or per `objectBytesMax` if that is reached first.
+ * So the number of object store requests does not grow with the number of partitions. An object contains only batches; the references in
+ * the logs record where each one is.
  *
- * Several objects may be on their way. The batches of one partition are answered in the order in which they came, also if a later object is
- * stored first: their owner appends them in this order. While the store is slow, objects become larger instead of more.
+ * Several uploads may be in flight. A partition's batches are completed in arrival order, even if a later object is stored first, because
+ * their owner appends them in that order. While the store is slow, objects grow in size rather than in number.
  */
 import { Counter, type Deferred, deferred, freeBuffer } from '@ottla/base'
 import type { ObjectSource } from '@ottla/base/objects'
@@ -19,37 +19,37 @@ export interface ObjectWriterOptions extends RepeatedRequestsOptions {
   readonly store: Pick<TimedStore, 'put'>
   readonly clusterId: () => string
   readonly brokerId: number
-  /** Random: no other writer has ever had it. */
+  /** A random id that no other writer has ever had. */
   readonly writer: Uuid
-  /** How long a batch waits for others. */
+  /** How long a batch lingers, waiting for others. */
   readonly intervalMs: () => number
   readonly objectBytesMax: () => number
-  /** Objects on their way at the same time. */
+  /** The maximum number of uploads in flight. */
   readonly uploadsMax: number
-  /** Of batches that are not answered yet. Producers pause there. At twice as much, batches are refused. */
+  /** The limit for pending batches, at which producers are paused. At twice this size, batches are rejected. */
   readonly bytesMax: number
-  /** Gets the content of each object that is stored, in chunks of `CHUNK_BYTES`. */
+  /** Receives the content of each stored object, in chunks of `CHUNK_BYTES`. */
   readonly stored: (key: string, chunks: readonly Buffer[]) => void
 }
 
 export interface CollectedBatch {
-  /** Equal for the batches of one partition, and for no others. */
+  /** A key that uniquely identifies the partition. */
   readonly partition: string
   /** Copied before `add` returns. */
   readonly bytes: Buffer
-  /** Called once: with the place, or with the error of the store. Then the object may be there nevertheless. Must not throw. */
+  /** Called once, with the batch's location or the store's error. After an error the object may exist nevertheless. Must not throw. */
   readonly answer: (outcome: BatchPlace | Error) => void
 }
 
 interface Waiting {
-  /** Empty once the content of the object is made of it. */
+  /** Empty once the batch has been copied into the object's content. */
   readonly bytes: Buffer
   readonly size: number
   readonly answer: CollectedBatch['answer']
   outcome: BatchPlace | Error | null
 }
 
-/** The batches of one partition that are not answered yet. */
+/** The pending batches of one partition. */
 interface Queue {
   readonly partition: string
   readonly waiting: Waiting[]
@@ -61,17 +61,17 @@ type Collection = Map<Queue, Waiting[]>
 export class ObjectWriter implements AsyncDisposable {
   readonly traffic = { objects: new Counter(), failedObjects: new Counter(), bytes: new Counter() }
   readonly #options: ObjectWriterOptions
-  /** A large object has thousands of batches, whose owners have something to do for each. */
+  /** Completions are time-sliced, because a large object has thousands of batches, and each causes work for its owner. */
   readonly #jobs: SlicedJobs
   readonly #uploading: RepeatedRequests
   readonly #queues = new Map<string, Queue>()
   #collection: Collection = new Map()
   #collectedBytes = 0
-  /** Runs while the collection may wait for more. */
+  /** Runs while the collection may still wait for more batches. */
   #timer: Timer | null = null
   #isDue = false
   #heldBytes = 0
-  /** Numbers of objects whose batches are not all answered, in their order. */
+  /** The numbers of the objects that still have pending batches, in ascending order. */
   readonly #open = new Set<number>()
   #uploads = 0
   #nextNumber = 0
@@ -89,25 +89,25 @@ export class ObjectWriter implements AsyncDisposable {
     return this.#options.writer
   }
 
-  /** Of batches that are not answered yet. */
+  /** The size of the pending batches. */
   get heldBytes(): number {
     return this.#heldBytes
   }
 
-  /** Resolves when less than `bytesMax` waits; null if that is so now. */
+  /** Resolves when less than `bytesMax` is pending. Null if that is already the case. */
   get whenRoom(): Promise<void> | null {
     if (this.#heldBytes < this.#options.bytesMax) return null
     this.#room ??= deferred()
     return this.#room.promise
   }
 
-  /** Every batch of the objects below this number was answered. */
+  /** All batches of the objects below this number have been completed. */
   get settledNumber(): number {
     const [first = this.#nextNumber] = this.#open
     return first
   }
 
-  /** False if there is no room for the batch, which is not stored then. A single batch always has room. */
+  /** Returns false, and does not store the batch, if the buffer is full. A single batch always fits. */
   add({ partition, bytes, answer }: CollectedBatch): boolean {
     const { bytesMax, objectBytesMax } = this.#options
     if (this.#isEnding || (this.#heldBytes > 0 && this.#heldBytes + bytes.length > bytesMax * 2)) return false
@@ -182,7 +182,7 @@ export class ObjectWriter implements AsyncDisposable {
     this.#endIfDone()
   }
 
-  /** Answers the first batches of each partition, as far as their outcomes are known. Their owners append them meanwhile. */
+  /** Completes each partition's leading batches whose outcomes are known. Their owners append them from the callback. */
   *#answers(collection: Collection): Generator<void, void> {
     for (const queue of collection.keys()) {
       while (queue.waiting[0]?.outcome != null) {
@@ -191,7 +191,7 @@ export class ObjectWriter implements AsyncDisposable {
         answer(outcome!)
         yield
       }
-      // Another answer may have emptied it before, and new batches then have a queue of their own.
+      // An earlier completion may already have emptied the queue, in which case new batches have their own queue.
       if (queue.waiting.length === 0 && this.#queues.get(queue.partition) === queue)
         this.#queues.delete(queue.partition)
     }
@@ -208,7 +208,7 @@ export class ObjectWriter implements AsyncDisposable {
     if (this.#isEnding && this.#open.size === 0 && this.#collection.size === 0) this.#ended.resolve()
   }
 
-  /** Stores what was collected, without waiting for more. Resolves when each batch is answered. */
+  /** Uploads the collected batches immediately. Resolves when all of them are completed. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isEnding = true
     this.#due()
@@ -217,7 +217,7 @@ export class ObjectWriter implements AsyncDisposable {
   }
 }
 
-/** The content of the object, in parts that the cache keeps by themselves. */
+/** The content of the object, in the chunks that the cache stores individually. */
 function chunksOf(batches: readonly Waiting[]): Buffer[] {
   const bytes = batches.reduce((sum, { size }) => sum + size, 0)
   const chunks: Buffer[] = []

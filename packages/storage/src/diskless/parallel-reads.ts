@@ -1,4 +1,4 @@
-/** Runs the reads of one merge or fetch side by side. */
+/** Runs the reads of one merge or fetch in parallel. */
 
 const IN_FLIGHT_MAX = 16
 

@@ -1,6 +1,6 @@
 /**
- * Whole batches of a diskless log as consumers get them, to be read like a file: those that are references come from their objects. They
- * have the offsets and leader epochs that the log gives them.
+ * Presents the batches of a diskless log as consumers receive them, readable like a file. References are resolved from their objects, and
+ * get the offsets and leader epochs that the log assigned.
  */
 
 import { assert, firstIndex } from '@ottla/base'
@@ -24,13 +24,13 @@ export type ReadObject = ObjectChunks['read']
 export interface ReferencedBatchesOptions {
   readonly objects: { readonly read: ReadObject }
   readonly clusterId: string
-  /** Whether each batch is checked as a whole, also where only a part of it is read. Consumers check their batches themselves. */
+  /** Whether to verify each batch's checksum, even if only part of the batch is read. Consumers verify their own batches. */
   readonly isChecked?: boolean
   /** Batches that need not be read, by their references. */
   readonly loaded?: ReadonlyMap<Buffer, Buffer>
 }
 
-/** The batches from the index `from` up to `to`, which one read returns. `into` gets their bytes from `position` on. */
+/** The batches from index `from` up to `to`, which one read returns. `into` receives their bytes from `position` on. */
 interface Run {
   readonly from: number
   readonly to: number
@@ -41,14 +41,14 @@ interface Run {
 export class ReferencedBatches implements ObjectSource {
   readonly size: number
   readonly #batches: readonly Buffer[]
-  /** Where each batch ends. */
+  /** The end position of each batch. */
   readonly #ends: Float64Array
   readonly #objects: { readonly read: ReadObject }
   readonly #clusterId: string
   readonly #isChecked: boolean
   readonly #loaded: ReadonlyMap<Buffer, Buffer> | undefined
 
-  /** `batches`: from the log, each by itself. They must not change while this is read. */
+  /** `batches` come from the log, one per buffer. They must not change while this object is being read. */
   constructor(batches: readonly Buffer[], { objects, clusterId, isChecked = false, loaded }: ReferencedBatchesOptions) {
     this.#batches = batches
     this.#objects = objects
@@ -58,7 +58,7 @@ export class ReferencedBatches implements ObjectSource {
     this.#ends = new Float64Array(batches.length)
     let end = 0
     for (const [at, batch] of batches.entries()) {
-      assert(batchSize(batch, 0) === batch.length, 'A batch is whole')
+      assert(batchSize(batch, 0) === batch.length, 'A buffer contains exactly one batch')
       end += readableBytes(batch, 0)
       this.#ends[at] = end
     }
@@ -74,11 +74,11 @@ export class ReferencedBatches implements ObjectSource {
   }
 
   /**
-   * Fills `into`, which has room for all batches, with the first ones: as many as arrive until `isLate`, but at least one. They may be in
-   * hundreds of objects. Returns their bytes. Rejects as `read`.
+   * Fills `into`, which must fit all batches, with the leading ones: as many as arrive until `isLate` returns true, but at least one. They
+   * may be spread over hundreds of objects. Returns the number of bytes. Rejects like `read`.
    */
   async readFirst(into: Buffer, isLate: () => boolean): Promise<number> {
-    assert(into.length === this.size, 'All batches have room')
+    assert(into.length === this.size, 'The buffer fits all batches')
     let done = 0
     for (const run of this.#runsFor(into, 0)) {
       if (done > 0 && isLate()) break
@@ -96,9 +96,9 @@ export class ReferencedBatches implements ObjectSource {
       const batch = isInside ? part.subarray(start - position) : Buffer.allocUnsafe(this.#ends[index]! - start)
       if (!isInside) await this.#read(batch, start)
       if (!checkCrc(batch, 0)) {
-        throw new CorruptLogError(`The records at offset ${batchBaseOffset(batch, 0)} are damaged in their object`)
+        throw new CorruptLogError(`The records at offset ${batchBaseOffset(batch, 0)} are corrupt in the object store`)
       }
-      // What was read before may differ.
+      // Overwrite the part that was read earlier, which may differ from the verified bytes.
       if (!isInside) batch.copy(part, Math.max(0, start - position), Math.max(0, position - start))
     }
   }
@@ -131,7 +131,7 @@ export class ReferencedBatches implements ObjectSource {
     return isReference(batch, 0) ? this.#loaded?.get(batch) : batch
   }
 
-  /** The first batch behind this one that does not follow it directly in the same object, or begins at `end`. */
+  /** The index of the first later batch that is not contiguous with this one in the same object, or that begins at `end`. */
   #nextElsewhere(index: number, end: number): number {
     let next = index + 1
     if (this.#inMemory(index) !== undefined) return next

@@ -1,17 +1,15 @@
 /**
- * Owns the text checkpoints: the format that all of them share, and the seven checkpoints of a log directory, which keep
- * one offset for each partition.
+ * Owns the text checkpoints: their common format, and the seven checkpoints of a log directory, which store one offset per partition.
  *
- * | line   | content                                                                        |
- * | ------ | ------------------------------------------------------------------------------ |
- * | 1      | version, `0`                                                                   |
- * | 2      | how many entries follow                                                        |
- * | 3 …    | one entry, its fields separated by a space: here `topic partition offset`      |
+ * | line | content                                                                   |
+ * | ---- | ------------------------------------------------------------------------- |
+ * | 1    | version, `0`                                                              |
+ * | 2    | the number of entries                                                     |
+ * | 3 …  | one entry, its fields separated by a space: here `topic partition offset` |
  *
- * Every line ends with a newline. Crash rule: a checkpoint is replaced as a whole, so it holds the old or the new
- * entries. Reading a file in another format throws a CheckpointError, because Ottla did not write it. If one of the
- * seven offset checkpoints is damaged, it counts as empty and the broker logs it. The logs are then recovered from their
- * beginning, and start at their first segment.
+ * Every line ends with a newline. Crash rule: a checkpoint is replaced atomically, so it holds either the old or the new entries. Reading a
+ * file in another format throws a CheckpointError, because Ottla did not write it. If one of the seven offset checkpoints is corrupt, it is
+ * treated as empty and the broker logs this. The logs are then recovered from their beginning, and start at their first segment.
  */
 import { assert } from '@ottla/base'
 import type { Disk, SyncQueue } from '@ottla/base/disk'
@@ -27,14 +25,14 @@ export const HIGH_WATERMARK_NAME = 'replication-offset-checkpoint'
 
 /** The log is compacted below this offset. */
 export const CLEANER_OFFSET_NAME = 'cleaner-offset-checkpoint'
-/** Below this offset deletions may be missing in the log. Ottla's own; Kafka and older versions of Ottla ignore the file. */
+/** Below this offset, tombstones may have been removed from the log. Specific to Ottla; Kafka and older Ottla versions ignore the file. */
 export const REMOVED_DELETIONS_NAME = 'removed-deletions-offset-checkpoint'
-/** The log has no record that a tombstone below this offset deletes, unless it has the tombstone. Ottla's own, too. */
+/** The log contains no record that a tombstone below this offset deletes, unless it also contains the tombstone. Also specific to Ottla. */
 const CLEAN_OFFSET_NAME = 'clean-offset-checkpoint'
 
 /**
- * Where the partition begins if only an object store has its oldest records. The log begins later then. A broker with an object store also
- * keeps it for topics that are not tiered yet. Ottla's own; Kafka and older versions of Ottla ignore the file.
+ * The partition's start offset if its oldest records exist only in the object store, so that the local log starts later. A broker with an
+ * object store also maintains it for topics that are not yet tiered. Specific to Ottla; Kafka and older Ottla versions ignore the file.
  */
 export const REMOTE_START_NAME = 'remote-start-offset-checkpoint'
 
@@ -46,13 +44,13 @@ export function formatCheckpoint(lines: readonly string[]): string {
   return `${[VERSION, lines.length, ...lines].join('\n')}\n`
 }
 
-/** The fields of each entry. `path` is for the message of a CheckpointError. */
+/** Returns the fields of each entry. `path` is used in the message of a CheckpointError. */
 export function parseCheckpoint(text: string, path: string): string[][] {
   const [version, count, ...lines] = text.split('\n')
   if (version !== VERSION) throw new CheckpointError(`Cannot read "${path}": its version is "${version}", not 0`)
   const entries = lines.filter((line) => line !== '').map((line) => line.split(/\s+/))
   if (Number(count) !== entries.length) {
-    throw new CheckpointError(`Cannot read "${path}": ${entries.length} entries where it promises "${count}"`)
+    throw new CheckpointError(`Cannot read "${path}": it has ${entries.length} entries, but its header says "${count}"`)
   }
   return entries
 }
@@ -89,11 +87,11 @@ export class OffsetCheckpoint {
   readonly #syncs: SyncQueue
   readonly #path: string
   readonly #offsets = new Map<string, number>()
-  /** Whether an entry has changed since the last write of the file began, or that write has failed. */
+  /** Whether an entry has changed since the last write of the file began, or that write failed. */
   #isDirty = false
-  /** The last write that has begun. */
+  /** The most recently started write. */
   #written: Promise<void> = Promise.resolve()
-  /** The write that begins when the last one has ended. */
+  /** The write that starts when the current one completes. */
   #next: Promise<void> | null = null
   /** Why the file could not be read; null if it could. */
   #damage: CheckpointError | null = null
@@ -125,14 +123,14 @@ export class OffsetCheckpoint {
     return this.#damage
   }
 
-  /** The offset of a partition, or undefined when none is kept. */
+  /** The offset of a partition, or undefined if it has no entry. */
   get(topic: string, partition: number): number | undefined {
     return this.#offsets.get(`${topic} ${partition}`)
   }
 
-  /** Durable with the next flush. */
+  /** The change becomes durable with the next flush. */
   set(topic: string, partition: number, offset: number): void {
-    assert(Number.isSafeInteger(offset) && offset >= 0, 'A checkpoint holds whole offsets')
+    assert(Number.isSafeInteger(offset) && offset >= 0, 'A checkpointed offset is a non-negative integer')
     if (this.get(topic, partition) === offset) return
     this.#offsets.set(`${topic} ${partition}`, offset)
     this.#isDirty = true
@@ -143,8 +141,8 @@ export class OffsetCheckpoint {
   }
 
   /**
-   * Resolves when all entries are durable as they are now. The file is written once for all callers of a turn, and once more for
-   * all that call during that write. Rejects with DiskError: then the file has the old or the new entries.
+   * Resolves when the current entries are durable. The file is written once for all callers in one event loop turn, and once more for all
+   * callers during that write. Rejects with DiskError, in which case the file has either the old or the new entries.
    */
   flush(): Promise<void> {
     if (!this.#isDirty) return this.#written
@@ -174,11 +172,11 @@ export class OffsetCheckpoint {
  * The seven checkpoints of one log directory.
  *
  * Two rules hold for each log:
- * 1. Before it is truncated, the recovery point is durable at or below its new end, because the records that are appended
- *    there next are not durable. The others are lowered too: otherwise the new records would count as compacted or committed, or lie
- *    below the start of the log. `lower` does this when the log asks for it.
- * 2. Before `advanceLogStartOffset`, the new start is durable, because after a crash any of the removed segments may be
- *    back. The owner of the log calls `raiseStarts` for that.
+ * 1. Before it is truncated, its recovery point is durably at or below its new end, because the records appended there next are not
+ *    durable. The other offsets are lowered too: otherwise the new records would be considered compacted or committed, or lie below the log
+ *    start offset. `lower` does this at the log's request.
+ * 2. Before `advanceLogStartOffset`, the new start offset is durable, because any of the deleted segments may reappear after a crash. The
+ *    log's owner calls `raiseStarts` for this.
  */
 export class LogDirectoryCheckpoints {
   readonly recoveryPoints: OffsetCheckpoint
@@ -208,22 +206,19 @@ export class LogDirectoryCheckpoints {
     for (const checkpoint of this.#all()) checkpoint.remove(topic, partition)
   }
 
-  /**
-   * Lowers what the checkpoints say of a partition's log to `offset`, where it is higher. Resolves when that is durable. Rejects with
-   * DiskError.
-   */
+  /** Lowers the partition's checkpointed offsets to at most `offset`. Resolves when that is durable. Rejects with DiskError. */
   async lower({ topic, partition }: PartitionName, offset: number): Promise<void> {
-    // Records in the object store that were deleted stay so, although the log begins anew.
+    // Records that were deleted from the object store stay deleted, even if the local log restarts from scratch.
     for (const checkpoint of this.#all().filter((one) => one !== this.remoteStarts)) {
       if ((checkpoint.get(topic, partition) ?? 0) > offset) checkpoint.set(topic, partition, offset)
     }
-    // Also those that are low enough in memory: the disk may have refused that before.
+    // Flush even the checkpoints that are already low enough in memory, because an earlier write may have failed.
     await this.flush()
   }
 
   /**
-   * Raises the starts of logs, where they are lower. Resolves when that is durable. Rejects with DiskError: then a start after a
-   * crash may find the old or the new ones.
+   * Raises log start offsets to at least the given values. Resolves when that is durable. Rejects with DiskError, in which case recovery
+   * after a crash may find either the old or the new offsets.
    */
   async raiseStarts(
     starts: Iterable<PartitionName & { readonly offset: number; readonly hasRemoteStart: boolean }>,
@@ -236,19 +231,20 @@ export class LogDirectoryCheckpoints {
     await this.logStarts.flush()
   }
 
-  /** Never lowers a start: a higher one may be on its way to the disk, and the log moves there when it is durable. */
+  /** Never lowers a start offset: a higher one may be being written, and the log advances to it once it is durable. */
   noteStart({ topic, partition }: PartitionName, offset: number): void {
     this.logStarts.set(topic, partition, Math.max(this.logStarts.get(topic, partition) ?? 0, offset))
   }
 
-  /** As `noteStart`, for the records in the object store. */
+  /** Like `noteStart`, for the records in the object store. */
   noteRemoteStart({ topic, partition }: PartitionName, offset: number): void {
     this.remoteStarts.set(topic, partition, Math.max(this.remoteStarts.get(topic, partition) ?? 0, offset))
   }
 
-  /** As `OffsetCheckpoint.flush`, for all of them. */
+  /** Like `OffsetCheckpoint.flush`, for all checkpoints. */
   async flush(): Promise<void> {
-    // Before the high watermarks: a log without one on disk counts as a copy that may lack any deletion (log-opener.ts).
+    // Flush this before the high watermarks: a log without a checkpointed high watermark is treated as a replica that may lack any
+    // tombstone (log-opener.ts).
     await this.removedDeletions.flush()
     const outcomes = await Promise.allSettled(this.#all().map((checkpoint) => checkpoint.flush()))
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason

@@ -1,11 +1,11 @@
 /**
- * Owns the files and directories of deleted segments and logs until they are removed from the disk.
- * `file.delete.delay.ms` gives other programs that read them (a backup, a tool) time to finish. The files already have
- * names with `.deleted` or `-delete`, so the next start removes them if the broker crashes.
+ * Owns the files and directories of deleted segments and logs until they are removed from the disk. `file.delete.delay.ms` gives other
+ * processes that read them (a backup, a tool) time to finish. The files have already been renamed with `.deleted` or `-delete`, so the next
+ * startup removes them if the broker crashes.
  *
- * The disk needs long to remove a large file. So this happens in the thread pool, a few files at a time, and does not
- * block the syncs that producers wait for. When the broker stops, it removes the waiting files without further delay, but for a
- * few seconds at most: a service manager kills a process that takes long to stop, and the next start would check all logs.
+ * Removing a large file is slow. So it happens in the thread pool, a few files at a time, and does not block the fsyncs that producers wait
+ * for. At shutdown, the broker removes the pending files without further delay, but for a few seconds at most: a service manager kills a
+ * process that is slow to stop, and the next startup would have to recover all logs.
  */
 
 import { dirname } from 'node:path'
@@ -14,11 +14,11 @@ import type { Disk } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import type { Timer, Timers } from '@ottla/base/time'
 
-/** Removals at one time. */
+/** The maximum number of concurrent removals. */
 const REMOVING_MAX = 4
-/** How long a stop removes files. The next start removes the rest. */
+/** How long shutdown spends removing files. The next startup removes the rest. */
 const STOP_MS_MAX = 5_000
-/** The longest delay that a timer takes: about 25 days. */
+/** The longest delay that a timer supports: about 25 days. */
 const DELAY_MS_MAX = 0x7fff_ffff
 
 export interface DelayedRemovalsOptions {
@@ -34,9 +34,9 @@ export class DelayedRemovals implements AsyncDisposable {
   readonly #options: DelayedRemovalsOptions
   readonly #waiting = new Map<TakePaths, Timer>()
   readonly #taking = new Set<Promise<void>>()
-  /** Paths whose delay is over, the oldest first. Bounded by the number of files on the disk. */
+  /** Paths whose delay has elapsed, oldest first. Bounded by the number of files on the disk. */
   readonly #due: string[] = []
-  /** What is being removed, with its path. */
+  /** The removals in progress, with their paths. */
   readonly #removing = new Map<Promise<void>, string>()
   /** Directories with a file that was not removed. */
   readonly #failedIn = new Set<string>()
@@ -51,28 +51,28 @@ export class DelayedRemovals implements AsyncDisposable {
     this.#waiting.set(takePaths, timer)
   }
 
-  /** Removes paths whose delay is over. */
+  /** Removes paths whose delay has elapsed. */
   remove(paths: readonly string[]): void {
     this.#due.push(...paths)
     this.#removeNext()
   }
 
-  /** How many files and directories wait to be removed. A callback counts as one. */
+  /** The number of files and directories awaiting removal. A callback is counted as one. */
   get count(): number {
     return this.#waiting.size + this.#taking.size + this.#due.length + this.#removing.size
   }
 
-  /** Whether a file in the directory was not removed. The next start then has to read the directory. */
+  /** Whether a file in the directory was not removed. The next startup then has to scan the directory. */
   hasLeft(directory: string): boolean {
     return this.#failedIn.has(directory)
   }
 
-  /** Resolves when all paths whose delay is over are removed. */
+  /** Resolves when all paths whose delay has elapsed are removed. */
   async idle(): Promise<void> {
     while (this.#taking.size + this.#removing.size > 0) await Promise.all([...this.#taking, ...this.#removing.keys()])
   }
 
-  /** Removes all waiting paths now, as far as there is time. */
+  /** Removes all pending paths immediately, as far as time permits. */
   async [Symbol.asyncDispose](): Promise<void> {
     for (const takePaths of [...this.#waiting.keys()]) this.#take(takePaths)
     const isTimeOver = deferred<void>()
@@ -106,15 +106,15 @@ export class DelayedRemovals implements AsyncDisposable {
     }
   }
 
-  /** If this fails, the next start removes the path, because of its name. */
+  /** If this fails, the next startup recognizes the path by its name and removes it. */
   async #remove(path: string): Promise<void> {
     try {
       await this.#options.disk.removeTree(path)
     } catch (error) {
       this.#failedIn.add(dirname(path))
       this.#options.logger.warn(
-        'Cannot remove a deleted file or directory: it takes space until the next start, which tries again',
-        { ...taskFields('file-deletion'), path, error },
+        'Cannot remove a deleted file or directory. It uses disk space until the next startup, which retries',
+        { event: 'file.deletion-failed', ...taskFields('file-deletion'), path, error },
       )
     }
   }

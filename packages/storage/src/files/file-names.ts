@@ -6,22 +6,25 @@ export const OFFSET_INDEX_SUFFIX = '.index'
 export const TIME_INDEX_SUFFIX = '.timeindex'
 export const TRANSACTION_INDEX_SUFFIX = '.txnindex'
 export const SNAPSHOT_SUFFIX = '.snapshot'
-/** Added to the name of a file that is about to be removed. It does not belong to the log any more. */
+/** Appended to the name of a file that is about to be removed, and no longer belongs to the log. */
 export const DELETED_SUFFIX = '.deleted'
 /** Added to the names of files that a compaction is writing. After a crash they are removed. */
 export const CLEANED_SUFFIX = '.cleaned'
 /** Added to the names of files that a finished compaction is about to put in place of the old segments. */
 export const SWAP_SUFFIX = '.swap'
-/** An empty file: from its offset on the log may not be durable, even after a sync. See failed-sync-file.ts. */
+/** An empty file, which indicates that the log may not be durable from its offset on, even after an fsync. See failed-sync-file.ts. */
 export const FAILED_SYNC_SUFFIX = '.unsure'
-/** Added to the name of a file that is kept for an operator. No broker reads it again. */
+/** Appended to the name of a file that is preserved for an operator. No broker reads it again. */
 export const DAMAGED_SUFFIX = '.damaged'
-/** An empty file: a journal replay has found that the log lacks durable records. It stays until the controller knows. */
+/**
+ * An empty file, which indicates that journal replay found durable records missing from the log. It remains until the controller has been
+ * notified.
+ */
 export const RECORDS_LOST_NAME = 'records.lost'
 
 /** Only log directories have this file, so it distinguishes them from the directories of partitions. */
 export const META_PROPERTIES_NAME = 'meta.properties'
-/** How the names of a journal's files begin. They are in a log directory. */
+/** The prefix of the journal files in a log directory. */
 export const JOURNAL_PREFIX = '.ottla_journal_'
 
 const OFFSET_DIGITS = 20
@@ -43,7 +46,7 @@ export function segmentOffsetsIn(names: readonly string[], suffix = LOG_SUFFIX):
   return offsets.filter((offset) => offset !== null).sort((left, right) => left - right)
 }
 
-/** The names of the files in the directory, without those of directories. */
+/** The names of the files in the directory, excluding subdirectories. */
 export function fileNamesIn(disk: Disk, directory: string): string[] {
   return disk
     .list(directory)

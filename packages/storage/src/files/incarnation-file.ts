@@ -12,12 +12,12 @@ import { crc32c } from '@ottla/protocol/records'
 const SUFFIX = '.incarnation'
 const ID_BYTES = 8
 
-/** The id begins with a checksum of the path of the log directory, whose journal gets the entries. */
+/** The id begins with a checksum of the path of the log directory whose journal receives the entries. */
 export function newIncarnation(random: Random, logDirectory: string): string {
   return `${originOf(logDirectory)}${random.bytes(ID_BYTES).toString('hex')}`
 }
 
-/** False if the log was moved here. */
+/** Returns false if the log was moved from another log directory. */
 export function isIncarnationOf(id: string, logDirectory: string): boolean {
   return id.startsWith(originOf(logDirectory))
 }

@@ -1,11 +1,11 @@
 /**
- * Owns the leader epochs of a partition, each with its start offset, and their file `leader-epoch-checkpoint`: a text
- * checkpoint (checkpoint-file.ts) of version 0 whose entries are `epoch startOffset`, both strictly increasing.
+ * Owns the leader epochs of a partition, each with its start offset, and their file `leader-epoch-checkpoint`: a text checkpoint
+ * (checkpoint-file.ts) of version 0 whose entries are `epoch startOffset`, both strictly increasing.
  *
- * Crash rule: every batch contains its epoch, so recovery can read the epochs of the segments that it scans from their
- * batches. Only the epochs that begin below the active segment, a recovery mark or the end of a cleanly closed log must be
- * durable in the file. Each round of syncing saves the file; on a full disk only those epochs can fail the round. If the file
- * is missing or damaged, recovery reads all epochs from the batches.
+ * Crash rule: every batch contains its epoch, so recovery can rebuild the epochs of the segments that it scans. Only the epochs that begin
+ * below the active segment, a recovery checkpoint or the end of a cleanly closed log must be durable in the file. Each flush round saves
+ * the file; on a full disk only those epochs can fail the round. If the file is missing or corrupt, recovery reads all epochs from the
+ * batches.
  */
 import { assert } from '@ottla/base'
 import type { SyncQueue } from '@ottla/base/disk'
@@ -29,7 +29,7 @@ export class LeaderEpochs {
   #entries: EpochStart[]
   /** The entries in the file, from the start of the log on; null if the file lacks some of `#entries`. */
   #saved: readonly EpochStart[] | null
-  /** The file is missing or damaged: recovery has to read the epochs from the batches. */
+  /** Whether the file is missing or corrupt, so that recovery has to read the epochs from the batches. */
   readonly isLost: boolean
 
   private constructor(syncs: SyncQueue, directory: string, entries: EpochStart[] | null) {
@@ -40,7 +40,7 @@ export class LeaderEpochs {
     this.isLost = entries === null
   }
 
-  /** From entries that the caller knows. `isDirty`: the file lacks some of them. */
+  /** Creates the cache from known entries. `isDirty` is whether the file lacks some of them. */
   static of(
     syncs: SyncQueue,
     directory: string,
@@ -51,17 +51,17 @@ export class LeaderEpochs {
     return epochs
   }
 
-  /** From the file; without entries if the file is missing or damaged. */
+  /** Loads the cache from the file. The cache is empty if the file is missing or corrupt. */
   static load({ disk, syncs }: CheckpointPorts, directory: string): LeaderEpochs {
     const path = pathIn(directory)
     return new LeaderEpochs(syncs, directory, disk.exists(path) ? parseLeaderEpochs(disk.readFile(path), path) : null)
   }
 
-  /** −1 when none is known. */
+  /** −1 if no epoch is known. */
   get latestEpoch(): number {
     return this.#entries.at(-1)?.epoch ?? -1
   }
-  /** −1 when none is known. */
+  /** −1 if no epoch is known. */
   get latestStartOffset(): number {
     return this.#entries.at(-1)?.startOffset ?? -1
   }
@@ -80,8 +80,8 @@ export class LeaderEpochs {
   }
 
   /**
-   * Adds `epoch`, which begins at `startOffset`. Does nothing if the epoch is known or older than the latest one: the controller
-   * raises the epoch of a partition whose log was copied with later ones.
+   * Adds `epoch`, which begins at `startOffset`. Does nothing if the epoch is known or older than the latest one: the controller bumps the
+   * epoch of a partition whose log was copied with later epochs.
    */
   assign(epoch: number, startOffset: number): void {
     assert(startOffset >= 0, 'An epoch does not begin below offset 0')
@@ -89,7 +89,7 @@ export class LeaderEpochs {
     if (epoch === this.latestEpoch && startOffset >= this.latestStartOffset) return
     // Known epochs that begin later belong to records that a truncation has removed.
     const kept = this.#entries.filter((entry) => entry.epoch < epoch && entry.startOffset < startOffset)
-    // Not a spread or a push: these reserve memory for more entries, in each of thousands of logs.
+    // Avoid spread and push, which over-allocate the array in each of thousands of logs.
     this.#entries = kept.concat([{ epoch, startOffset }])
   }
 
@@ -111,14 +111,14 @@ export class LeaderEpochs {
     return this.#entries.findLast((entry) => entry.startOffset <= offset)?.epoch ?? -1
   }
 
-  /** Forgets the epochs that begin at or beyond the end of a truncated log. */
+  /** Removes the epochs that begin at or after the end of a truncated log. */
   truncateFromEnd(logEndOffset: number): void {
     this.#keep(this.#entries.filter((entry) => entry.startOffset < logEndOffset))
   }
 
   /**
-   * Forgets the epochs that end at or below the start of the log. The epoch that contains the start now begins there. The file
-   * may keep them, as a start forgets them again: so a log can lose old segments, and be opened, on a full disk.
+   * Removes the epochs that end at or below the log start offset. The epoch that contains the start offset now begins there. The file may
+   * retain them, because recovery removes them again. So a log can delete old segments, and be opened, on a full disk.
    */
   truncateFromStart(logStartOffset: number): void {
     const areSaved = this.#saved === this.#entries
@@ -131,9 +131,8 @@ export class LeaderEpochs {
   }
 
   /**
-   * Saves the epochs that were assigned before the call, unless the file has them already. Resolves to true if it replaced the
-   * file: the caller then syncs the directory, together with its other changed names. The caller does not save again meanwhile.
-   * Rejects with DiskError.
+   * Saves the epochs that were assigned before the call, unless the file already has them. Resolves to true if it replaced the file: the
+   * caller then fsyncs the directory, once for all its changes. Must not be called concurrently. Rejects with DiskError.
    */
   async save(): Promise<boolean> {
     if (!this.isDirty) return false
@@ -165,7 +164,7 @@ function pathIn(directory: string): string {
   return `${directory}/${LEADER_EPOCHS_NAME}`
 }
 
-/** The entries of the file, or null when it is no checkpoint of leader epochs. */
+/** The entries of the file, or null if it is not a valid leader epoch checkpoint. */
 export function parseLeaderEpochs(bytes: Buffer, path: string): EpochStart[] | null {
   try {
     const entries = parseCheckpoint(bytes.toString(), path).map((fields) => parseEntry(fields, path))

@@ -1,6 +1,6 @@
 /**
- * Reads the batches of a segment for `ottla log dump`, and continues behind damage. In memory are one page of batches,
- * or one larger batch, and the decompressed records of one batch.
+ * Reads the batches of a segment for `ottla log dump`, and resumes after corrupt regions. Holds in memory one page of batches, or one
+ * larger batch, and the decompressed records of one batch.
  */
 import type { DiskFile } from '@ottla/base/disk'
 import {
@@ -36,7 +36,7 @@ interface PlacedBatch {
 
 type Problem = Extract<DumpedLine, { kind: 'problem' }>
 
-/** `baseOffset` is that of the segment. It helps to find the next batch behind damage. */
+/** `baseOffset` is the segment's base offset. It helps to find the next batch after a corrupt region. */
 export async function* dumpSegment(
   file: DiskFile,
   baseOffset: number,
@@ -59,7 +59,7 @@ export function* batchLines(
   if (records && describeReference(bytes, 0) === null) yield* recordLines({ ...batch, kind: 'placed' }, offset)
 }
 
-/** The batches, and a problem for the bytes between them that are no batch. */
+/** Yields the batches, and a problem for any bytes between them that are not a valid batch. */
 async function* partsOf(file: DiskFile, baseOffset: number, fromOffset: number): AsyncGenerator<PlacedBatch | Problem> {
   const end = file.size()
   for (let position = 0; position < end; ) {
@@ -84,9 +84,7 @@ class Page {
     this.#fromOffset = fromOffset
   }
 
-  /**
-   * Adds a copy of the batch, because the buffer is used again. Returns false, and adds nothing, if the page is full.
-   */
+  /** Adds a copy of the batch, because the buffer is reused. Returns false, and adds nothing, if the page is full. */
   take(buffer: Buffer, at: number, position: number): boolean {
     this.isFull = this.#bytes >= PAGE_BYTES
     if (this.isFull) return false
@@ -99,7 +97,7 @@ class Page {
 }
 
 function holeText(bytes: number, next: number | null): string {
-  return `${bytes} bytes are no whole batch${next === null ? '' : `; the next begins at ${next}`}`
+  return `${bytes} bytes are not a valid batch${next === null ? '' : `; the next begins at ${next}`}`
 }
 
 function batchFields(bytes: Buffer, position: number, isvalid: boolean): DumpedFields {
@@ -126,7 +124,7 @@ function batchFields(bytes: Buffer, position: number, isvalid: boolean): DumpedF
     compresscodec: codecOf(compressionOf(attributes)) ?? `unknown (${compressionOf(attributes)})`,
     crc: header.crc,
     isvalid,
-    // Of a diskless topic, whose records are in the object store.
+    // For a diskless topic, whose records are in the object store.
     ...(place === null ? {} : { records: place }),
   }
 }
@@ -145,7 +143,7 @@ function* recordLines({ bytes, position }: PlacedBatch, fromOffset: number): Gen
       if (record.offset >= fromOffset) yield { kind: 'record', fields: recordFields(record, timeName) }
     }
   } catch (error) {
-    // Damaged bytes can cause any error in the decoders. The next batch is not affected.
+    // Corrupt bytes can cause any error in the decoders. The next batch is not affected.
     const text = `the records of the batch cannot be read: ${error instanceof Error ? error.message : String(error)}`
     yield { kind: 'problem', position, problem: text }
   }

@@ -1,10 +1,9 @@
 /**
- * Owns `ottla log dump`: it shows the content of a file in a log directory, entry by entry, with the names of Kafka's
- * DumpLogSegments. It only reads, takes no lock, and reports bytes that it cannot read as problems with their position.
- * In the active segment of a running broker the last batch may be incomplete.
+ * Implements `ottla log dump`, which prints a file of a log directory entry by entry, with the field names of Kafka's DumpLogSegments. It
+ * is read-only, takes no lock, and reports unreadable bytes as problems with their position. In the active segment of a running broker, the
+ * last batch may be incomplete.
  *
- * Memory: a page of a segment (dump-segment.ts) or of an index. Snapshots and checkpoints are read
- * completely.
+ * Memory: one page of a segment (dump-segment.ts) or of an index. Snapshots and checkpoints are read completely.
  */
 import type { Disk, DiskFile } from '@ottla/base/disk'
 import { readTimestamp } from '@ottla/protocol/records'
@@ -72,9 +71,7 @@ const CHECKPOINT_NAME = /-checkpoint$/
 const LEADING_OFFSET = /^\d{20}(?=[.-])/
 const WHOLE_NUMBER = /^-?\d+$/
 
-/**
- * The path itself, or the files of a directory that can be shown. Throws DiskError, with ENOTDIR for any other file.
- */
+/** Returns the path itself, or the dumpable files of a directory. Throws DiskError, with ENOTDIR for any other file. */
 export function dumpedFiles(disk: Disk, path: string): string[] {
   if (kindOf(path) !== null) return [path]
   return disk
@@ -167,7 +164,7 @@ interface IndexForm {
 interface DumpedIndex {
   readonly kind: IndexKind
   readonly baseOffset: number
-  /** Entries below this offset are left out. */
+  /** Entries below this offset are omitted. */
   readonly from: number
 }
 
@@ -177,7 +174,7 @@ async function* dumpIndex(file: DiskFile, { kind, baseOffset, from }: DumpedInde
   let before: Entry | null = null
   for await (const { bytes, position } of entriesOf(file, form.entryBytes)) {
     if (bytes.length < form.entryBytes) return yield problem('the file ends inside an entry', position)
-    // Preallocated, and not used yet. Of aborted transactions producer 0's may be all zeros.
+    // Zeros are preallocated, unused space, except in a transaction index, where an entry of producer 0 may be all zeros.
     if (kind !== 'txnindex' && bytes.every((byte) => byte === 0)) return
     const entry = entryOrProblem(form, bytes, { baseOffset, path: file.path })
     if (typeof entry === 'string') return yield problem(entry, position)

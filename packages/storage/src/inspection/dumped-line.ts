@@ -1,9 +1,9 @@
-/** Owns what `ottla log dump` returns for each batch, record and index entry, and the options that it takes. */
+/** The options of `ottla log dump`, and its output for each batch, record and index entry. */
 import type { Disk } from '@ottla/base/disk'
 import type { RecordHeader } from '@ottla/protocol/records'
 
 export type DumpedValue = string | number | boolean | null | Buffer | readonly RecordHeader[]
-/** In the order in which they are shown. */
+/** In display order. */
 export type DumpedFields = Readonly<Record<string, DumpedValue>>
 
 export type DumpedLine =
@@ -14,8 +14,8 @@ export interface DumpOptions {
   readonly disk: Disk
   /** Also show the records of each batch. */
   readonly records: boolean
-  /** Show only batches and entries at or behind this offset. */
+  /** Show only batches and entries at or after this offset. */
   readonly offset: number
-  /** The largest number of records for each file; of batches or entries if no records are shown. */
+  /** The maximum number of records per file, or of batches or entries if records are not shown. */
   readonly limit: number
 }

@@ -1,4 +1,4 @@
-/** Owns what `ottla log verify` and `dump` read from journal files (../journal/journal-format.ts). It changes nothing. */
+/** Reads journal files (../journal/journal-format.ts) for `ottla log verify` and `dump`. Read-only. */
 import { basename } from 'node:path'
 import { type Disk, DiskError } from '@ottla/base/disk'
 import { batchesIn, batchLastOffset } from '@ottla/protocol/records'
@@ -11,7 +11,7 @@ import type { DumpedLine, DumpOptions } from './dumped-line.ts'
 import type { Finding, VerifyOptions } from './verify-segment.ts'
 
 const LOST_GROUPS = 'groups that were durable are missing before this one'
-const INVALID_END = 'the bytes after the last group are no valid group'
+const INVALID_END = 'the bytes after the last group are not a valid group'
 const PIECE_BYTES = 1024 * 1024
 
 /** Consecutive bytes of a segment that a replay writes. */
@@ -26,13 +26,13 @@ type Part =
   | { readonly kind: 'entry'; readonly group: number; readonly entry: Entry }
   | { readonly kind: 'problem'; readonly file: string; readonly position: number; readonly problem: string }
 
-/** Null for any other file. A `.damaged` journal file counts as one. */
+/** Returns null unless the path is a journal file, including a `.damaged` one. */
 export function journalFileAt(path: string): ReadableFile | null {
   const name = parseJournalFileName(basename(path, DAMAGED_SUFFIX))
   return name && { ...name, path }
 }
 
-/** Reports damage to the journal of a log directory. Returns what a replay would write, by the name of each partition's directory. */
+/** Reports corruption in a log directory's journal. Returns what a replay would write, keyed by partition directory name. */
 export async function verifyJournal(
   directory: string,
   { disk, report }: VerifyOptions,

@@ -1,6 +1,6 @@
 /**
- * Checks one segment and its indexes against each other, and changes none of them. It reads the segment once, in pieces
- * of bounded size. Only the indexes are completely in memory.
+ * Checks one segment and its indexes against each other, without modifying them. Reads the segment once, in chunks of bounded size. Only
+ * the indexes are held completely in memory.
  */
 import type { Disk, DiskFile } from '@ottla/base/disk'
 import {
@@ -28,7 +28,7 @@ export interface Finding {
   /** Null if the problem concerns the whole file. */
   readonly position: number | null
   readonly problem: string
-  /** The consequence of the problem, and what a start does about it. */
+  /** The consequence of the problem, and how the broker handles it at startup. */
   readonly meaning: string
   /** `note`: unusual, but not necessarily wrong. */
   readonly severity: 'damage' | 'rebuilt' | 'note'
@@ -40,13 +40,14 @@ export interface VerifiedSegment {
   readonly bytes: number
 }
 
-const REBUILT = 'found by its readers; a start, or the next read, builds it anew from the segment'
-const TRANSACTIONS = 'no start builds this file anew; a compaction of the log fails while it cannot be read'
-const LOST = 'what is there cannot be read; the batches before and behind it can'
+const REBUILT = 'the broker detects this, and rebuilds the index from the segment at startup or on the next read'
+const TRANSACTIONS =
+  'the broker does not rebuild this file at startup; compaction of the log fails while it is unreadable'
+const LOST = 'these bytes are unreadable; the batches before and after them are readable'
 
 export interface VerifyOptions {
   readonly disk: Disk
-  /** Also decompresses and reads every record. */
+  /** Whether to also decompress and read every record. */
   readonly deep: boolean
   readonly report: (finding: Finding) => void
 }
@@ -131,13 +132,13 @@ class SegmentCheck {
       // Older versions of Kafka write one entry, with the last offset, for several batches that were appended together.
       if (indexed < position) this.#offsets.wrong(`an entry points to ${indexed}, where no batch begins`)
       else if (entry.readInt32BE(0) < first)
-        this.#offsets.wrong(`an entry gives the batch at ${indexed} another offset`)
+        this.#offsets.wrong(`an entry has the wrong offset for the batch at ${indexed}`)
     }
     for (let entry = this.#times.current(); entry !== null; entry = this.#times.next()) {
       const offset = entry.readInt32BE(8)
       if (offset > last) break
       const isRight = offset >= first && readTimestamp(entry, 0) === batchMaxTimestamp(buffer, at)
-      if (!isRight) this.#times.wrong(`an entry says that offset ${offset + this.#baseOffset} has another timestamp`)
+      if (!isRight) this.#times.wrong(`an entry has the wrong timestamp for offset ${offset + this.#baseOffset}`)
     }
   }
 
@@ -151,9 +152,9 @@ class SegmentCheck {
 
   #reportHole(from: number, to: number, isFollowed: boolean): void {
     const bytes = to - from
-    const what = `${bytes} bytes are no batch that continues the log`
-    if (isFollowed) return this.#damage(from, `${what}; the next whole batch begins at ${to}`)
-    const meaning = `the torn end of what was written last, unless it was synced; a start behind the recovery point cuts it${bytes < BATCH_OVERHEAD ? '' : ', and keeps aside what may have been acknowledged'}`
+    const what = `${bytes} bytes are not a valid continuation of the log`
+    if (isFollowed) return this.#damage(from, `${what}; the next valid batch begins at ${to}`)
+    const meaning = `a torn write, unless it was fsynced; recovery truncates it if it is after the recovery point${bytes < BATCH_OVERHEAD ? '' : ', and sets aside what may have been acknowledged'}`
     this.#options.report({ file: this.#file.path, position: from, problem: what, meaning, severity: 'damage' })
   }
 
@@ -162,7 +163,7 @@ class SegmentCheck {
   }
 }
 
-/** The problem of a `.txnindex` whose markers must lie between these offsets, or null. */
+/** Returns the problem with a `.txnindex` whose markers must lie between these offsets, or null if it is valid. */
 function transactionsProblem(bytes: Buffer, path: string, offsets: { from: number; to: number }): string | null {
   try {
     const strange = parseAbortedTransactions(bytes, path).find(
@@ -200,7 +201,7 @@ class IndexWalk {
     else if (this.#bytes.length % entryBytes !== 0) this.#report(this.#bytes.length, 'the file ends inside an entry')
   }
 
-  /** Null behind the last entry. Zeros are preallocated space. */
+  /** Null after the last entry. Zeros are preallocated space. */
   current(): Buffer | null {
     const entry = this.#bytes.subarray(this.#at, this.#at + this.#entryBytes)
     return entry.length < this.#entryBytes || entry.every((byte) => byte === 0) ? null : entry
@@ -216,7 +217,7 @@ class IndexWalk {
   }
 
   finish(): void {
-    if (this.current() !== null) this.#report(this.#at, 'an entry points behind the last batch')
+    if (this.current() !== null) this.#report(this.#at, 'an entry points past the last batch')
   }
 
   #report(position: number | null, problem: string): void {

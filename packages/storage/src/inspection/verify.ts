@@ -1,7 +1,6 @@
 /**
- * Owns `ottla log verify`: it checks a log directory, the directory of a partition, or one segment. It only reads, and
- * takes no lock. So the files of a running broker may be incomplete: a problem at the end of an active segment may be
- * gone a moment later.
+ * Implements `ottla log verify`, which checks a log directory, a partition directory, or one segment. It is read-only, and takes no lock.
+ * So the files of a running broker may be incomplete: a problem at the end of an active segment may be gone a moment later.
  */
 import { type Disk, DiskError } from '@ottla/base/disk'
 import {
@@ -37,24 +36,27 @@ export interface Verified {
   bytes: number
 }
 
-const LOST_END = 'the log has lost its end, or is another one'
+const LOST_END = 'the log has lost its end, or was replaced by a different log'
 const IN_JOURNAL = 'the journal has these bytes, and the next start restores them'
 const JOURNAL_GAP = 'records between the two are lost on this broker'
-const FAR_BEHIND = 'a start that follows no orderly stop reads them all: it takes longer'
-/** A recovery point is reported if so many segments lie wholly behind it. */
+const FAR_BEHIND = 'recovery after an unclean shutdown scans them all, which delays startup'
+/** A recovery point is reported if at least this many segments lie entirely after it. */
 const SEGMENTS_BEHIND_NOTED = 2
 
 const PARTITION_DIRECTORY = /^(.+)-(\d+)$/
 const LEFTOVERS = new Map([
-  [DELETED_SUFFIX, 'is being deleted; a start goes on with it'],
-  [CLEANED_SUFFIX, 'of a compaction that did not end; a start removes it'],
-  [SWAP_SUFFIX, 'of a compaction that was putting its result in place; a start goes on with it'],
-  [FAILED_SYNC_SUFFIX, 'writing or syncing has failed from there on; a start writes that once more'],
-  ['.tmp', 'of a replacement that did not end; a start removes it'],
-  [DAMAGED_SUFFIX, 'what an earlier start cut off a damaged log and kept; nobody reads it again'],
+  [DELETED_SUFFIX, 'is being deleted; the next startup completes the deletion'],
+  [CLEANED_SUFFIX, 'from an interrupted compaction; the next startup removes it'],
+  [SWAP_SUFFIX, 'from a compaction that was swapping in its result; the next startup completes the swap'],
+  [FAILED_SYNC_SUFFIX, 'a write or fsync failed from this offset on; the next startup rewrites those bytes'],
+  ['.tmp', 'from an interrupted file replacement; the next startup removes it'],
+  [
+    DAMAGED_SUFFIX,
+    'data that an earlier recovery truncated from a corrupt log and preserved; no broker reads it again',
+  ],
 ])
 
-/** Rejects with DiskError if the path cannot be read, or if it is no place for logs: nothing would be checked. */
+/** Rejects with DiskError if the path cannot be read, or if it cannot contain logs, so that nothing would be checked. */
 export async function verifyPath(path: string, options: VerifyOptions): Promise<Verified> {
   const verified: Verified = { partitions: 0, segments: 0, batches: 0, bytes: 0 }
   const { disk } = options
@@ -68,7 +70,7 @@ export async function verifyPath(path: string, options: VerifyOptions): Promise<
     isDirectory ? PARTITION_DIRECTORY.test(name) : name === META_PROPERTIES_NAME,
   )
   if (!isPartition && !isLogDirectory) {
-    const wanted = 'name a data directory, the directory of a partition, or a .log file'
+    const wanted = 'specify a data directory, a partition directory, or a .log file'
     throw new DiskError(`Cannot check "${path}": it holds no logs: ${wanted}`, 'ENOENT')
   }
   if (isPartition) await verifyPartition(path, { verified, options })
@@ -79,7 +81,7 @@ export async function verifyPath(path: string, options: VerifyOptions): Promise<
 interface Counting {
   readonly verified: Verified
   readonly options: VerifyOptions
-  /** What the journal has of the log. Default: nothing. */
+  /** The parts of the log that are in the journal. Defaults to none. */
   readonly journaled?: readonly JournaledExtent[] | undefined
 }
 
@@ -123,7 +125,7 @@ async function verifyLogDirectory(path: string, verified: Verified, options: Ver
   for (const { name, isDirectory } of entries) {
     if (!isDirectory || !PARTITION_DIRECTORY.test(name)) continue
     const directory = `${path}/${name}`
-    // In a local cluster each broker has its log directory here, whose name may look like that of a partition.
+    // In a local cluster, each broker's log directory is here, and its name may look like a partition's.
     if (options.disk.exists(`${directory}/${META_PROPERTIES_NAME}`)) {
       await verifyLogDirectory(directory, verified, options)
     } else logs.set(name, await verifyPartition(directory, { verified, options, journaled: journal.get(name) }))
@@ -151,11 +153,11 @@ function verifyCheckpoint(file: string, logs: ReadonlyMap<string, Extent>, { dis
       if (offset > log.endOffset) tell(`whose log ends at ${log.endOffset}`, LOST_END, 'damage')
       const behind = log.baseOffsets.filter((base) => base >= offset).length
       if (file.endsWith(RECOVERY_POINT_NAME) && behind >= SEGMENTS_BEHIND_NOTED)
-        tell(`and ${behind} segments lie behind that`, FAR_BEHIND, 'note')
+        tell(`and ${behind} segments lie after that`, FAR_BEHIND, 'note')
     }
   } catch (error) {
     if (!(error instanceof CheckpointError)) throw error
-    const meaning = 'a start takes it as empty, checks every log from its beginning and writes it anew'
+    const meaning = 'the next startup treats it as empty, recovers every log from its beginning, and rewrites the file'
     report({ file, position: null, problem: error.message, meaning, severity: 'rebuilt' })
   }
 }
@@ -172,7 +174,7 @@ async function verifyPartition(path: string, counting: Counting): Promise<Extent
     const baseOffset = offsetInName(name, LOG_SUFFIX)!
     if (endOffset !== null && baseOffset !== endOffset) {
       const problem = `it begins at ${baseOffset}, where its predecessor ends at ${endOffset}`
-      const meaning = 'usual in a compacted log; in any other a segment is missing'
+      const meaning = 'normal in a compacted log; in any other log a segment is missing'
       report({ file, position: null, problem, meaning, severity: baseOffset < endOffset ? 'damage' : 'note' })
     }
     baseOffsets.push(baseOffset)
@@ -190,13 +192,19 @@ function verifySmallFile(path: string, name: string, { disk, report }: VerifyOpt
   if (name === RECORDS_LOST_NAME)
     tell('a journal replay found a gap', 'the log lacks records that were durable', 'damage')
   if (name === LEADER_EPOCHS_NAME && parseLeaderEpochs(disk.readFile(file), file) === null) {
-    tell('it is no checkpoint of leader epochs', 'a start takes them from the batches')
+    tell('it is not a valid leader epoch checkpoint', 'the next startup rebuilds it from the batches')
   }
   if (name.endsWith(SNAPSHOT_SUFFIX) && !isSnapshot(disk.readFile(file))) {
-    tell('its version, size or checksum is wrong', 'a start takes an older one, and the rest from the batches')
+    tell(
+      'its version, size or checksum is wrong',
+      'the next startup loads an older snapshot, and replays the batches after it',
+    )
   }
   if (name === 'partition.metadata' && !isMetadata(disk, path)) {
-    tell('it names no topic id', 'a start takes the directory for that of its name, and writes it anew')
+    tell(
+      'it contains no topic id',
+      'the next startup identifies the topic by the directory name, and rewrites the file',
+    )
   }
 }
 

@@ -1,21 +1,21 @@
 /**
- * Owns writing groups into one journal file. Small groups overwrite zeros that an earlier fsync has made durable. Then their fsync
- * changes neither the size of the file nor its blocks, and the file system has no metadata to commit.
+ * Writes groups to one journal file. Small groups overwrite zeros that an earlier fsync has made durable. Their fsync then changes neither
+ * the file's size nor its block allocation, so the file system has no metadata to commit.
  */
 import type { DiskFile } from '@ottla/base/disk'
 import { isDiskFull } from '../log-errors.ts'
 
-/** For a larger group, zeros would cost more than the commit of metadata that they save. */
+/** For a larger group, writing zeros would cost more than the metadata commit that it saves. */
 const SMALL_GROUP_BYTES_MAX = 32 * 1024
 
 export class GroupWriter {
   readonly file: DiskFile
   readonly #zeros: Buffer
   #position = 0
-  /** Where the zeros end that were written last. */
+  /** The end of the zero-filled region. */
   #filledTo = 0
 
-  /** The file is empty. `zeros` are written ahead at one time. */
+  /** The file must be empty. `zeros` is the block that is written ahead each time. */
   constructor(file: DiskFile, zeros: Buffer) {
     this.file = file
     this.#zeros = zeros

@@ -1,6 +1,6 @@
 /**
- * Owns the files of a journal: which exist, which logs need them, and their creation and removal. Files are independent of each other.
- * One that has ended is removed as soon as each of its logs has flushed or was replayed.
+ * Owns the files of a journal: which exist, which logs need them, and their creation and removal. Files are independent of each other. A
+ * file that has ended is removed as soon as each of its logs has been flushed or replayed.
  */
 
 import type { Random } from '@ottla/base'
@@ -17,7 +17,7 @@ import {
   parseLogKey,
 } from './journal-format.ts'
 
-/** Logs that flush or are replayed at one time. They share the disk with the fsyncs that producers wait for. */
+/** The maximum number of logs that are flushed or replayed concurrently. They share the disk with the fsyncs that producers wait for. */
 const CONCURRENT_LOGS_MAX = 8
 
 export interface JournalFilesOptions {
@@ -35,9 +35,9 @@ export interface JournalFilesOptions {
 
 /** A log that this process has opened. */
 export interface FlushableLog {
-  /** Its segments have, durably, every batch that the journal has acknowledged; or the log is deleted. */
+  /** Whether every batch that the journal has acknowledged is durable in the log's segments, or the log is deleted. */
   readonly isFlushed: boolean
-  /** It has failed or is closed, and cannot flush. */
+  /** Whether the log has failed or is closed, and so cannot flush. */
   readonly isOffline: boolean
   /** Fsyncs the segment. A failure takes the log offline, and does not reject. */
   flush(): Promise<void>
@@ -45,19 +45,19 @@ export interface FlushableLog {
 
 export interface JournalFile extends JournalFileName {
   readonly path: string
-  /** The logs that may need the file, by log key. Null: the log of an earlier process. */
+  /** The logs that may need the file, by log key. Null for a log that an earlier process wrote. */
   readonly logs: Map<string, FlushableLog | null>
   bytes: number
   /** Null until the first group. */
   writer: GroupWriter | null
-  /** No further group begins in it. */
+  /** Whether the file accepts no more groups. */
   isEnded: boolean
-  /** It is kept for an operator under another name, instead of being removed. */
+  /** Whether the file is renamed and preserved for an operator instead of being removed. */
   isDamaged: boolean
 }
 
 export class JournalFiles {
-  /** The oldest first. */
+  /** Oldest first. */
   readonly all: JournalFile[]
   readonly #options: JournalFilesOptions
   #lastNumber: number
@@ -86,7 +86,7 @@ export class JournalFiles {
     return this.all.some(({ logs }) => needsReplay(logs.get(logKey)))
   }
 
-  /** The next file, empty, with a durable name. Rejects with DiskError, and may leave an ended file. */
+  /** Creates the next file, empty, and makes its name durable. Rejects with DiskError, and may then leave an ended file. */
   create(): Promise<JournalFile> {
     const { disk, directory, random, reserve } = this.#options
     return this.#change(async () => {
@@ -95,7 +95,7 @@ export class JournalFiles {
       disk.open(file.path, { create: true }).close()
       this.all.push(file)
       try {
-        // Not through the queue of fsyncs: producers may be waiting for this one.
+        // Bypass the fsync queue, because producers may be waiting for this fsync.
         await disk.syncNames(directory)
         await reserve?.(true)
         return file
@@ -106,11 +106,11 @@ export class JournalFiles {
     })
   }
 
-  /** Removes those of the files that no log needs. They have ended and are closed. Rejects with DiskError. */
+  /** Removes those of the files that no log needs. The files must have ended and be closed. Rejects with DiskError. */
   removeUnneeded(files: readonly JournalFile[]): Promise<void> {
     const { disk, directory, reserve } = this.#options
     return this.#change(async () => {
-      // The oldest first, durably: in a journal of an earlier release, later entries cancel earlier ones.
+      // Remove the oldest first, durably: in a journal of an earlier release, later entries cancel earlier ones.
       for (const file of files) {
         if (!this.all.includes(file) || file.logs.values().some((log) => log?.isFlushed !== true)) continue
         if (file.isDamaged && disk.exists(file.path)) disk.rename(file.path, file.path + DAMAGED_SUFFIX)
@@ -118,7 +118,7 @@ export class JournalFiles {
         await disk.syncNames(directory)
         this.all.splice(this.all.indexOf(file), 1)
       }
-      // A full disk may refuse this. The directory then stays reserved until the next clean shutdown.
+      // This may fail on a full disk. The directory then stays reserved until the next clean shutdown.
       if (this.all.length === 0) await reserve?.(false).catch(ignoreDiskError)
     })
   }
@@ -140,8 +140,8 @@ export function journalFilesIn(disk: Disk, directory: string): (JournalFileName 
 }
 
 /**
- * The directories of the log that entries with this key belong to. Throws DiskError, unless the log is in its own log directory and only
- * another one cannot be read.
+ * The directories of the log to which entries with this key belong. Throws DiskError, unless the log is in its own log directory and only
+ * another log directory is unreadable.
  */
 export function directoriesOfLog(
   logKey: string,
@@ -156,7 +156,7 @@ export function directoriesOfLog(
       if (found.length === 0 || !(error instanceof DiskError)) throw error
     }
   }
-  // Without an incarnation, a directory of the same name elsewhere may be that of another topic.
+  // Without an incarnation, a directory of the same name elsewhere may belong to another topic.
   return incarnation === null ? found.slice(0, 1) : found
 }
 

@@ -30,7 +30,7 @@
  * Earlier releases wrote two other types, whose log key has no id. Type 1 has batches. Type 2 has none, and cancels the earlier entries
  * of its log for the segments below its base offset.
  *
- * Validity: checksum and key match. The key is random, so that no record of a client passes for a group.
+ * Validity: checksum and key match. The key is random, so that no client record can be mistaken for a group.
  *
  * Crash rule: only the last group of a file can be torn, and nothing in it was acknowledged. If a valid group follows invalid bytes, or
  * a group number is skipped, the disk has lost groups that were durable.
@@ -57,7 +57,7 @@ const NAME = /^(\d{1,15})_([0-9a-f]{16})$/
 const RETAINED_BYTES = 64 * 1024
 const RETAINED_BYTES_MAX = 2 * 1024 * 1024
 
-/** The place of consecutive batches in a segment. */
+/** The location of consecutive batches in a segment. */
 export interface SegmentRange {
   /** The base offset of the segment. */
   readonly segment: number
@@ -89,7 +89,7 @@ export function parseJournalFileName(name: string): JournalFileName | null {
   return match === null ? null : { number: Number(match[1]), key: Buffer.from(match[2]!, 'hex') }
 }
 
-/** `name` is that of the partition's directory. */
+/** `name` is the name of the partition's directory. */
 export function logKeyOf(name: string, incarnation: string): string {
   return `${name}/${incarnation}`
 }
@@ -113,7 +113,7 @@ export class GroupBuffer {
     return this.#bytes
   }
 
-  /** `copy` puts the batches in place. If it throws, the group stays as it was. */
+  /** `copy` writes the batches into the group. If it throws, the group is unchanged. */
   add(logKey: Buffer, range: SegmentRange, copy: (into: Buffer, at: number) => void): void {
     const at = this.#bytes
     const batchesAt = at + ENTRY_HEADER_BYTES + logKey.length
@@ -160,7 +160,7 @@ export class GroupBuffer {
   }
 }
 
-/** The size of the group that begins with these bytes; 0 if they are no group header of the file with this key. */
+/** The size of the group that begins with these bytes, or 0 if they are not a group header of the file with this key. */
 export function groupBytesOf(header: Buffer, key: Buffer): number {
   if (header.length < GROUP_HEADER_BYTES || header.readUInt32BE(0) !== MAGIC) return 0
   const bytes = header.readUInt32BE(SIZE_AT)

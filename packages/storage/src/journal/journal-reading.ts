@@ -1,4 +1,4 @@
-/** Owns reading the groups of journal files in bounded memory, and detecting lost groups. A read error is never taken for missing data. */
+/** Reads the groups of journal files in bounded memory, and detects lost groups. A read error is never mistaken for missing data. */
 import type { Disk, DiskFile } from '@ottla/base/disk'
 import {
   BLOCK_BYTES,
@@ -9,7 +9,7 @@ import {
   parseGroup,
 } from './journal-format.ts'
 
-/** Read and checked in one turn of the event loop, unless a group is larger. */
+/** The amount that is read and verified in one event loop turn, unless a group is larger. */
 const PIECE_BYTES = 256 * 1024
 
 export interface ReadableFile extends JournalFileName {
@@ -19,15 +19,15 @@ export interface ReadableFile extends JournalFileName {
 export interface Group<File> {
   readonly file: File
   readonly position: number
-  /** With the padding. */
+  /** Including padding. */
   readonly bytes: number
   readonly number: number
   readonly entries: readonly Entry[]
-  /** Groups that were durable are missing before this one. */
+  /** Whether durable groups are missing before this one. */
   readonly followsDamage: boolean
 }
 
-/** The valid groups of the files, which are in ascending order. Rejects with DiskError. */
+/** Yields the valid groups of the files, which must be in ascending order. Rejects with DiskError. */
 export async function* readGroups<File extends ReadableFile>(
   disk: Disk,
   files: readonly File[],
@@ -52,7 +52,7 @@ export async function* readGroups<File extends ReadableFile>(
 
 async function* validGroups(file: DiskFile, key: Buffer) {
   const size = file.size()
-  /** The bytes of the file from `position` on, as far as they were read. */
+  /** The read-ahead buffer: the bytes read so far from `position` on. */
   let ahead: Buffer = Buffer.alloc(0)
   for (let position = 0; position < size; ) {
     if (ahead.length === 0) ahead = await read(file, position, PIECE_BYTES)

@@ -1,7 +1,7 @@
 /**
- * Owns when a journal is replayed: for all logs after a crash, and for a log that has failed before it is opened again. Until its replay
- * has succeeded, a log stays offline and its files of the journal stay. While a file cannot be read, that is every log of the directory,
- * and every log that was moved between log directories.
+ * Decides when a journal is replayed: for all logs after a crash, and for a failed log before it is reopened. Until its replay has
+ * succeeded, a log stays offline and its journal files are retained. While a journal file is unreadable, this applies to every log in the
+ * directory, and to every log that was moved between log directories.
  */
 import { basename, dirname } from 'node:path'
 import { DiskError } from '@ottla/base/disk'
@@ -20,12 +20,12 @@ import { type Entry, logKeyOf, parseLogKey } from './journal-format.ts'
 import { readGroups } from './journal-reading.ts'
 import { LogReplay } from './restore-named-log.ts'
 
-/** The pause after a failed replay. Thousands of offline logs may ask for the next one. */
+/** The backoff after a failed replay. Thousands of offline logs may request the next one. */
 const RETRY_BACKOFF_MS = 400
-/** The same where no log asks. */
+/** The backoff when no log requests a replay. */
 const IDLE_RETRY_BACKOFF_MS = 30_000
 
-/** The entries of this much of the journal are held in memory, and then written log by log. */
+/** The entries in this many journal bytes are buffered in memory, and then written log by log. */
 const REPLAY_WINDOW_BYTES = 32 * 1024 * 1024
 
 export interface JournalRecoveryOptions extends JournalFilesOptions {
@@ -33,13 +33,13 @@ export interface JournalRecoveryOptions extends JournalFilesOptions {
 }
 
 export class JournalRecovery {
-  /** Whether the files of the last process were read. */
+  /** Whether the previous process's files have been read. */
   isRead = false
-  /** The number of the group after their last one. */
+  /** The number of the group that follows the last group in those files. */
   nextGroup = 0
   readonly #files: JournalFiles
   readonly #options: JournalRecoveryOptions
-  /** By the directory of each log that was replayed and not opened since: its last segment, which is durable as it is. */
+  /** The last segment of each log that was replayed and has not been opened since, keyed by directory. The segment is fully durable. */
   readonly #durableSegments = new Map<string, number>()
   #replaying: Promise<void> | null = null
   #failure: { readonly error: DiskError; readonly atMs: number } | null = null
@@ -49,7 +49,7 @@ export class JournalRecovery {
     this.#options = options
   }
 
-  /** Callers share a replay. It does not reject: `restore` reports its failure. */
+  /** Concurrent callers share one replay. Never rejects: `restore` reports a failure. */
   replay(): Promise<void> {
     this.#replaying ??= this.#replay().finally(() => {
       this.#replaying = null
@@ -68,7 +68,7 @@ export class JournalRecovery {
     return this.#failure === null || this.#options.clock.monotonicMs() - this.#failure.atMs >= backoffMs
   }
 
-  /** As `Journal.restore`. */
+  /** See `Journal.restore`. */
   async restore(directory: string): Promise<number | null> {
     // A replay in progress may have begun before the log failed.
     if (this.#needsReplay(directory)) await this.#replaying
@@ -101,12 +101,12 @@ export class JournalRecovery {
       this.#failure = { error, atMs: clock.monotonicMs() }
       logger.error(
         'Cannot replay the journal. Its files are kept, and the partitions that need them stay offline. The broker retries; check the disk',
-        { directory, error },
+        { event: 'journal.replay-failed', directory, error },
       )
     }
   }
 
-  /** Whether this process still holds the log, and its directory is missing. An operator may put it back. */
+  /** Whether this process still holds the log although its directory is missing. An operator may restore the directory. */
   #isAwaited(logKey: string): boolean {
     if (!this.#files.all.some(({ logs }) => logs.get(logKey))) return false
     try {
@@ -144,16 +144,16 @@ interface Replayed {
 }
 
 interface ReplayOptions extends JournalFilesOptions {
-  /** The logs to replay. Null: all, as after a crash. */
+  /** The logs to replay, or null for all logs, as after a crash. */
   readonly logKeys: ReadonlySet<string> | null
 }
 
 /**
- * Replays journal files into the segments of their logs. Afterwards the segments are as if each had been fsynced when the journal
- * was, so log recovery needs no journal. A replay is idempotent.
- * Updates the files: they are needed by the logs that could not be written, and no longer by the others. Rejects with DiskError if a file
- * cannot be read, or if a journal of an earlier release cannot be replayed completely. Its entries have no incarnation, so no log may
- * change while it exists.
+ * Replays journal files into the segments of their logs. Afterwards the segments are as if each had been fsynced together with the journal,
+ * so log recovery does not need the journal. A replay is idempotent.
+ *
+ * Updates the files so that only the logs that could not be written still need them. Rejects with DiskError if a file cannot be read, or if
+ * a journal of an earlier release cannot be replayed completely: its entries have no incarnation, so no log may change while it exists.
  */
 async function replay(files: readonly JournalFile[], options: ReplayOptions): Promise<Replayed> {
   const { disk, logKeys } = options
@@ -171,7 +171,7 @@ async function replay(files: readonly JournalFile[], options: ReplayOptions): Pr
       if (logKeys === null) file.logs.set(logKey, null)
       if (logs.has(logKey)) collect(window, entry)
     }
-    // A journal of an earlier release has at most 96 MB, and is held as a whole: later entries cancel earlier ones.
+    // A journal of an earlier release is at most 96 MB, and is buffered completely, because later entries cancel earlier ones.
     if (!isLegacy(entries[0]!.logKey)) windowBytes += bytes
     if (windowBytes < REPLAY_WINDOW_BYTES) continue
     await write(window, logs)
@@ -205,10 +205,7 @@ function reportDamage(file: JournalFile, position: number, { logger }: JournalFi
   if (file.isDamaged) return
   file.isDamaged = true
   logger.error(
-    'Journal file is corrupt, and is kept as a .damaged file. Its logs may have lost records; those that are known to have are logged next',
-    {
-      file: file.path,
-      position,
-    },
+    'Journal file is corrupt, and is kept as a .damaged file. Its logs may have lost records; known losses are logged next',
+    { event: 'journal.file-corrupt', file: file.path, position },
   )
 }

@@ -1,14 +1,15 @@
 /**
  * Owns the journal of one log directory. Logs that need a few new batches to be durable join the next group, which is written and fsynced
- * once. So `acks=all` costs one fsync, however many partitions have new records. The logs write their segments as without a journal.
+ * once. So `acks=all` costs one fsync, however many partitions have new records. The logs write their segments as they would without a
+ * journal.
  *
  * Invariant: a batch that a group has made durable stays in a journal file until its segment is fsynced.
  *
- * A checkpoint begins the next file, flushes the logs of the earlier ones beside the groups, and removes those files. One runs at a time,
- * and the current file grows meanwhile: so the size of the journal follows the time of one pass over all logs. A checkpoint releases
- * space as it progresses. If the logs write faster than that, they wait.
+ * A checkpoint starts the next file, flushes the logs of the earlier files concurrently with new groups, and removes those files. Only one
+ * checkpoint runs at a time, and the current file grows meanwhile, so the journal's size depends on the duration of one pass over all logs.
+ * A checkpoint releases space as it progresses. If the logs write faster than that, they wait.
  *
- * After a failed write or fsync, the logs of the group fsync their own files, and the next group begins a new file.
+ * After a failed write or fsync, the logs of the group fsync their own files, and the next group starts a new file.
  */
 
 import { Counter } from '@ottla/base'
@@ -29,40 +30,40 @@ export interface JournalLimits {
   readonly fileBytesMax?: number
   /** A checkpoint begins when the current file has this age, so that deleted records do not stay in it. */
   readonly fileMsMax?: number
-  /** For the file of a checkpoint in progress and the current one together. Default: `capacityOf`. */
+  /** The limit for the file being checkpointed and the current file together. Default: `capacityOf`. */
   readonly capacityBytes?: number
 }
 
 const MEBIBYTE = 1024 * 1024
 const DEFAULT_LIMITS = { rangeBytesMax: 32 * 1024, fileBytesMax: 16 * MEBIBYTE, fileMsMax: 60_000 }
-/** The capacity is a share of the disk. The upper bound limits the time of a replay. */
+/** The capacity is a fraction of the disk size. The upper bound limits the replay time. */
 const CAPACITY = { share: 0.1, bytesMin: 64 * MEBIBYTE, bytesMax: 4096 * MEBIBYTE }
 const LOGS_PER_FILE = 256
-/** Limits that growth, and with it the usual time of a replay. */
+/** Limits how far the file size scales with the number of logs, and thus the typical replay time. */
 const FILE_FACTOR_MAX = 8
-/** The part of a file's capacity that is free when a checkpoint begins. Its progress releases the rest. */
+/** The fraction of a file's capacity that is available when a checkpoint starts. The rest is released as the checkpoint progresses. */
 const INITIAL_SHARE = 0.25
 /** A group is copied and checksummed in one turn of the event loop. */
 const GROUP_BYTES_MAX = 4 * 1024 * 1024
-/** The part of `fileBytesMax` that is filled with zeros at one time. The group that is fsynced with them waits longer. */
+/** The fraction of `fileBytesMax` that is zero-filled at a time. The group that is fsynced with the zeros has a higher latency. */
 const FILL_SHARE = 1 / 64
-/** After two failures within this time, the journal begins no file for as long. */
+/** After two failures within this time, the journal creates no new file for the same duration. */
 const RETRY_BACKOFF_MS = 1000
 /** The shortest time between two log lines about failures, or about a full journal. */
 const LOG_INTERVAL_MS = 60_000
 
 export interface JournalOptions extends WithProbes, JournalRecoveryOptions, JournalLimits {
   readonly timers: Timers
-  /** Whether it takes batches. Otherwise it only replays what an earlier process has left. */
+  /** Whether the journal accepts batches. If not, it only replays what an earlier process has left. */
   readonly isOn: boolean
-  /** A release that does not know this journal has used the logs since its files were written. */
+  /** Whether a release that is unaware of this journal has used the logs since the journal's files were written. */
   readonly isStale?: boolean
 }
 
 export interface JournaledLog extends FlushableLog {
   /**
-   * Begins the log's round of syncing, and returns the log key of its entry in the group. Returns null if no round is due any more, or if
-   * the log fsyncs its own files, as it must without a group.
+   * Starts the log's sync round, and returns the log key of its entry in the group. Returns null if no round is due any more, or if the log
+   * fsyncs its own files, as it must when `group` is null.
    */
   joinGroup(group: GroupBuffer | null): string | null
   /** If the group is not durable, the log fsyncs its own files. */
@@ -71,15 +72,15 @@ export interface JournaledLog extends FlushableLog {
 
 /** The checkpoint in progress. */
 interface Checkpoint {
-  /** The bytes of the groups since it began. */
+  /** The size of the groups written since the checkpoint started. */
   bytes: number
-  /** The part of its logs that have flushed, from 0 to 1. */
+  /** The fraction of the checkpoint's logs that have flushed, from 0 to 1. */
   progress: number
 }
 
 export class Journal {
   readonly limits: Required<JournalLimits>
-  /** Rounds in which a log fsynced its own files: for many new bytes, for other files than its segment, or after a journal failure. */
+  /** Counts rounds in which a log fsynced its own files: because of many new bytes, changes outside its segment, or a journal failure. */
   readonly fallbacks = { large: new Counter(), metadata: new Counter(), error: new Counter() }
   readonly failures = new Counter()
   /** The time for which logs have waited for space. */
@@ -119,7 +120,7 @@ export class Journal {
     this.#recovery = new JournalRecovery(this.#files, options)
   }
 
-  /** Replays the files of the last process. If that fails, `restore` retries. Rejects with DiskError if stale files cannot be renamed. */
+  /** Replays the previous process's files. If that fails, `restore` retries. Rejects with DiskError if stale files cannot be renamed. */
   static async open(options: JournalOptions): Promise<Journal> {
     const journal = new Journal(options)
     if (options.isStale) await journal.#setAside()
@@ -134,7 +135,7 @@ export class Journal {
     if (this.bytes > 0) {
       logger.error(
         'An older release has used the log directory since its journal was written. The journal is not replayed, and is kept as .damaged files. Without other replicas, records that only the journal had are lost',
-        { directory },
+        { event: 'journal.stale', directory },
       )
     }
     await this.#files.removeUnneeded([...this.#files.all])
@@ -143,18 +144,18 @@ export class Journal {
   get isOn(): boolean {
     return this.#options.isOn && !this.#isClosed
   }
-  /** False while the files of the last process cannot be read. No log of the directory opens meanwhile. */
+  /** False while the previous process's files cannot be read. No log in the directory can be opened meanwhile. */
   get isRead(): boolean {
     return this.#recovery.isRead
   }
-  /** Whether a start would find nothing to replay. */
+  /** Whether the next startup would find nothing to replay. */
   get isEmpty(): boolean {
     return this.#files.all.length === 0
   }
   get bytes(): number {
     return this.#files.all.reduce((sum, { bytes }) => sum + bytes, 0)
   }
-  /** The number of offline logs that retain files. They do not count towards the capacity. */
+  /** The number of offline logs that retain journal files. These files do not count towards the capacity. */
   get offlineCount(): number {
     return this.#files.offlineKeys.size
   }
@@ -186,7 +187,7 @@ export class Journal {
     const { clock, disk } = this.#options
     const current = this.#current
     try {
-      // The kernel lets a process write and fsync a removed file, but a power failure would take it.
+      // The kernel lets a process write and fsync an unlinked file, but its data would be lost in a power failure.
       if (current !== null && !disk.exists(current.path)) throw new DiskError(`"${current.path}" was removed`, 'ENOENT')
     } catch (error) {
       this.#fail(error, current)
@@ -198,7 +199,7 @@ export class Journal {
     if (isOld || hasEnded) this.#startCheckpoint({ rolls: isOld })
   }
 
-  /** Called when all logs are closed. The files that an offline log needs stay. */
+  /** Called when all logs are closed. Files that an offline log needs are retained. */
   async close(): Promise<void> {
     this.#isClosed = true
     await Promise.all([this.#recovery.replayOffline({ isUrgent: true }), this.#rolling])
@@ -227,7 +228,7 @@ export class Journal {
     if (isFull && this.#mayLog('full')) {
       logger.warn(
         'The journal is full, and producers wait for its checkpoint. Use a faster disk, more log directories or fewer active partitions',
-        { directory, bytes: this.bytes },
+        { event: 'journal.full', directory, bytes: this.bytes },
       )
     }
     return isFull
@@ -277,7 +278,7 @@ export class Journal {
     }
   }
 
-  /** Ends the current file, and begins the next one if the disk allows. Groups continue in the old file meanwhile. */
+  /** Ends the current file, and starts the next one if the disk allows. Groups are written to the old file meanwhile. */
   #roll(): Promise<void> {
     this.#rolling ??= this.#createFile().then((next) => {
       if (this.#current !== null) this.#current.isEnded = true
@@ -333,7 +334,7 @@ export class Journal {
     await this.#files.removeUnneeded([file])
   }
 
-  /** No group follows in `file`. The next `checkFiles` starts the checkpoint that removes it. */
+  /** No more groups are written to `file`. The next `checkFiles` starts the checkpoint that removes it. */
   #fail(error: unknown, file: JournalFile | null): void {
     this.#report(error)
     if (file !== null) file.isEnded = true
@@ -350,7 +351,7 @@ export class Journal {
     if (!this.#mayLog('failure')) return
     logger.warn(
       'Cannot write or remove a journal file. While the journal is unavailable, partitions fsync their own files, which takes longer. The broker retries; check the disk',
-      { ...taskFields('journal'), directory, error },
+      { event: 'journal.write-failed', ...taskFields('journal'), directory, error },
     )
   }
 

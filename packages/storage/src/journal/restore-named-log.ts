@@ -1,7 +1,7 @@
 /**
- * Owns the replay of one log that a journal names: it finds the log, writes the entries, fsyncs, and reports what does not fit. After a
- * crash an operator may have moved or copied the log to another log directory, for example because its disk was full. Every copy gets
- * the entries, because any of them may be the one that stays.
+ * Replays one log that a journal refers to: finds the log, writes the entries, fsyncs, and reports entries that do not fit. After a crash
+ * an operator may have moved or copied the log to another log directory, for example because its disk was full. Every copy receives the
+ * entries, because any of them may be the one that is retained.
  */
 import { DiskError, type DiskFile } from '@ottla/base/disk'
 import { BATCH_OVERHEAD, batchCrc, batchLeaderEpoch, batchSize, checkCrc } from '@ottla/protocol/records'
@@ -10,14 +10,14 @@ import { fileName, LOG_SUFFIX, RECORDS_LOST_NAME } from '../files/file-names.ts'
 import { directoriesOfLog, type JournalFilesOptions } from './journal-files.ts'
 import type { Entry } from './journal-format.ts'
 
-/** Compared and written in one turn of the event loop. */
+/** The amount that is compared and written in one event loop turn. */
 const RUN_BYTES_MAX = 1024 * 1024
 
 export class LogReplay {
   readonly logKey: string
-  /** The log cannot be opened until another replay succeeds. */
+  /** If set, the log cannot be opened until another replay succeeds. */
   error: DiskError | null = null
-  /** The copies that were written to, by directory. None if the log is gone, or was truncated or compacted since. */
+  /** The copies that were written to, by directory. Empty if the log is gone, or was truncated or compacted since. */
   readonly copies = new Map<string, { misfit: Misfit | null; lastSegment: number }>()
   readonly #segments = new Set<number>()
   readonly #options: JournalFilesOptions
@@ -42,7 +42,7 @@ export class LogReplay {
     }
   }
 
-  /** Makes everything durable that was written. */
+  /** Makes all written entries durable. */
   async finish(): Promise<void> {
     const { disk, syncs, logger } = this.#options
     for (const offset of this.#segments) {
@@ -55,15 +55,20 @@ export class LogReplay {
     }
     const { logKey: log, error } = this
     if (error !== null)
-      return logger.warn('Cannot replay the journal into a log. The broker retries; check the disk', { log, error })
+      return logger.warn('Cannot replay the journal into a log. The broker retries; check the disk', {
+        event: 'journal.log-replay-failed',
+        log,
+        error,
+      })
     for (const [directory, { misfit }] of this.copies) {
       if (misfit === 'gap') {
         logger.error(
-          'A log lacks records that the journal does not have either. Without other replicas they are lost',
-          { directory },
+          'A log is missing records that are not in the journal either. They are lost unless another replica has them',
+          { event: 'journal.records-lost', directory },
         )
       } else if (misfit === 'diverged') {
-        logger.warn('A log was replaced by another history, so its journal entries are skipped. No action is needed', {
+        logger.warn('A log has diverged from its journal entries, so they are skipped. No action is needed', {
+          event: 'journal.entries-skipped',
           directory,
         })
       }
@@ -106,14 +111,14 @@ async function restoreSegment(file: DiskFile, entries: readonly Entry[]): Promis
     if (batchSize(previous, 0) !== previousBytes || batchCrc(previous, 0) !== previousCrc) return 'gap'
     const wanted = Buffer.concat(run.map(({ batches }) => batches))
     const fits = await fittingBytes(file, position, wanted)
-    // Also where the file has them: after a failed fsync they may be in the page cache alone, marked as clean.
+    // Write the bytes even if the file already has them: after a failed fsync they may exist only in the page cache, marked as clean.
     if (fits > 0) file.write(wanted.subarray(0, fits), position)
     if (fits < wanted.length) return 'diverged'
   }
   return null
 }
 
-/** Joins adjacent entries: a busy log has one in each group, and a file is read and written faster at once. */
+/** Coalesces adjacent entries: a busy log has one in each group, and large reads and writes are faster. */
 function* runsOf(entries: readonly Entry[]): Generator<readonly Entry[]> {
   let run: Entry[] = []
   for (const entry of entries) {
@@ -134,8 +139,9 @@ function isNextOf(last: Entry, { position, previousBytes, previousCrc }: Entry):
 }
 
 /**
- * How many of the bytes can be written: all, unless the file has a valid batch of other records where the first batch that differs would
- * be written. A torn write leaves none, but it may leave a batch without the start of its header, which the checksum does not cover.
+ * Returns how many of the bytes can be written: all of them, unless the file has a valid batch with different records where the first
+ * differing batch would go. A torn write leaves no such batch, but it may leave a batch without the start of its header, which the checksum
+ * does not cover.
  */
 async function fittingBytes(file: DiskFile, position: number, wanted: Buffer): Promise<number> {
   const found = await read(file, position, wanted.length + BATCH_OVERHEAD)
@@ -150,12 +156,12 @@ async function fittingBytes(file: DiskFile, position: number, wanted: Buffer): P
   const bytes = batchSize(found, at)
   if (bytes < BATCH_OVERHEAD || position + at + bytes > file.size()) return wanted.length
   const isSame = bytes === end - at && batchCrc(found, at) === batchCrc(wanted, at)
-  // The checksum does not cover the leader epoch either. A batch that a producer has retried has a later one.
+  // The checksum does not cover the leader epoch either. A batch that a producer has retried has a later epoch.
   if (isSame && batchLeaderEpoch(found, at) === batchLeaderEpoch(wanted, at)) return wanted.length
   return checkCrc(await read(file, position + at, bytes), 0) ? at : wanted.length
 }
 
-/** Shorter where the file ends. */
+/** Returns fewer bytes at the end of the file. */
 async function read(file: DiskFile, position: number, bytes: number): Promise<Buffer> {
   const buffer = Buffer.allocUnsafe(bytes)
   return buffer.subarray(0, await file.read(buffer, position))

@@ -10,7 +10,7 @@ import type { LogSettings } from '../settings.ts'
 import type { ProducerSnapshots } from './producer-snapshots.ts'
 import { ProducerStates } from './producer-state.ts'
 
-/** What opening the log has found out about its producers. */
+/** The producer state found when the log was opened. */
 interface KnownProducers {
   readonly logFiles: LogFiles
   readonly snapshots: ProducerSnapshots
@@ -29,9 +29,9 @@ export class LogProducers {
   readonly #logFiles: LogFiles
   readonly #clock: Clock
   #expirationMs: number
-  /** Null until it is needed. */
+  /** Null until first use. */
   #states: ProducerStates | null
-  /** The offset of the snapshot that has the state if it is not in memory; null if the log has no producers. */
+  /** The offset of the snapshot that holds the state while it is not in memory. Null if the log has no producers. */
   readonly #storedAt: number | null
 
   constructor(known: KnownProducers, options: LogProducersOptions) {
@@ -71,12 +71,12 @@ export class LogProducers {
     this.#states?.removeExpired(this.#clock.wallMs())
   }
 
-  /** Everything below `highWatermark` is replicated. */
+  /** Records that everything below `highWatermark` is replicated. */
   committed(highWatermark: number): void {
     this.#states?.committed(highWatermark)
   }
 
-  /** Writes a snapshot as of the log's end. The caller syncs the file and closes it. Throws as `states`. */
+  /** Writes a snapshot as of the log end offset. The caller fsyncs and closes the file. Throws like `states`. */
   store(logEndOffset: number): DiskFile {
     return this.snapshots.take(this.states, logEndOffset)
   }
@@ -94,8 +94,8 @@ export class LogProducers {
   }
 
   /**
-   * For a log that begins empty at `offset`: takes over the producers of another log, and writes their snapshot. The caller syncs the
-   * file and closes it. Null if the bytes are no snapshot: then the log begins without producers. Throws DiskError.
+   * For a log that starts empty at `offset`: adopts another log's producer state, and writes its snapshot. The caller fsyncs and closes the
+   * file. Returns null if the bytes are not a valid snapshot, and the log then starts without producers. Throws DiskError.
    */
   begin(snapshot: Buffer, offset: number): DiskFile | null {
     const states = this.#none()
@@ -104,13 +104,13 @@ export class LogProducers {
     return this.snapshots.take(states, offset)
   }
 
-  /** For a log that has no batches any more. */
+  /** For a log that no longer has any batches. */
   clear(): void {
     this.#states = this.#none()
     this.snapshots.removeAll()
   }
 
-  /** Only for state in memory. */
+  /** Checks only the state in memory. */
   verify(logEndOffset: number): void {
     this.#states?.verify(logEndOffset)
   }
@@ -120,7 +120,8 @@ export class LogProducers {
     const storedAt = this.#storedAt
     if (storedAt === null) return states
     const found = this.#logFiles.openSegments.whenShort(() => this.snapshots.load(states, storedAt))
-    if (found !== storedAt) throw new CorruptLogError(`No snapshot of producers as of ${storedAt} is whole`)
+    if (found !== storedAt)
+      throw new CorruptLogError(`The producer snapshot at offset ${storedAt} is missing or corrupt`)
     states.removeExpired(this.#clock.wallMs())
     return states
   }

@@ -1,13 +1,13 @@
 /**
- * Owns the files `<offset>.snapshot` of one log: writing the state of the producers, choosing the file to load, and
- * removing old files. The format of the bytes is in producer-state.ts.
+ * Owns the `<offset>.snapshot` files of one log: writes the producer state, chooses the file to load, and deletes old files. The byte
+ * format is in producer-state.ts.
  *
- * The log writes a snapshot when it begins a segment, as of the segment's base offset, and at an orderly close, unless
- * it has no producers. It keeps the snapshots of existing segments and the two newest ones.
+ * Unless it has no producers, the log writes a snapshot on each roll, as of the new segment's base offset, and at a clean close. It retains
+ * the snapshots of existing segments and the two newest ones.
  *
- * Crash rule: a snapshot may be torn; its checksum shows that. That of a segment is durable before the recovery point passes the
- * segment's base offset, because the segments before it may be deleted then. A snapshot beyond the end of the log is removed
- * before the next append, because other records may get its offset.
+ * Crash rule: a snapshot may be torn, which its checksum reveals. A segment's snapshot is durable before the recovery point passes the
+ * segment's base offset, because the earlier segments may then be deleted. A snapshot beyond the log end offset is deleted before the next
+ * append, because different records may be assigned its offset.
  */
 import type { Disk, DiskFile } from '@ottla/base/disk'
 import { fileName, offsetInName, SNAPSHOT_SUFFIX } from '../files/file-names.ts'
@@ -15,18 +15,16 @@ import type { ProducerStates } from './producer-state.ts'
 
 const NEWEST_KEPT = 2
 
-/**
- * A log without producers is closed without a snapshot if its active segment is at most this large: a start reads it.
- */
+/** A log without producers is closed without a snapshot if its active segment is at most this large, because recovery can scan it. */
 export const UNSTORED_BYTES_MAX = 64 * 1024
 
 export class ProducerSnapshots {
   readonly #disk: Disk
   readonly #directory: string
-  /** Ascending; null until they are needed. */
+  /** In ascending order. Null until first use. */
   #listed: number[] | null
 
-  /** `names` are those of the files in the directory. Without them the directory is read when it is first needed. */
+  /** `names` lists the files in the directory. If omitted, the directory is read on first use. */
   constructor(disk: Disk, directory: string, { names }: { names?: readonly string[] } = {}) {
     this.#disk = disk
     this.#directory = directory
@@ -47,7 +45,7 @@ export class ProducerSnapshots {
     const bytes = producers.toSnapshot()
     const file = this.#disk.open(this.#path(offset), { create: true })
     try {
-      // In this order a snapshot of the same size needs no more space: the disk may be full.
+      // Overwrite before truncating, so that a snapshot of the same size needs no new space. The disk may be full.
       file.write(bytes, 0)
       file.truncate(bytes.length)
     } catch (error) {
@@ -85,10 +83,7 @@ export class ProducerSnapshots {
     this.#remove(this.#isUnwanted(isBaseOffset))
   }
 
-  /**
-   * As `prune`, but in the thread pool. Only for a log that is being closed: it writes no snapshot at these offsets
-   * again.
-   */
+  /** Like `prune`, but in the thread pool. Only for a log that is closing, and so will not write snapshots at these offsets again. */
   async pruneLast(isBaseOffset: (offset: number) => boolean): Promise<void> {
     const isUnwanted = this.#isUnwanted(isBaseOffset)
     const unwanted = this.#offsets.filter(isUnwanted)
@@ -96,7 +91,7 @@ export class ProducerSnapshots {
     await Promise.all(unwanted.map((offset) => this.#disk.removeTree(this.#path(offset))))
   }
 
-  /** A faster `prune` for after one `take`: only one snapshot can have left the newest ones. */
+  /** A faster `prune` for use after one `take`, when at most one snapshot has dropped out of the newest ones. */
   pruneAfterTake(isBaseOffset: (offset: number) => boolean): void {
     const at = this.#offsets.length - 1 - NEWEST_KEPT
     if (at < 0 || isBaseOffset(this.#offsets[at]!)) return
@@ -104,7 +99,7 @@ export class ProducerSnapshots {
     this.#offsets.splice(at, 1)
   }
 
-  /** A faster `prune` for after the removal of the oldest segments: the log begins at `offset` now. */
+  /** A faster `prune` for use after the oldest segments were deleted. The log now starts at `offset`. */
   pruneBelow(offset: number): void {
     while (this.#offsets.length > NEWEST_KEPT && this.#offsets[0]! < offset) {
       this.#disk.remove(this.#path(this.#offsets[0]!))

@@ -10,7 +10,7 @@
  * | ------ | ----- | ---------------------------------------------------------------------------------- |
  * | 0      | 2     | version = 1                                                                        |
  * | 2      | 4     | CRC-32C of byte 6 to the end                                                       |
- * | 6      | 4     | how many entries follow                                                            |
+ * | 6      | 4     | the number of entries                                                              |
  * | 10     | 46 ×  | producerId 8, epoch 2, lastSequence 4, lastOffset 8, offsetDelta 4, timestamp 8,    |
  * |        |       | coordinatorEpoch 4, currentTxnFirstOffset 8 (−1 none), each                         |
  *
@@ -41,15 +41,15 @@ import {
 } from '@ottla/protocol/records'
 import type { AbortedTransaction } from '../segment/transaction-index.ts'
 
-/** How many of a producer's batches are remembered: as many as a client may have in flight. */
+/** The number of batches retained per producer: as many as a client may have in flight. */
 export const BATCHES_REMEMBERED_MAX = 5
 
 /**
- * With more producers than this, those that are silent are forgotten earlier. A program that makes a producer for each record would
- * otherwise fill the memory of the broker in a day.
+ * Above this many producers, idle ones expire early. An application that creates a producer for each record would otherwise exhaust the
+ * broker's memory within a day.
  */
 const PRODUCERS_MANY = 20_000
-/** How long a silent producer is remembered then, in ms: longer than clients send a batch again. */
+/** The expiration time of an idle producer in that case, in ms. It is longer than clients retry a batch. */
 const SILENT_MS_MAX = 600_000
 
 const SNAPSHOT_VERSION = 1
@@ -57,7 +57,7 @@ const CRC_AT = 2
 const COUNT_AT = 6
 const ENTRIES_AT = 10
 const ENTRY_BYTES = 46
-/** The number of sequence numbers: after 2147483647 comes 0. */
+/** The size of the sequence number space: 2147483647 wraps around to 0. */
 const SEQUENCES = 0x8000_0000
 
 export type SequenceCheck =
@@ -97,9 +97,9 @@ class ProducerState {
   coordinatorEpoch = -1
   currentTxnFirstOffset = -1
   lastTimestampMs = -1
-  /** When its last batch was appended or replayed, by this broker's clock; −1: it is known from a snapshot alone. */
+  /** When the producer's last batch was appended or replayed, by this broker's clock. −1 if the producer is known only from a snapshot. */
   seenMs = -1
-  /** The oldest first. */
+  /** Oldest first. */
   readonly batches: RememberedBatch[] = []
 
   constructor(epoch: number) {
@@ -107,9 +107,9 @@ class ProducerState {
   }
 
   /**
-   * When the producer was last heard of. Records may have old timestamps, for example when a topic is copied from another cluster, or
-   * timestamps in the future. So the time of the append counts where it is known: otherwise the producer would expire at once, and
-   * its retries would be written twice, or it would never expire.
+   * When the producer was last active. Records may have old timestamps, for example when a topic is mirrored from another cluster, or
+   * timestamps in the future. So the append time is used if it is known. Otherwise the producer would either expire immediately, so that
+   * its retries would be duplicated, or never expire.
    */
   get newestMs(): number {
     return this.seenMs >= 0 ? this.seenMs : this.lastTimestampMs
@@ -126,20 +126,20 @@ class ProducerState {
       this.batches.push(batch)
       return
     }
-    // The object of the oldest batch is used again, so that a busy producer creates no garbage.
+    // Reuse the oldest batch's object, so that a busy producer creates no garbage.
     const oldest = this.batches.shift()!
     this.batches.push(Object.assign(oldest, batch))
   }
 }
 
-/** What the log knows last of a producer. Compaction keeps the batch at `lastDataOffset`, even when it is empty. */
+/** The latest state of a producer. Compaction retains the batch at `lastDataOffset`, even if it is empty. */
 export interface LastOfProducer {
-  /** −1: only a transaction marker is known. */
+  /** −1 if only a transaction marker is known. */
   readonly lastDataOffset: number
   readonly epoch: number
 }
 
-/** A transaction that has its marker: its records are stable once the marker is replicated. */
+/** A transaction whose marker has been appended. Its records are stable once the marker is replicated. */
 interface EndedTransaction {
   readonly firstOffset: number
   readonly markerOffset: number
@@ -147,13 +147,13 @@ interface EndedTransaction {
 
 export class ProducerStates {
   readonly #states = new Map<number, ProducerState>()
-  /** The first offset of each open transaction by producer id, in rising order. */
+  /** The first offset of each open transaction, by producer id, in ascending order of offset. */
   #open = new Map<number, number>()
-  /** Markers that may not be replicated yet, in rising order. */
+  /** Markers that may not be replicated yet, in offset order. */
   #ended: EndedTransaction[] = []
-  /** With so many producers the silent ones are looked for, which is seldom enough to cost little for each producer. */
+  /** The producer count that triggers the next scan for idle producers. Scans are rare enough for their amortized cost to be low. */
   #countMax = PRODUCERS_MANY
-  /** `producer.id.expiration.ms`: how long a producer is remembered after its last batch. */
+  /** `producer.id.expiration.ms`: how long a producer's state is retained after its last batch. */
   expirationMs: number
 
   constructor(expirationMs: number) {
@@ -176,20 +176,19 @@ export class ProducerStates {
     return open.reduce((first, { firstOffset }) => Math.min(first, firstOffset), this.firstUnstableOffset)
   }
 
-  /** Transactions whose marker may not be replicated yet. */
+  /** The number of transactions whose marker may not be replicated yet. */
   get endingCount(): number {
     return this.#ended.length
   }
 
-  /** Everything below `highWatermark` is replicated. That never goes back but where the log is cut. */
+  /** Records that everything below `highWatermark` is replicated. This offset decreases only when the log is truncated. */
   committed(highWatermark: number): void {
     const isAnyReplicated = this.#ended.length > 0 && this.#ended[0]!.markerOffset < highWatermark
     if (isAnyReplicated) this.#ended = this.#ended.filter(({ markerOffset }) => markerOffset >= highWatermark)
   }
 
   /**
-   * Everything below belongs to no transaction, or to one whose end is replicated: what consumers read that want committed
-   * records alone.
+   * The limit for `read_committed` consumers: all records below it are non-transactional, or in a transaction whose marker is replicated.
    */
   lastStableOffset(highWatermark: number): number {
     this.committed(highWatermark)
@@ -198,23 +197,23 @@ export class ProducerStates {
     return offset
   }
 
-  /** Whether the producer has a transaction open, with whatever epoch. */
+  /** Whether the producer has an open transaction, with any epoch. */
   isInTransaction(producerId: number): boolean {
     return this.#open.size > 0 && this.#open.has(producerId)
   }
 
-  /** Whether the producer has a transaction open with this epoch. */
+  /** Whether the producer has an open transaction with this epoch. */
   hasOpenTransaction(producerId: number, epoch: number): boolean {
     return this.#open.has(producerId) && this.#states.get(producerId)?.epoch === epoch
   }
 
-  /** The producer's epoch, and that of the coordinator of its last marker; −1 where they are not known. */
+  /** The producer's epoch, and the coordinator epoch of its last marker. Each is −1 if unknown. */
   epochsOf(producerId: number): { readonly epoch: number; readonly coordinatorEpoch: number } {
     const state = this.#states.get(producerId)
     return { epoch: state?.epoch ?? -1, coordinatorEpoch: state?.coordinatorEpoch ?? -1 }
   }
 
-  /** False for a producer that is unknown here, or whose present epoch is known from a transaction marker alone. */
+  /** False for an unknown producer, or one whose current epoch is known only from a transaction marker. */
   remembersBatchesOf(producerId: number): boolean {
     return (this.#states.get(producerId)?.batches.length ?? 0) > 0
   }
@@ -240,7 +239,7 @@ export class ProducerStates {
     }))
   }
 
-  /** Decides whether a batch from a client is appended, is a duplicate or is refused. Changes nothing. */
+  /** Decides whether a client's batch is appended, is a duplicate, or is rejected. Does not modify the state. */
   check(buffer: Buffer, at: number, nowMs: number): SequenceCheck {
     const state = this.#states.get(batchProducerId(buffer, at))
     if (state === undefined || isSilent(state, nowMs, this.expirationMs)) return APPEND
@@ -261,13 +260,13 @@ export class ProducerStates {
   }
 
   /**
-   * Updates the state with a batch of the log. A batch without a producer id changes nothing, unless it ends the copy of another
-   * cluster's log. Answers the transaction that the batch aborts, if that has records here.
+   * Updates the state with a batch of the log. A batch without a producer id changes nothing, unless it marks the end of mirroring. Returns
+   * the transaction that the batch aborts, if that transaction has records in this log.
    */
   applied(buffer: Buffer, at: number, nowMs: number): AbortedTransaction | null {
     const producerId = batchProducerId(buffer, at)
     if (producerId < 0) {
-      // What is known of the producers of another cluster says nothing about those of this one.
+      // The producer state of the source cluster does not apply to this cluster's producers.
       if (isControl(batchAttributes(buffer, at)) && isMirrorEnd(buffer.subarray(at, at + batchSize(buffer, at))))
         this.#states.clear()
       return null
@@ -297,7 +296,9 @@ export class ProducerStates {
     return null
   }
 
-  /** A marker ends the producer's transaction, if it has one here. An empty batch is what compaction has left of one. */
+  /**
+   * Applies a marker, which ends the producer's open transaction, if any. An empty control batch is what compaction has left of a marker.
+   */
   #marked(producerId: number, state: ProducerState, batch: Buffer): AbortedTransaction | null {
     const firstOffset = state.currentTxnFirstOffset
     state.currentTxnFirstOffset = -1
@@ -313,12 +314,12 @@ export class ProducerStates {
     return { producerId, firstOffset, lastOffset: marker.offset, lastStableOffset }
   }
 
-  /** Takes over the ended transactions whose marker lies below `offset` from the state before a truncation. Snapshots lack them. */
+  /** Copies the completed transactions whose marker is below `offset` from the state before a truncation. Snapshots do not include them. */
   takeEnded(before: ProducerStates, offset: number): void {
     this.#ended = before.#ended.filter(({ markerOffset }) => markerOffset < offset)
   }
 
-  /** Forgets producers whose last batch is too old, unless they have an open transaction. */
+  /** Expires producers whose last batch is too old, unless they have an open transaction. */
   removeExpired(nowMs: number): void {
     this.#removeSilent(nowMs, this.expirationMs)
   }
@@ -359,7 +360,7 @@ export class ProducerStates {
     return bytes
   }
 
-  /** Replaces the state by that of a snapshot. Returns false, and changes nothing, if the snapshot is not valid. */
+  /** Replaces the state with that of a snapshot. Returns false, and changes nothing, if the snapshot is invalid. */
   loadSnapshot(bytes: Buffer): boolean {
     if (!isSnapshot(bytes)) return false
     this.clear()
@@ -379,10 +380,10 @@ export class ProducerStates {
       lastFirstOffset = firstOffset
     }
     for (const { firstOffset, markerOffset } of this.#ended) {
-      assert(firstOffset < markerOffset && markerOffset < logEndOffset, 'A transaction ends behind its first record')
+      assert(firstOffset < markerOffset && markerOffset < logEndOffset, 'A transaction ends after its first record')
     }
     for (const { batches, currentTxnFirstOffset } of this.#states.values()) {
-      assert(batches.length <= BATCHES_REMEMBERED_MAX, 'Few batches are remembered')
+      assert(batches.length <= BATCHES_REMEMBERED_MAX, 'The batches retained per producer are bounded')
       assert(currentTxnFirstOffset < logEndOffset, 'An open transaction began in the log')
       let lastOffset = -1
       for (const batch of batches) {
@@ -432,7 +433,7 @@ export interface StoredProducer {
   readonly timestampMs: number
 }
 
-/** The entries of a snapshot; the complete ones if `isSnapshot` refuses it. */
+/** Yields the entries of a snapshot. If `isSnapshot` rejects it, yields only the complete entries. */
 export function* storedProducers(bytes: Buffer): Generator<StoredProducer> {
   for (let at = ENTRIES_AT; at + ENTRY_BYTES <= bytes.length; at += ENTRY_BYTES) {
     yield {
@@ -456,8 +457,8 @@ interface SnapshotEntry {
 }
 
 function writeEntry(bytes: Buffer, at: number, { producerId, state, batch }: SnapshotEntry): void {
-  // The time of a marker or of the append may be later than the timestamps of the last batch. The latest one counts, so
-  // that the producer does not expire too early after a restart.
+  // The time of a marker or of the append may be later than the timestamps of the last batch. Use the latest, so that the producer does not
+  // expire too early after a restart.
   const timestampMs =
     batch === state.batches.at(-1) ? Math.max(state.lastTimestampMs, state.seenMs) : batch!.timestampMs
   writeInt64(bytes, producerId, at)
@@ -470,7 +471,7 @@ function writeEntry(bytes: Buffer, at: number, { producerId, state, batch }: Sna
   writeInt64(bytes, state.currentTxnFirstOffset, at + 38)
 }
 
-/** Whether version, size and checksum are right. */
+/** Whether the version, size and checksum are valid. */
 export function isSnapshot(bytes: Buffer): boolean {
   if (bytes.length < ENTRIES_AT || bytes.readInt16BE(0) !== SNAPSHOT_VERSION) return false
   if (bytes.length !== ENTRIES_AT + bytes.readInt32BE(COUNT_AT) * ENTRY_BYTES) return false

@@ -1,9 +1,9 @@
-/** Owns rebuilding the state of the producers from a segment's batches. Only headers are read. */
+/** Rebuilds the producer state from a segment's batches. Only headers are read. */
 import { batchBaseOffset } from '@ottla/protocol/records'
 import type { Segment } from '../segment/segment.ts'
 import type { ProducerStates } from './producer-state.ts'
 
-/** Applies the segment's batches that lie in [offset, endOffset) to the state of the producers. */
+/** Applies the segment's batches in [offset, endOffset) to the producer state. */
 export async function replayProducers(
   segment: Segment,
   range: { readonly offset: number; readonly endOffset: number; readonly nowMs: number },

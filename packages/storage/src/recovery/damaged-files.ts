@@ -1,10 +1,9 @@
 /**
- * Owns the files `.damaged`: what recovery cuts off a log although it may have been acknowledged. Recovery never drops
- * such bytes, it keeps them beside the segments, for an operator and for `ottla log dump`. No broker reads them again.
+ * Owns the `.damaged` files: data that recovery truncates from a log although it may have been acknowledged. Recovery never discards such
+ * bytes, but preserves them next to the segments, for an operator and for `ottla log dump`. No broker reads them again.
  *
- * Name: `<base offset of the segment>-at-<position>.damaged`, with a number before the suffix if that name is taken.
- * Neither Ottla nor Kafka take such a file for a part of the log. Crash rule: the file is whole and durable before the
- * log is cut.
+ * Name: `<base offset of the segment>-at-<position>.damaged`, with a number before the suffix if that name is taken. Neither Ottla nor
+ * Kafka treats such a file as part of the log. Crash rule: the file is complete and durable before the log is truncated.
  */
 import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
 import type { LogFields, Logger } from '@ottla/base/logging'
@@ -19,7 +18,7 @@ interface DamagedFilesOptions {
   readonly directory: string
   readonly syncs: SyncQueue
   readonly logger: Logger
-  /** As the checkpoint says it: records below it were durable, so they may have been acknowledged. */
+  /** The checkpointed recovery point. Records below it were durable, so they may have been acknowledged. */
   readonly recoveryPoint: number
 }
 
@@ -37,16 +36,14 @@ export class DamagedFiles {
     this.#options = options
   }
 
-  /**
-   * Called before the caller cuts this end off the segment's file. `logEndOffset` is the end of the log after the cut.
-   */
+  /** Called before the caller truncates this span from the segment's file. `logEndOffset` is the log end offset after the truncation. */
   async keepEnd(segment: Segment, span: Span, logEndOffset: number): Promise<void> {
     const file = segment.path(LOG_SUFFIX)
     const fields = { file, position: span.from, bytesCut: span.to - span.from, logEndOffset }
     if (!(await this.#mustKeep(segment, span, logEndOffset))) {
       this.#options.logger.warn(
-        'Cut off the end of a log that was not written whole, as after a crash: no synced record is lost',
-        fields,
+        'Truncated an incomplete write at the end of a log, as is normal after a crash. No fsynced record is lost',
+        { event: 'log.torn-write-truncated', ...fields },
       )
       return
     }
@@ -55,7 +52,7 @@ export class DamagedFiles {
     this.#logKept({ ...fields, keptIn })
   }
 
-  /** Called before the caller removes the whole segment: its file gets a name by which it is kept. */
+  /** Called before the caller deletes the whole segment. Renames its file so that it is preserved. */
   async keepSegment(segment: Segment, logEndOffset: number): Promise<void> {
     if (!(await this.#mustKeep(segment, { from: 0, to: segment.bytes }, logEndOffset))) return
     const file = segment.path(LOG_SUFFIX)
@@ -105,18 +102,18 @@ export class DamagedFiles {
     return kept
   }
 
-  /** Batches behind a hole above the recovery point were probably never synced, and so never acknowledged. */
+  /** Batches after a hole above the recovery point were probably never fsynced, and so never acknowledged. */
   #logKept(fields: KeptFields): void {
     const { logger, recoveryPoint } = this.#options
     if (fields.logEndOffset < recoveryPoint) {
       logger.error(
-        'A log is damaged and ends before the damage now: other replicas have the records behind it. If there are none, ottla log dump shows the file that keeps them',
-        fields,
+        'A log is corrupt and was truncated at the corruption. Other replicas have the later records. If there are none, use ottla log dump on the .damaged file that preserves them',
+        { event: 'log.corruption-truncated', ...fields },
       )
     } else
       logger.warn(
-        'A crash has cost a log records that were not synced: the records behind them are kept in a file, which ottla log dump shows',
-        fields,
+        'A log lost unflushed records in a crash. The records after them are preserved in a .damaged file, which ottla log dump can read',
+        { event: 'log.unflushed-records-lost', ...fields },
       )
   }
 }

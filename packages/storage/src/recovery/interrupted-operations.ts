@@ -1,14 +1,14 @@
 /**
- * Owns finishing or undoing operations that a crash interrupted, before a log is opened. The names of the files in the
- * partition's directory tell what to do:
+ * Completes or rolls back operations that a crash interrupted, before a log is opened. The file names in the partition's directory
+ * determine what to do:
  *
- * 1. `.deleted`: the file was being removed. Remove it, but let the log open meanwhile: there may be thousands of large files.
+ * 1. `.deleted`: the file was being removed. Remove it in the background, because there may be thousands of large files.
  * 2. `.cleaned`: a compaction was still writing. The original segments are complete, so remove this file.
- * 3. `.swap`: a compaction had finished and was replacing the original segments, some of which may be gone. Finish the
- *    replacement. Exception: a `.cleaned` file with the same or a lower offset shows that the compaction had not
- *    finished, because Apache Kafka renames the results of a split from the last to the first. Then remove the `.swap`
- *    files too, unless the originals are gone: then the `.cleaned` file belongs to a later compaction.
- * 4. An index with `.swap` whose segment has its final name already: rename the index too.
+ * 3. `.swap`: a compaction had finished and was replacing the original segments, some of which may be gone. Complete the replacement.
+ *    Exception: a `.cleaned` file with the same or a lower offset shows that the compaction had not finished, because Apache Kafka renames
+ *    the results of a split from the last to the first. In that case remove the `.swap` files too, unless the originals are gone, which
+ *    means that the `.cleaned` file belongs to a later compaction.
+ * 4. A `.swap` index whose segment already has its final name: rename the index too.
  * 5. `.tmp`: a new version of a checkpoint was being written. The checkpoint itself is complete, so remove this file.
  * 6. An index without its segment: the segment was removed, but not yet the index. Remove the index.
  */
@@ -30,7 +30,7 @@ import {
 } from '../files/file-names.ts'
 import { scanBatches } from '../segment/batch-scan.ts'
 
-/** The `.log` file comes last: as long as it has its old name, the next start can repeat the other changes. */
+/** The `.log` file comes last: as long as it has its old name, the next recovery can redo the other changes. */
 const SEGMENT_SUFFIXES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, LOG_SUFFIX]
 
 interface DirectoryOfLog {
@@ -40,7 +40,7 @@ interface DirectoryOfLog {
   readonly syncs: SyncQueue
 }
 
-/** `names` are those of the files in the directory. Returns the names after the changes. */
+/** `names` lists the files in the directory. Returns the names after the changes. */
 export async function finishInterruptedOperations(
   options: DirectoryOfLog,
   names: readonly string[],
@@ -86,7 +86,7 @@ async function unfinishedSwaps(disk: Disk, directory: string, names: readonly st
   return unfinished
 }
 
-/** Either all or none of them are there: no compaction begins before the renames of the last one are durable. */
+/** Either all of the original segments exist or none does, because no compaction starts before the previous one's renames are durable. */
 async function areOriginalsThere(
   disk: Disk,
   directory: string,
@@ -103,7 +103,7 @@ async function finishSwap({ disk, directory, syncs }: DirectoryOfLog, base: numb
   for (const replaced of segmentOffsetsIn(fileNamesIn(disk, directory))) {
     if (replaced > base && replaced <= lastOffset) removeSegment(disk, directory, replaced)
   }
-  // Sync the removals before the renames: after a crash an old segment must not lie beside the one that replaces it.
+  // Fsync the removals before the renames, so that an old segment never coexists with its replacement after a crash.
   await syncs.syncNames(directory)
   for (const suffix of SEGMENT_SUFFIXES) {
     const path = `${directory}/${fileName(base, suffix)}`

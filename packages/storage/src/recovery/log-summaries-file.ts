@@ -1,15 +1,13 @@
 /**
- * Owns the file `.ottla_logs` of a log directory: the summaries of its logs (log-summary.ts), written at a clean stop
- * and read at the next start. Apache Kafka ignores it.
+ * Owns the `.ottla_logs` file of a log directory: the summaries of its logs (log-summary.ts), written at a clean shutdown and read at the
+ * next startup. Apache Kafka ignores it.
  *
- * Text: the first line is `ottla-logs 1 ` and the CRC-32C of all bytes behind that line, in hexadecimal. Each further
- * line is JSON: first the stamps of the directory's checkpoints, `{"<name>":"<size> <changed, ns>"}`, then one `{name,
- * topicId, summary, stamp}` a log.
+ * Text: the first line is `ottla-logs 1 ` and the CRC-32C of all bytes after that line, in hexadecimal. Each further line is JSON: first
+ * the stamps of the directory's checkpoints, `{"<name>":"<size> <changed, ns>"}`, then one `{name, topicId, summary, stamp}` per log.
  *
- * Validity: the checksum is right, and the checkpoints have not changed: another program that used the directory would
- * have written them. Each log is also checked by its own stamp. Crash rule: the file is written before the marker of a
- * clean stop, and removed together with it before any other write. Without the marker the file is ignored. If anything
- * does not match, the log is opened from its files.
+ * Validity: the checksum matches, and the checkpoints have not changed (another broker that used the directory would have written them).
+ * Each log is also validated by its own stamp. Crash rule: the file is written before the clean shutdown marker, and removed together with
+ * it before any other write. Without the marker the file is ignored. On any mismatch, the log is opened from its files.
  */
 import type { BlockingDisk, Disk } from '@ottla/base/disk'
 import { crc32c } from '@ottla/protocol/records'
@@ -22,14 +20,14 @@ const TITLE = 'ottla-logs 1 '
 const CHECKPOINTS = [RECOVERY_POINT_NAME, LOG_START_NAME, HIGH_WATERMARK_NAME]
 
 export interface RememberedLog {
-  /** The name of its directory. */
+  /** The name of the log's directory. */
   readonly name: string
   readonly topicId: string
   readonly summary: LogSummary
   readonly stamp: LogStamp
 }
 
-/** By name. Empty if the file is missing or not valid. Throws DiskError. */
+/** Keyed by name. Empty if the file is missing or invalid. Throws DiskError. */
 export function readLogSummaries(disk: Disk, logDirectory: string): Map<string, RememberedLog> {
   const path = `${logDirectory}/${LOG_SUMMARIES_NAME}`
   const none = new Map<string, RememberedLog>()
@@ -42,7 +40,7 @@ export function readLogSummaries(disk: Disk, logDirectory: string): Map<string, 
   return new Map(logs.map((line) => JSON.parse(line) as RememberedLog).map((log) => [log.name, log]))
 }
 
-/** Durable when it returns. Called after the last change of the checkpoints. Throws DiskError. */
+/** The file is durable on return. Called after the last change to the checkpoints. Throws DiskError. */
 export function writeLogSummaries(disk: BlockingDisk, logDirectory: string, logs: Iterable<RememberedLog>): void {
   const lines = [checkpointStamps(disk, logDirectory), ...Array.from(logs, (log) => JSON.stringify(log))]
   const body = Buffer.from(`${lines.join('\n')}\n`)

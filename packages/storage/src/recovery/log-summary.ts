@@ -1,10 +1,10 @@
 /**
- * Owns the summary of a log at its orderly close. With it the next start opens the log without reading its files. A
- * stamp shows whether the files have changed since.
+ * The summary of a log at its clean close, with which the next startup opens the log without reading its files. A stamp shows whether the
+ * files have changed since.
  *
- * Every change of a log changes the names in its directory or the file of its active segment. So the stamp has the
- * times of the last change of both, and the size of the file is compared too. A copy of the log with the same times is
- * opened from the summary, a copy with other times from its files.
+ * Every change to a log modifies its directory or the file of its active segment. So the stamp contains the modification times of both, and
+ * the file size is compared too. A copy of the log with the same times is opened from the summary, and a copy with different times from its
+ * files.
  */
 import type { Disk } from '@ottla/base/disk'
 import { fileName, LOG_SUFFIX } from '../files/file-names.ts'
@@ -16,7 +16,7 @@ export interface LogSummary extends JournalSummary {
   readonly logEndOffset: number
   readonly leaderEpochs: {
     readonly entries: readonly { readonly epoch: number; readonly startOffset: number }[]
-    /** Whether the file lacks some of them: epochs without records. */
+    /** Whether the checkpoint file lacks some epochs, which then have no records. */
     readonly isDirty: boolean
   }
   /** Whether there is a producer snapshot as of the log's end. If not, the log has no producers. */
@@ -26,15 +26,15 @@ export interface LogSummary extends JournalSummary {
   readonly activeIndexes: IndexesEnd
 }
 
-/** What a log needs to use the journal from its first round on. Earlier releases, and logs without a journal, do not note it. */
+/** What a log needs to use the journal from its first round on. Earlier releases, and logs without a journal, do not record it. */
 export interface JournalSummary {
-  /** In the active segment. */
+  /** The last batch of the active segment. */
   readonly lastBatch?: { readonly bytes: number; readonly crc: number } | null
   /** See ../files/incarnation-file.ts. */
   readonly incarnation?: string | null
 }
 
-/** Times of the last change, in nanoseconds. Text, because a number has too few digits. */
+/** Modification times, in nanoseconds. They are strings, because a number has too little precision. */
 export interface LogStamp {
   readonly directoryNs: string
   readonly activeNs: string

@@ -1,10 +1,10 @@
 /**
- * Owns finding out, when a log is opened, that a segment in its middle is missing. No file has the number of segments,
- * and Kafka's compaction also leaves gaps in the offsets. But a lost `.log` file usually leaves its indexes and its
- * producer snapshot behind. If there are such files without a segment, the end of the segment before them is read: only
- * a gap right there counts as a lost segment, because an interrupted removal and an orderly stop also leave such files.
+ * Detects, when a log is opened, that a segment in its middle is missing. No file records the number of segments, and Kafka's compaction
+ * also leaves offset gaps. But when a `.log` file is lost, its indexes and producer snapshot usually remain. If such orphans exist, the end
+ * of the preceding segment is read. Only a gap at exactly that offset is treated as a lost segment, because an interrupted deletion and a
+ * clean shutdown also leave such files.
  *
- * If all files of a segment are gone, this does not find it; `ottla log verify` does.
+ * If all files of a segment are gone, this does not detect it; `ottla log verify` does.
  */
 import { batchLastOffset } from '@ottla/protocol/records'
 import {
@@ -25,9 +25,9 @@ const TRACES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX
 
 export interface MissingSegment {
   readonly baseOffset: number
-  /** The end offset of the segment before it. */
+  /** The end offset of the preceding segment. */
   readonly from: number
-  /** The base offset of the segment behind it. */
+  /** The base offset of the following segment. */
   readonly to: number
 }
 
@@ -39,8 +39,9 @@ export function tracesIn(names: readonly string[]): number[] {
 }
 
 /**
- * The base offset of the first segment that is lost although later ones exist, judged by file names alone; null if there is none. Its
- * offset index is there, and no interrupted removal or compaction explains that. Recovery itself truncates at a gap above the recovery point.
+ * The base offset of the first segment that is lost although later ones exist, judged by file names alone; null if there is none. A segment
+ * is lost if its offset index remains, and no interrupted deletion or compaction explains that. Recovery itself truncates at a gap above
+ * the recovery point.
  */
 export function lostSegmentIn(
   names: readonly string[],
@@ -62,7 +63,7 @@ export function lostSegmentIn(
   return lost.length === 0 ? null : Math.min(...lost)
 }
 
-/** Reads a segment only if one of the `traces` lies behind it. Rejects with DiskError, CorruptLogError. */
+/** Reads a segment only if one of the `traces` follows it. Rejects with DiskError, CorruptLogError. */
 export async function findMissing(
   segments: readonly Segment[],
   traces: readonly number[],
@@ -86,7 +87,7 @@ async function endOffsetOf(
 ): Promise<number> {
   await logFiles.openSegments.acquire(segment, indexIntervalBytes)
   try {
-    // A crash may have torn the last indexed batch. Then the last whole one lies somewhere before it.
+    // A crash may have torn the last indexed batch. The last complete batch is then somewhere before it.
     for (const from of [segment.offsetIndex.lastPosition, 0]) {
       let endOffset = segment.baseOffset
       await segment.scan({ from, to: segment.bytes, depth: 'headers' }, (buffer, at) => {

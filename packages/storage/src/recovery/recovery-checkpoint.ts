@@ -1,15 +1,14 @@
 /**
- * Owns `.ottla_mark` in a partition's directory. A start after a crash scans the active segment only from this mark on.
- * The mark has an offset inside that segment, and the state that follows from the batches before it. Apache Kafka
- * ignores it.
+ * Owns `.ottla_mark`, the recovery checkpoint in a partition's directory. After a crash, recovery scans the active segment only from this
+ * checkpoint on. It contains an offset inside that segment, and the state derived from the batches before it. Apache Kafka ignores it.
  *
- * Text: the first line is `ottla-mark 1 ` and the CRC-32C of all bytes behind that line, in hexadecimal; the second is
- * JSON, a `RecoveryMark`, and spaces up to 512 bytes in all.
+ * Text: the first line is `ottla-mark 1 ` and the CRC-32C of all bytes after that line, in hexadecimal. The second is a `RecoveryMark` as
+ * JSON, padded with spaces to 512 bytes in total.
  *
- * Crash rule: the batches before it, the index entries that it counts and the snapshot of the producers as of its
- * offset are durable before it is written. It fits into a sector and is synced with the next, so that a crash leaves it
- * or the one before. It is removed, durably, before a log is cut; where batches, indexes and snapshot are not as it
- * says it is not believed, and the segment is scanned from its beginning.
+ * Crash rule: the batches before the checkpoint, the index entries that it counts, and the producer snapshot at its offset are durable
+ * before it is written. It fits into one sector and is fsynced with the next checkpoint, so a crash leaves either it or the previous one.
+ * It is durably removed before a log is truncated. If the batches, indexes or snapshot do not match it, it is ignored, and the segment is
+ * scanned from its beginning.
  */
 import type { DiskFile } from '@ottla/base/disk'
 import { batchLastOffset, batchLeaderEpoch, crc32c, readTimestamp } from '@ottla/protocol/records'
@@ -28,16 +27,16 @@ export const SECTOR_BYTES = 512
 /** The first line, with 8 digits of checksum and the newline. */
 const TITLE_BYTES = TITLE.length + 8 + 1
 
-/** When the next mark is due. A mark costs some syncs, and saves reading the bytes before it at a start. */
+/** When the next recovery checkpoint is due. A checkpoint costs a few fsyncs, and saves recovery from reading the bytes before it. */
 export interface MarkRule {
-  /** With fewer new bytes no mark is written. */
+  /** No checkpoint is written with fewer new bytes than this. */
   readonly bytesMin: number
-  /** With so many new bytes a mark is due at once, with fewer when the last one is `intervalMs` old. */
+  /** With this many new bytes a checkpoint is due immediately; with fewer, once the previous one is `intervalMs` old. */
   readonly bytesMax: number
   readonly intervalMs: number
   /**
-   * With fewer new bytes for each producer of the log no mark is written: a mark stores the state of all producers, which blocks
-   * the event loop for longer than reading these bytes again takes.
+   * No checkpoint is written with fewer new bytes per producer than this. A checkpoint stores the state of all producers, which would block
+   * the event loop for longer than it takes to rescan these bytes.
    */
   readonly bytesPerProducer: number
 }
@@ -81,7 +80,7 @@ export function openMark(logFiles: LogFiles): DiskFile | null {
   return logFiles.disk.exists(pathIn(logFiles)) ? logFiles.open(pathIn(logFiles)) : null
 }
 
-/** Null if there is no mark, or if it is damaged. Throws DiskError. */
+/** Returns null if the checkpoint is missing or corrupt. Throws DiskError. */
 export function readMark(logFiles: LogFiles): RecoveryMark | null {
   if (!logFiles.disk.exists(pathIn(logFiles))) return null
   const bytes = logFiles.disk.readFile(pathIn(logFiles))
@@ -89,14 +88,14 @@ export function readMark(logFiles: LogFiles): RecoveryMark | null {
   return titleOf(body).equals(bytes.subarray(0, TITLE_BYTES)) ? (JSON.parse(body.toString()) as RecoveryMark) : null
 }
 
-/** Returns whether there was a mark. The removal is durable when the directory is synced. Throws DiskError. */
+/** Returns whether a checkpoint existed. The removal is durable once the directory is fsynced. Throws DiskError. */
 export function removeMark(logFiles: LogFiles): boolean {
   if (!logFiles.disk.exists(pathIn(logFiles))) return false
   logFiles.disk.remove(pathIn(logFiles))
   return true
 }
 
-/** Whether the segment and its indexes match the mark. Reads from the last indexed batch before the mark. */
+/** Whether the segment and its indexes match the checkpoint. Reads from the last indexed batch before the checkpoint. */
 export async function isMarkOf(segment: Segment, logFiles: LogFiles, mark: RecoveryMark): Promise<boolean> {
   const { baseOffset, position, indexes } = mark
   if (segment.baseOffset !== baseOffset || segment.bytes < position) return false

@@ -1,29 +1,26 @@
 /**
- * Owns recovering a log from its files. Afterwards the segments contain whole batches without gaps, the state of the
- * producers and the leader epochs match these batches, and everything is durable.
+ * Recovers a log from its files. Afterwards the segments contain complete batches without gaps, the producer state and the leader epochs
+ * match these batches, and everything is durable.
  *
- * After an orderly close, recovery reads only the batches behind the last index entry of the active segment. Otherwise
- * it scans all segments from the last one that begins below the recovery point. This includes a segment that ends
- * exactly at the recovery point: its batches are durable, but its indexes may not be, if it was sealed later.
+ * After a clean close, recovery reads only the batches after the last index entry of the active segment. Otherwise it scans all segments
+ * from the last one that begins below the recovery point. This includes a segment that ends exactly at the recovery point: its batches are
+ * durable, but its indexes may not be, if it was sealed later.
  *
- * 1. The log ends at the first bytes that are no whole batch with a right checksum and a growing offset. Recovery cuts
- *    the file there and removes the later segments. Usually these bytes were never durable, so they were not
- *    acknowledged. If the cut lies below the recovery point, or if whole batches follow, they may have been: then
- *    recovery first keeps a copy (damaged-files.ts).
- * 2. If a segment does not begin where its predecessor ends, it is removed together with all later ones: the
- *    predecessor has lost batches that were never synced. Below the recovery point, and where the log is compacted,
- *    such a gap is no loss: Kafka's compaction leaves gaps. Ottla's compaction keeps the last batch of a segment.
- * 3. Checksums below the recovery point are checked only if another replica has the records. Otherwise one damaged
- *    batch would cost all later ones.
- * 4. If the log ends below its recovery point, it is damaged, or the checkpoint belongs to another log. Then recovery
- *    checks all checksums. Gaps are still allowed as in 2, so that damage at the end of a compacted log does not remove
- *    the segments before it.
- * 5. Segments that lie wholly below the start of the log are removed first: a crash may have undone some of their
- *    removals. An empty first segment is removed too if the log was closed in order: the other segments were copied
- *    here from another log, which begins where they begin.
- * 6. A whole log that ends at its recovery point is durable already, and is not synced. If the recovery point lies
- *    inside the active segment, only that file is synced. Nor is a whole active segment synced that the journal has just
- *    restored.
+ * 1. The log ends at the first bytes that are not a complete batch with a valid checksum and an increasing offset. Recovery truncates the
+ *    file there and deletes the later segments. Usually these bytes were never durable, so they were not acknowledged. If the truncation is
+ *    below the recovery point, or if valid batches follow, they may have been, and recovery first preserves a copy (damaged-files.ts).
+ * 2. If a segment does not begin where its predecessor ends, it is deleted together with all later ones: the predecessor has lost batches
+ *    that were never fsynced. Below the recovery point, and where the log is compacted, such a gap is not a loss, because Kafka's
+ *    compaction leaves gaps. Ottla's compaction retains the last batch of a segment.
+ * 3. Checksums below the recovery point are verified only if another replica has the records. Otherwise one corrupt batch would cause the
+ *    loss of all later ones.
+ * 4. If the log ends below its recovery point, it is corrupt, or the checkpoint belongs to another log. Recovery then verifies all
+ *    checksums. Gaps are still allowed as in 2, so that corruption at the end of a compacted log does not delete the segments before it.
+ * 5. Segments that lie entirely below the log start offset are deleted first, because a crash may have undone some of their deletions. An
+ *    empty first segment is also deleted if the log was closed cleanly: the other segments were then copied here from another log, which
+ *    starts where they start.
+ * 6. An intact log that ends at its recovery point is already durable, and is not fsynced. If the recovery point lies inside the active
+ *    segment, only that file is fsynced. An intact active segment that the journal has just restored is not fsynced either.
  */
 import { assert } from '@ottla/base'
 import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
@@ -60,7 +57,7 @@ export interface RecoveryOptions {
   readonly directory: string
   /** The names of the files in the directory, after finishInterruptedOperations. */
   readonly names: readonly string[]
-  /** finishInterruptedOperations has changed names that are not durable yet. */
+  /** Whether finishInterruptedOperations has changed names that are not durable yet. */
   readonly wasInterrupted: boolean
   /** Possible base offsets of lost segments: see missing-segments.ts. */
   readonly traces: readonly number[]
@@ -70,7 +67,7 @@ export interface RecoveryOptions {
   readonly indexIntervalBytes: number
   readonly cleanShutdown: boolean
   readonly recoveryPoint: number
-  /** The base offset of a segment whose file and name are durable as they are; null if none is known. */
+  /** The base offset of a segment whose file and name are already durable; null if none is known. */
   readonly durableSegment: number | null
   readonly logStartOffset: number
   readonly compactedOffset?: number
@@ -85,13 +82,13 @@ export interface RecoveryOptions {
   readonly onChecked?: (bytes: number) => void
 }
 
-/** The first segment to scan, and the mark from which its scan begins. Without a mark all of it is scanned. */
+/** The first segment to scan, and the recovery checkpoint at which its scan begins. Without a checkpoint the whole segment is scanned. */
 interface ScanStart {
   readonly first: number
   readonly mark: RecoveryMark | null
 }
 
-/** The state that follows from the batches. Recovery updates it. */
+/** The state derived from the batches. Recovery updates it. */
 export interface DerivedState {
   readonly producers: ProducerStates
   readonly leaderEpochs: LeaderEpochs
@@ -99,7 +96,7 @@ export interface DerivedState {
 }
 
 export interface RecoveredLog {
-  /** At least one; the last has its indexes in memory. */
+  /** Never empty. The last segment has its indexes in memory. */
   readonly segments: Segment[]
   readonly logStartOffset: number
   readonly logEndOffset: number
@@ -112,7 +109,7 @@ export async function recoverLog(options: RecoveryOptions, derived: DerivedState
     throw error
   })
   assert(recovered.segments.length > 0, 'A log has an active segment')
-  assert(recovered.logStartOffset <= recovered.logEndOffset, 'A log does not start behind its end')
+  assert(recovered.logStartOffset <= recovered.logEndOffset, 'The log start offset does not exceed the log end offset')
   return recovered
 }
 
@@ -122,7 +119,7 @@ class Recovery {
   readonly #segments: Segment[]
   readonly #damagedFiles: DamagedFiles
   #recoveryPoint: number
-  /** Files were changed, renamed or removed, and are not synced yet. */
+  /** Whether files were changed, renamed or removed, and are not fsynced yet. */
   #isUnsettled = false
 
   constructor(options: RecoveryOptions, derived: DerivedState) {
@@ -154,13 +151,13 @@ class Recovery {
     return { segments: this.#segments, logStartOffset: this.#startOffset(), logEndOffset }
   }
 
-  /** Whether the first of several segments has no record of the log. */
+  /** Whether the first of several segments contains no live record. */
   #isFirstNeedless(): boolean {
     const { logStartOffset, cleanShutdown } = this.#options
     return this.#segments[1]!.baseOffset <= logStartOffset || (cleanShutdown && this.#segments[0]!.bytes === 0)
   }
 
-  /** Epochs that begin in the active segment can be saved later: until then a start would scan that segment again. */
+  /** Epochs that begin in the active segment can be saved later, because until then recovery would rescan that segment. */
   async #saveEpochs(): Promise<boolean> {
     const { leaderEpochs } = this.#derived
     return leaderEpochs.isSavedBelow(this.#segments.at(-1)!.baseOffset) ? false : leaderEpochs.save()
@@ -168,31 +165,29 @@ class Recovery {
 
   /** The name of a segment is durable before the recovery point moves beyond its base offset. */
   #areNamesDurable(logEndOffset: number): boolean {
-    // A power failure could bring back a segment that the last process removed, and with it an earlier start of the log.
+    // A power failure could restore a segment that the previous process deleted, and with it an earlier log start offset.
     if (this.#options.wasInterrupted) return false
-    // A process may end before it has synced the name of a new log's only segment.
+    // A process may exit before it has fsynced the name of a new log's only segment.
     if (logEndOffset === this.#startOffset() && !this.#options.cleanShutdown) return false
     if (logEndOffset <= this.#recoveryPoint) return true
     const { baseOffset } = this.#segments.at(-1)!
     return this.#recoveryPoint > baseOffset || this.#options.durableSegment === baseOffset
   }
 
-  /**
-   * Logs lost segments below the recovery point. A crash may remove those above it. The log serves the other segments.
-   */
+  /** Reports lost segments below the recovery point; those above it can be lost in a crash. The log serves the remaining segments. */
   async #tellMissing(): Promise<void> {
     const { traces, directory, logger } = this.#options
     for (const { baseOffset, from, to } of await findMissing(this.#segments, traces, this.#options)) {
       if (from >= this.#recoveryPoint) continue
       const file = `${directory}/${fileName(baseOffset, LOG_SUFFIX)}`
       logger.error(
-        'The file of a segment is missing, and consumers skip its records: if there is a copy, stop the broker and put it back',
-        { file, position: 0, from, to },
+        'A segment file is missing, so consumers skip its records. If you have a backup, stop the broker and restore the file',
+        { event: 'log.segment-missing', file, position: 0, from, to },
       )
     }
   }
 
-  /** Closes all files after an error. The log on the disk stays as it is. */
+  /** Closes all files after an error, leaving the log on the disk unchanged. */
   abandon(): void {
     for (const segment of this.#segments) segment.close()
   }
@@ -202,10 +197,10 @@ class Recovery {
     if (cleanShutdown) {
       const logEndOffset = await this.#readEnd()
       if (logEndOffset !== null) return logEndOffset
-      logger.warn(
-        'A log was closed in order, but its last segment is damaged: checking how much of it is whole',
-        this.#fields(),
-      )
+      logger.warn('A log was closed cleanly, but its last segment is corrupt; scanning it to find the valid part', {
+        event: 'log.last-segment-corrupt',
+        ...this.#fields(),
+      })
     }
     return this.#scanFrom(await this.#findStart())
   }
@@ -218,16 +213,20 @@ class Recovery {
     if (mark === null || mark.baseOffset < this.#segments[first]!.baseOffset) return { first, mark: null }
     if (!cleanShutdown && (await this.#isTrue(mark))) {
       this.#recoveryPoint = Math.max(this.#recoveryPoint, mark.offset)
-      logger.debug('Checking a log from its mark on', { ...this.#fields(), offset: mark.offset })
+      logger.debug('Recovering a log from its recovery checkpoint', {
+        event: 'log.recovering-from-checkpoint',
+        ...this.#fields(),
+        offset: mark.offset,
+      })
       return { first: this.#segments.findIndex(({ baseOffset }) => baseOffset === mark.baseOffset), mark }
     }
-    // The indexes that the mark describes are about to be rebuilt.
+    // The indexes that the checkpoint describes are about to be rebuilt.
     removeMark(logFiles)
     await logFiles.syncNames()
     return { first, mark: null }
   }
 
-  /** If so, loads the producers as of the mark. A log without a recovery point is scanned completely. */
+  /** Whether the checkpoint is valid. If so, loads the producer state as of it. A log without a recovery point is scanned completely. */
   async #isTrue(mark: RecoveryMark): Promise<boolean> {
     const { producers, snapshots, leaderEpochs } = this.#derived
     const segment = this.#segments.find(({ baseOffset }) => baseOffset === mark.baseOffset)
@@ -237,9 +236,7 @@ class Recovery {
     return !mark.hasProducers || snapshots.load(producers, mark.offset) === mark.offset
   }
 
-  /**
-   * The end offset of a log after an orderly close; null if the active segment shows that the close was not orderly.
-   */
+  /** The end offset of a log after a clean close; null if the active segment shows that the close was not clean. */
   async #readEnd(): Promise<number | null> {
     const active = this.#segments.at(-1)!
     const { logFiles, indexIntervalBytes } = this.#options
@@ -257,8 +254,8 @@ class Recovery {
     const snapshot = snapshots.load(producers, endOffset)
     if (snapshot === null && (this.#segments.length > 1 || active.bytes > UNSTORED_BYTES_MAX)) {
       this.#options.logger.warn(
-        'A log has no producer snapshot: its producers are read from all batches, which takes longer. There is nothing to do',
-        this.#fields(),
+        'A log has no producer snapshot; rebuilding the producer state from all batches, which takes longer. No action is needed',
+        { event: 'log.producer-snapshot-missing', ...this.#fields() },
       )
     }
     await this.#replay(snapshot ?? 0, this.#segments.length)
@@ -267,7 +264,7 @@ class Recovery {
     return endOffset
   }
 
-  /** All batches below this offset were durable once. A gap there is from compaction, or damage. */
+  /** All batches below this offset were once durable. A gap there is caused by compaction or corruption. */
   get #durableOffset(): number {
     const { recoveryPoint, compactedOffset = 0 } = this.#options
     return Math.max(this.#recoveryPoint, recoveryPoint, compactedOffset)
@@ -304,8 +301,8 @@ class Recovery {
   }
 
   /**
-   * Writes the snapshot as of a segment's base offset again. The crash may have torn it, or may have left it in the memory of the
-   * kernel only. Once the segments before it are deleted, nothing else tells of the producers and open transactions in them.
+   * Rewrites the snapshot at a segment's base offset. The crash may have torn it, or left it only in the page cache. Once the earlier
+   * segments are deleted, it is the only record of their producers and open transactions.
    */
   async #storeProducers(offset: number): Promise<void> {
     const { producers, snapshots } = this.#derived
@@ -318,8 +315,8 @@ class Recovery {
   #scanAgain(logEndOffset: number): Promise<number> {
     const fields = { ...this.#fields(), recoveryPoint: this.#recoveryPoint, logEndOffset }
     this.#options.logger.warn(
-      'A log has lost synced records at its end, so all of it is checked: other replicas have them. Look at the disk',
-      fields,
+      'A log has lost fsynced records at its end; verifying the whole log. Other replicas have the records. Check the disk',
+      { event: 'log.flushed-records-lost', ...fields },
     )
     this.#recoveryPoint = 0
     removeMark(this.#options.logFiles)
@@ -327,10 +324,7 @@ class Recovery {
     return this.#scanFrom({ first: 0, mark: null })
   }
 
-  /**
-   * Rebuilds the indexes of the segment from its batches, from the mark on, and cuts the file behind the last whole
-   * batch.
-   */
+  /** Rebuilds the segment's indexes from its batches, starting at the checkpoint, and truncates the file after the last valid batch. */
   async #scan(segment: Segment, mark: RecoveryMark | null): Promise<{ endOffset: number; isWhole: boolean }> {
     const { indexIntervalBytes, nowMs } = this.#options
     const fileBytes = segment.bytes
@@ -391,13 +385,13 @@ class Recovery {
     }
   }
 
-  /** If the file of the leader epochs is lost, reads them from the batches of the segments before index `end`. */
+  /** If the leader epoch checkpoint is lost, rebuilds the epochs from the batches of the segments before index `end`. */
   async #rebuildEpochs(end: number): Promise<void> {
     const { leaderEpochs } = this.#derived
     if (!leaderEpochs.isLost || end === 0) return
     this.#options.logger.warn(
-      'The leader epochs of a log are lost: they are read from its batches. There is nothing to do',
-      this.#fields(),
+      "A log's leader epoch checkpoint is missing or corrupt; rebuilding it from the batches. No action is needed",
+      { event: 'log.leader-epochs-lost', ...this.#fields() },
     )
     for (const segment of this.#segments.slice(0, end)) {
       await segment.scan({ from: 0, to: segment.writtenBytes, depth: 'headers' }, (buffer, at) => {
@@ -411,13 +405,13 @@ class Recovery {
     const segment = this.#segments[index]!
     const fields = { ...this.#fields(), segment: segment.baseOffset, logEndOffset }
     this.#options.logger.warn(
-      'Removed the segments behind a gap in the log: those that may be needed are kept in files, which are named next',
-      fields,
+      'Removed the segments after a gap in the log. Any that may be needed are preserved as .damaged files, which are logged next',
+      { event: 'log.truncated-at-gap', ...fields },
     )
     while (this.#segments.length > index) await this.#cutLast(logEndOffset)
   }
 
-  /** Removes the last segment. Keeps its file aside if its records may have been acknowledged. */
+  /** Deletes the last segment. Preserves its file if its records may have been acknowledged. */
   async #cutLast(logEndOffset: number): Promise<void> {
     await this.#damagedFiles.keepSegment(this.#segments.at(-1)!, logEndOffset)
     await this.#drop(this.#segments.length - 1)
@@ -446,26 +440,21 @@ class Recovery {
     }
   }
 
-  /** For a log that ends below its start offset: no record is needed any more, so the log begins again empty. */
+  /** For a log that ends below its start offset: no record is needed any more, so the log restarts empty. */
   async #beginAnew(logEndOffset: number): Promise<void> {
     const { logFiles, logStartOffset, nowMs, logger } = this.#options
     this.#isUnsettled = true
     if (this.#segments.length > 0) {
-      logger.warn(
-        'A log has only records that were deleted: it continues empty, from its start offset on. There is nothing to do',
-        {
-          ...this.#fields(),
-          logEndOffset,
-        },
-      )
+      logger.warn('A log contains only deleted records; it restarts empty at its start offset. No action is needed', {
+        event: 'log.only-deleted-records',
+        ...this.#fields(),
+        logEndOffset,
+      })
     } else if (this.#recoveryPoint > logStartOffset) {
       const lost = { from: logStartOffset, to: this.#recoveryPoint }
       logger.error(
-        'All files of a log are missing, and it continues empty: without other replicas its records are lost. Find out what has removed the files',
-        {
-          ...this.#fields(),
-          ...lost,
-        },
+        'All files of a log are missing, so it restarts empty. Its records are lost unless another replica has them. Find out what removed the files',
+        { event: 'log.files-missing', ...this.#fields(), ...lost },
       )
     }
     while (this.#segments.length > 0) await this.#drop(this.#segments.length - 1)
@@ -504,11 +493,11 @@ function isNextBatch(buffer: Buffer, at: number, { endOffset, checkedOffset }: E
 }
 
 /**
- * Whether a batch after a gap overlaps its successor, which would fit without it. The checksum does not cover the base offset, and
- * a log that kept this batch would seem longer than the other replicas and win an election.
+ * Whether a batch after a gap overlaps its successor, which would fit without it. The checksum does not cover the base offset, and a log
+ * that kept this batch would appear longer than the other replicas and win an election.
  *
- * `mayBeTorn`: the successor's offset spans two sectors, and a power failure may have kept only one. That lowers it, so only an exact
- * fit counts.
+ * `mayBeTorn` means that the successor's offset spans two sectors, of which a power failure may have persisted only one. That lowers the
+ * offset, so only an exact fit is accepted as evidence.
  */
 function isMisplaced(
   buffer: Buffer,

@@ -1,24 +1,24 @@
 /**
- * Sends a request to an object store again if it takes much longer than others. Object stores answer some requests very late or never, and
- * the next ones as fast as ever. Whoever waits for records would otherwise wait until the request times out.
+ * Hedges a request to an object store: sends it again if it takes much longer than usual. Object stores respond to some requests very late
+ * or never, while later requests are as fast as ever. Without hedging, a client would wait until the request times out.
  *
- * Only for requests that the store may carry out any number of times, in any order: each read, and an object that always has the same
- * content.
+ * Only for requests that the store may execute any number of times, in any order: all reads, and writes of an object whose content never
+ * varies.
  */
 import { deferred } from '@ottla/base'
 import { hasFailed } from '@ottla/base/objects'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 
-/** The intervals double. So the last request follows the first after 15 s or more, and a short outage does not swallow them all. */
+/** The intervals double, so the last attempt starts at least 15 s after the first, and a short outage does not fail them all. */
 const REQUESTS_MAX = 5
-/** After so many failures the caller gets the error, and does not wait for the timeouts of requests that hang. */
+/** After this many failures the caller receives the error, without waiting for hung requests to time out. */
 const FAILURES_MAX = 2
-/** How many times as long as usual a request may take before the next one is sent. */
+/** The multiple of the typical latency after which the next attempt is sent. */
 const PATIENCE = 4
 const PATIENCE_MS_MIN = 1_000
-/** For large objects. On a slower line the usual time is longer, too. */
+/** The assumed throughput for large objects. On a slower link the typical latency is higher too. */
 const BYTES_PER_MS = 10_000
-/** The usual time is the median of so many requests. */
+/** The typical latency is the median of this many requests. */
 const REMEMBERED = 15
 
 export interface RepeatedRequestsOptions {
@@ -35,8 +35,8 @@ export class RepeatedRequests {
   }
 
   /**
-   * The first answer. `send` ends its request if the signal aborts. Rejects with the first error that tells something about the object, or
-   * if the store is unavailable, when no request is left or `FAILURES_MAX` have failed.
+   * Resolves with the first response. `send` must abort its request when the signal aborts. Rejects with the first error that is specific
+   * to the object or, if the store is unavailable, when no attempt is left or `FAILURES_MAX` attempts have failed.
    */
   async run<T>(bytes: number, send: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { clock, timers } = this.#options

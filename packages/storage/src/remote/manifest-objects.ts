@@ -1,4 +1,4 @@
-/** Reads and writes the manifest of a partition with its chapters (manifest.ts) in an object store. */
+/** Reads and writes a partition's manifest and its pages (manifest.ts) in an object store. */
 
 import { type Random, randomUuid } from '@ottla/base'
 import { bytesSource, hasFailed } from '@ottla/base/objects'
@@ -21,16 +21,16 @@ import type { RemoteSegment } from './remote-segments.ts'
 import type { TimedStore } from './timed-store.ts'
 
 const MANIFEST_BYTES_MAX = 512 * 1024 * 1024
-/** Chapters that are read or written at the same time. If a manifest needs more new ones, the next writes make them. */
+/** The maximum number of pages read or written concurrently. If a manifest needs more new pages, later writes create them. */
 const AT_ONCE_MAX = 4
 
 export interface StoredManifest {
   readonly manifest: Manifest
-  /** Of the object. */
+  /** The version of the manifest object. */
   readonly version: string
 }
 
-/** As after a rollback of the manifest to a version whose oldest chapter has expired since. */
+/** Occurs, for example, after the manifest is rolled back to a version whose oldest page has since expired. */
 export class MissingChapterError extends ManifestError {
   /** The manifest with only the segments that it lists itself. */
   readonly rest: StoredManifest
@@ -46,7 +46,7 @@ export interface ManifestObjectsOptions {
   readonly keyOf: (name: string) => string
   readonly random: Random
   readonly timers: Timers
-  /** The segments of a chapter. Infinity while the cluster may have brokers that do not know chapters. */
+  /** The number of segments per page. Infinity while the cluster may contain brokers that do not support pages. */
   readonly chapterSegments: () => number
 }
 
@@ -59,8 +59,8 @@ export class ManifestObjects {
   }
 
   /**
-   * Null if there is none. `known`: chapters that were read before, and need not be read again. Rejects with ObjectStoreError and
-   * ManifestError.
+   * Returns null if there is no manifest. `known` holds pages that were read earlier, and need not be read again. Rejects with
+   * ObjectStoreError and ManifestError.
    */
   async read(known: readonly Chapter[]): Promise<StoredManifest | null> {
     const { store, keyOf } = this.#options
@@ -81,9 +81,9 @@ export class ManifestObjects {
         return { manifest: joinManifest(root, chapters, key), version }
       } catch (error) {
         if (!hasFailed(error, 'absent')) throw error
-        // The leader may have written the manifest without this chapter meanwhile.
+        // The leader may have rewritten the manifest without this page meanwhile.
         if (version === earlier) {
-          const message = `Cannot read "${key}": a chapter is missing: ${(error as Error).message}`
+          const message = `Cannot read "${key}": a manifest page is missing: ${(error as Error).message}`
           throw new MissingChapterError(message, { manifest: { ...root, chapters: [] }, version })
         }
         earlier = version
@@ -97,8 +97,8 @@ export class ManifestObjects {
   }
 
   /**
-   * Writes the manifest if the condition holds; of its chapters, those that still fit, and perhaps new ones. Resolves with what is there
-   * then. Rejects with ObjectStoreError.
+   * Writes the manifest if the condition holds, reusing the pages that are still valid and possibly adding new ones. Resolves with the
+   * stored manifest. Rejects with ObjectStoreError.
    */
   async write(
     manifest: Manifest,
@@ -114,7 +114,7 @@ export class ManifestObjects {
     return { manifest: written, version: await store.put(keyOf(MANIFEST_NAME), bytesSource(content), condition) }
   }
 
-  /** Stores a manifest of these segments under a name of its own, which it resolves with. Rejects with ObjectStoreError. */
+  /** Stores a manifest of these segments under a new name, and resolves with that name. Rejects with ObjectStoreError. */
   async quarantine(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<string> {
     const { store, keyOf, random } = this.#options
     const [write, { startOffset }] = [randomUuid(random), segments[0]!]
@@ -124,7 +124,7 @@ export class ManifestObjects {
     return name
   }
 
-  /** The newest segments stay in the manifest: what an unclean election cuts off is mostly there. */
+  /** The newest segments stay in the manifest itself, because an unclean election mostly truncates those. */
   #full(segments: readonly RemoteSegment[]): readonly (readonly RemoteSegment[])[] {
     const length = this.#options.chapterSegments()
     const count = Math.min(AT_ONCE_MAX, Math.floor(segments.length / length) - 1)

@@ -1,49 +1,49 @@
 /**
- * Owns the form of the manifest of a partition: the object that says which other objects have its records. Pure; manifest-objects.ts reads
- * and writes it.
+ * The format of a partition's manifest: the object that lists the objects that contain its records. Pure; manifest-objects.ts reads and
+ * writes it.
  *
- * A partition may have tens of thousands of segments. So the manifest does not name the older ones itself, but objects that do, its chapters.
- * These never change. What a write costs does not grow with the partition.
+ * A partition may have tens of thousands of segments. So the manifest lists the older ones indirectly, through immutable pages, which the
+ * stored format calls chapters. The cost of a write therefore does not grow with the partition.
  *
- * All these objects have a line of JSON for themselves, and then one for each thing that they name:
+ * Each of these objects has a JSON header line, followed by one line per item:
  *
- * - manifest: `{ "version": 2, "write": "…", "leaderEpoch": 5, "startOffset": 0, "chapters": 90, "segments": 700 }`, the chapters as
- *   `["name", endOffset]`, and the newer segments. Without chapters it has version 1, and no `chapters`; then it has `startOffset`
- *   only if it has no segments, and earlier releases leave it out.
- * - chapter: `{ "version": 1, "segments": 500 }`, and its segments
+ * - manifest: `{ "version": 2, "write": "…", "leaderEpoch": 5, "startOffset": 0, "chapters": 90, "segments": 700 }`, the pages as `["name",
+ *   endOffset]`, and the newer segments. Without pages it has version 1 and no `chapters`; it then has `startOffset` only if it has no
+ *   segments, and earlier releases omit that field.
+ * - page: `{ "version": 1, "segments": 500 }`, and its segments
  *
- * `write` is different in each write, so a leader that has lost the answer to a write sees whether it happened. A segment is an array with
- * the fields of `RemoteSegment`, in their order; epochs are pairs. Long lists are read and written in slices.
+ * `write` is unique to each write, so a leader that has lost the response to a write can determine whether it was applied. A segment is an
+ * array of the fields of `RemoteSegment`, in order; epochs are pairs. Long lists are read and written in slices.
  *
  * Rules:
- * - Only the leader writes it, and only in place of the version that it has read. A leader that finds a later leader epoch has been
- *   replaced, and writes no more.
- * - Records below `startOffset` do not count, though a chapter has their segments.
+ * - Only the leader writes the manifest, and only conditionally on the version that it has read. A leader that finds a later leader epoch
+ *   has been fenced, and stops writing.
+ * - Records below `startOffset` are deleted, even if a page still lists their segments.
  */
 import { assert } from '@ottla/base'
 import { type RemoteSegment, segmentFrom, segmentsFrom } from './remote-segments.ts'
 
 export interface Chapter {
   readonly name: string
-  /** As they were when it was written: later the first ones may not count any more. */
+  /** The segments at the time the page was written. The first ones may have been deleted since. */
   readonly segments: readonly RemoteSegment[]
 }
 
 export interface Manifest {
   readonly write: string
   readonly leaderEpoch: number
-  /** Where the partition begins if there are no segments; otherwise, or if that is not known, 0. */
+  /** The partition's start offset if there are no segments. 0 otherwise, or if it is unknown. */
   readonly startOffset: number
-  /** These have the first segments. */
+  /** The pages, which list the oldest segments. */
   readonly chapters: readonly Chapter[]
-  /** All that count. */
+  /** All live segments. */
   readonly segments: readonly RemoteSegment[]
 }
 
-/** What the manifest itself has. */
+/** The content of the manifest object itself, without that of its pages. */
 export interface ManifestRoot extends Pick<Manifest, 'write' | 'leaderEpoch' | 'startOffset'> {
   readonly chapters: readonly { readonly name: string; readonly endOffset: number }[]
-  /** Those behind the chapters. */
+  /** The segments after those in the pages. */
   readonly segments: readonly RemoteSegment[]
 }
 
@@ -61,17 +61,17 @@ export class ManifestError extends Error {
 /** Lets other work run between two slices. */
 export type Turn = () => Promise<void>
 
-/** Those of the chapters that have the first of these segments: the others were cut off, or do not count any more. */
+/** The known pages that list a prefix of these segments. The other pages were truncated or have expired. */
 export function chaptersOf(segments: readonly RemoteSegment[], known: readonly Chapter[]): readonly Chapter[] {
   return known.filter((chapter) => {
     const last = chapter.segments.at(-1)!
     const found = segmentFrom(segments, last.endOffset - 1)
-    // Lists are cut at their ends only. So if the last segment is there up to its end, those before it are, from `startOffset` on.
+    // Lists are trimmed only at their ends. So if the last segment is present up to its end, so are the earlier ones from `startOffset` on.
     return found?.name === last.name && found.endOffset === last.endOffset
   })
 }
 
-/** The segments that the manifest itself names. */
+/** The segments that the manifest lists directly. */
 export function segmentsBehind(
   chapters: readonly Chapter[],
   segments: readonly RemoteSegment[],
@@ -104,7 +104,7 @@ async function formatLines(first: readonly unknown[], segments: readonly RemoteS
       const { baseOffset, startOffset, endOffset } = segment
       const isBehind = (segments[from + index - 1]?.endOffset ?? 0) <= startOffset
       const isValid = isBehind && baseOffset <= startOffset && startOffset < endOffset
-      assert(isValid, 'A manifest names segments in their order')
+      assert(isValid, 'A manifest lists segments in offset order')
       return `${JSON.stringify(fieldsOf(segment))}\n`
     })
     slices.push(Buffer.from(slice.join('')))
@@ -126,12 +126,12 @@ function fieldsOf(segment: RemoteSegment): readonly unknown[] {
   ]
 }
 
-/** `key` is for the message of a ManifestError. */
+/** `key` is used in the message of a ManifestError. */
 export async function parseManifest(bytes: Buffer, key: string, turn: Turn): Promise<ManifestRoot> {
   const lines = new Lines(bytes, key)
   const head = lines.next()
   const isKnown = isRecord(head) && [PLAIN_VERSION, VERSION].includes(head['version'] as number)
-  if (!isKnown) throw new ManifestError(`Cannot read "${key}": it is no manifest that this version knows`)
+  if (!isKnown) throw new ManifestError(`Cannot read "${key}": it is not a manifest that this version supports`)
   const { write, leaderEpoch, startOffset = 0, chapters: chapterCount = 0, segments: count } = head
   const areWhole = isWhole(leaderEpoch) && isWhole(startOffset) && isWhole(chapterCount) && isWhole(count)
   if (typeof write !== 'string' || !areWhole) throw new ManifestError(`Cannot read "${key}": it lacks a field`)
@@ -139,7 +139,7 @@ export async function parseManifest(bytes: Buffer, key: string, turn: Turn): Pro
     const line = lines.next()
     const [name, endOffset] = Array.isArray(line) ? (line as unknown[]) : []
     if (typeof name === 'string' && isWhole(endOffset)) return { name, endOffset }
-    throw new ManifestError(`Cannot read "${key}": a chapter is not valid`)
+    throw new ManifestError(`Cannot read "${key}": a manifest page entry is not valid`)
   })
   const afterOffset = chapters.at(-1)?.endOffset ?? 0
   return {
@@ -151,23 +151,23 @@ export async function parseManifest(bytes: Buffer, key: string, turn: Turn): Pro
   }
 }
 
-/** As `parseManifest`. */
+/** Like `parseManifest`. */
 export async function parseChapter(bytes: Buffer, key: string, turn: Turn): Promise<readonly RemoteSegment[]> {
   const lines = new Lines(bytes, key)
   const head = lines.next()
   if (!isRecord(head) || head['version'] !== CHAPTER_VERSION || !isWhole(head['segments'])) {
-    throw new ManifestError(`Cannot read "${key}": it is no chapter that this version knows`)
+    throw new ManifestError(`Cannot read "${key}": it is not a manifest page that this version supports`)
   }
   return parseSegments(lines, { count: head['segments'], afterOffset: 0 }, turn)
 }
 
-/** Joins what was read. Throws ManifestError if the chapters do not follow each other. */
+/** Combines the root with its pages. Throws ManifestError if the pages are not consecutive. */
 export function joinManifest(root: ManifestRoot, chapters: readonly Chapter[], key: string): Manifest {
   const { write, leaderEpoch, startOffset } = root
   const lists = [...chapters.map(({ segments }) => segments), root.segments].filter(({ length }) => length > 0)
   const areJoined = lists.every((list, at) => at === 0 || list[0]!.startOffset >= lists[at - 1]!.at(-1)!.endOffset)
   const areWhole = root.chapters.every(({ endOffset }, at) => chapters[at]!.segments.at(-1)?.endOffset === endOffset)
-  if (!areJoined || !areWhole) throw new ManifestError(`Cannot read "${key}": its chapters do not fit`)
+  if (!areJoined || !areWhole) throw new ManifestError(`Cannot read "${key}": its manifest pages are inconsistent`)
   const segments = segmentsFrom(lists.flat(), startOffset)
   return { write, leaderEpoch, startOffset: segments.length === 0 ? startOffset : 0, chapters, segments }
 }
@@ -189,7 +189,7 @@ async function parseSegments(
   throw new ManifestError(`Cannot read "${lines.key}": it has ${segments.length} of ${count} segments`)
 }
 
-/** The lines of an object. The text of all of them at once would take long. */
+/** Iterates over the lines of an object. Decoding all of them at once would take too long. */
 class Lines {
   readonly key: string
   readonly #bytes: Buffer
@@ -204,7 +204,7 @@ class Lines {
     return this.#at >= this.#bytes.length
   }
 
-  /** Null if there is no whole one. */
+  /** Returns null if no complete line is left. */
   next(): unknown {
     const end = this.#bytes.indexOf('\n', this.#at)
     const text = end < 0 ? 'null' : this.#bytes.toString('utf8', this.#at, end)
@@ -212,7 +212,7 @@ class Lines {
     try {
       return JSON.parse(text)
     } catch (error) {
-      throw new ManifestError(`Cannot read "${this.key}": it is no JSON`, { cause: error })
+      throw new ManifestError(`Cannot read "${this.key}": it is not valid JSON`, { cause: error })
     }
   }
 }

@@ -1,23 +1,22 @@
 /**
- * Reads parts of objects that never change, in chunks that stay in memory for a while. A reader that goes on in order finds the next
- * chunks there: they are read ahead.
+ * Reads ranges of immutable objects, in chunks that are cached in memory. For a sequential reader, the next chunks are read ahead.
  *
- * Chunks have a budget, in which those that are on their way count. A request that finds no place waits in a short queue. So a slow
- * store costs a bounded part of the memory. The memory of a chunk is freed at once when it is forgotten (free-buffer.ts).
+ * Chunks have a memory budget, which includes those in flight. A request that finds no free slot waits in a short queue. So a slow store
+ * consumes a bounded amount of memory. A chunk's memory is freed immediately when it is evicted (free-buffer.ts).
  */
 import { assert, Counter, type Deferred, deferred, freeBuffer } from '@ottla/base'
 import { type ObjectPart, type ObjectRange, ObjectStoreError } from '@ottla/base/objects'
 
 export const CHUNK_BYTES = 1024 * 1024
-/** Chunks that are read ahead of a reader that reads in order. */
+/** The number of chunks that are read ahead of a sequential reader. */
 const AHEAD_MAX = 4
 
 export interface ObjectChunksOptions {
   readonly store: { get(key: string, range: Omit<ObjectRange, 'signal'>): Promise<Pick<ObjectPart, 'content'>> }
   readonly bytesMax: number
-  /** Requests to the store at the same time. */
+  /** The maximum number of concurrent requests to the store. */
   readonly readsMax: () => number
-  /** Requests that wait for that. */
+  /** The maximum number of queued requests. */
   readonly waitingMax: number
 }
 
@@ -25,7 +24,7 @@ interface Chunk {
   /** Resolves when the chunk has arrived. */
   readonly content: Promise<Buffer>
   hasArrived: boolean
-  /** Reads that wait for it, or are about to copy from it. */
+  /** The number of reads that are waiting for the chunk, or are about to copy from it. */
   readers: number
   isForgotten: boolean
 }
@@ -33,7 +32,7 @@ interface Chunk {
 export class ObjectChunks {
   readonly #options: ObjectChunksOptions
   readonly #chunksMax: number
-  /** By key and number, the least recently used first. */
+  /** Keyed by object key and chunk number, least recently used first. */
   readonly #chunks = new Map<string, Chunk>()
   #reading = 0
   readonly #waiting: Deferred<void>[] = []
@@ -71,7 +70,10 @@ export class ObjectChunks {
     }
   }
 
-  /** Keeps what this broker has just written, as readers probably want it next. `chunks`: the whole object, in parts of `CHUNK_BYTES`. */
+  /**
+   * Caches what this broker has just written, because readers will probably request it next. `chunks` is the whole object, in parts of
+   * `CHUNK_BYTES`.
+   */
   keep(key: string, chunks: readonly Buffer[]): void {
     for (const [number, content] of chunks.entries()) {
       this.#chunks.set(idOf(key, number), {
@@ -127,7 +129,7 @@ export class ObjectChunks {
       throw error
     } finally {
       const next = this.#waiting.shift()
-      // It takes over the place.
+      // A waiting request takes over the slot.
       if (next === undefined) this.#reading--
       else next.resolve()
     }
@@ -140,14 +142,14 @@ export class ObjectChunks {
       return
     }
     if (this.#waiting.length >= waitingMax) {
-      throw new ObjectStoreError('Too many reads of the object store wait already', 'unavailable')
+      throw new ObjectStoreError('Too many object store reads are already queued', 'unavailable')
     }
     const turn = deferred<void>()
     this.#waiting.push(turn)
     await turn.promise
   }
 
-  /** Forgets the chunks that were not used for longest. Their readers keep what they wait for. */
+  /** Evicts the least recently used chunks. Readers that are waiting for them still receive them. */
   #makeRoom(): void {
     for (const [id, chunk] of this.#chunks) {
       if (this.#chunks.size <= this.#chunksMax) return

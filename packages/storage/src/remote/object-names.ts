@@ -15,7 +15,7 @@ const ENTRY = /^\d{20}-\d+-[\w-]{22}((?:_\d+){10})\.segment$/
 /** The folder with the lease of each cluster that writes to the store. */
 export const LEASE_PREFIX = 'leases/'
 
-/** A `chapter` belongs to the manifest. A `quarantine` is a manifest of the segments that a leader has removed from it. */
+/** A `chapter` is a manifest page. A `quarantine` is a manifest of the segments that a leader has removed from the partition's manifest. */
 export type ObjectKind = 'segment' | 'chapter' | 'quarantine'
 
 export interface NameParts {
@@ -40,7 +40,7 @@ export function parseObjectName(name: string): NameParts | null {
   return { firstOffset: Number(firstOffset), leaderEpoch: Number(leaderEpoch), kind: kind as ObjectKind }
 }
 
-/** `random`: a UUID. */
+/** `random` is a UUID. */
 export function segmentName(
   segment: Omit<RemoteSegment, 'name'>,
   { leaderEpoch, random }: { readonly leaderEpoch: number; readonly random: string },
@@ -56,7 +56,7 @@ export function segmentName(
 
 type Five = [number, number, number, number, number]
 
-/** The entry in the name, with only the epoch of the last record; null if the name has none. */
+/** The manifest entry encoded in the name, with only the last record's epoch; null if the name encodes none. */
 export function segmentInName(name: string): RemoteSegment | null {
   const numbers = ENTRY.exec(name)?.[1]?.slice(1).split('_').map(Number)
   if (numbers === undefined) return null
@@ -70,8 +70,8 @@ export function segmentInName(name: string): RemoteSegment | null {
 }
 
 /**
- * The longest sequence without a gap from `offset` on, of the segments whose last record has the same epoch in the log. The records before it
- * are the same then, too.
+ * The longest gapless sequence from `offset` on, of the segments whose last record has the same epoch in the log. Their earlier records
+ * then match the log too.
  */
 export function chainFrom(
   candidates: readonly RemoteSegment[],

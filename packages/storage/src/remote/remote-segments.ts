@@ -1,7 +1,7 @@
 /**
- * The segments that a partition has in the object store: what is known of each, and what a leader does with the list of them. Pure.
+ * A partition's segments in the object store: their metadata, and a leader's operations on the list of them. Pure.
  *
- * A list is in the order of the offsets, and its segments do not overlap. A gap between two of them is damage.
+ * A list is in offset order, and its segments do not overlap. A gap between two segments indicates corruption.
  */
 import { firstIndex } from '@ottla/base'
 import type { EpochStart } from '../files/leader-epochs.ts'
@@ -12,19 +12,19 @@ export interface PartSizes {
   readonly offsetIndex: number
   readonly timeIndex: number
   readonly aborted: number
-  /** 0: the producers as of the end are not known. */
+  /** 0 if the producer state at the segment's end is unknown. */
   readonly producers: number
 }
 
-/** What the object of one copied segment has. */
+/** The metadata of one uploaded segment. */
 export interface RemoteSegment {
-  /** The last part of its key. */
+  /** The last part of the object's key. */
   readonly name: string
-  /** Of the segment that was copied. */
+  /** The base offset of the local segment that was uploaded. */
   readonly baseOffset: number
-  /** The records from here on count; those before may be in another object, too. */
+  /** The first live offset. Earlier records may also be in another object. */
   readonly startOffset: number
-  /** The records below count. */
+  /** The end of the live records, exclusive. */
   readonly endOffset: number
   /** The leader epochs between the two offsets. */
   readonly epochs: readonly EpochStart[]
@@ -37,14 +37,15 @@ export interface RemoteSegment {
 
 /** The log of the leader that takes over a manifest. */
 export interface Lineage {
-  /** The epochs that it knows, from any offset on. */
+  /** The epochs that the log knows, which may start at any offset. */
   readonly epochs: readonly EpochStart[]
   readonly logEndOffset: number
 }
 
 /**
- * The offset below which the log has the same records as the segments. As a follower does, this looks for the last epoch that both know:
- * compaction may have removed all records of an earlier one before a replica saw them. An epoch before all that the log knows counts as known.
+ * The offset below which the log has the same records as the segments. Like a follower, this looks for the last epoch that both know:
+ * compaction may have removed all records of an earlier epoch before a replica saw them. An epoch older than all that the log knows is
+ * treated as known.
  */
 export function sharedEndOffset(segments: readonly RemoteSegment[], { epochs, logEndOffset }: Lineage): number {
   const own = epochs.filter(({ startOffset }) => startOffset < logEndOffset)
@@ -63,7 +64,7 @@ export function sharedEndOffset(segments: readonly RemoteSegment[], { epochs, lo
   return segments[0]?.startOffset ?? 0
 }
 
-/** The segments without the records from the offset on. */
+/** The segments, truncated to end at `offset`. */
 export function segmentsBelow(segments: readonly RemoteSegment[], offset: number): readonly RemoteSegment[] {
   const at = firstThat(segments, ({ endOffset }) => endOffset > offset)
   if (at === segments.length) return segments
@@ -71,7 +72,7 @@ export function segmentsBelow(segments: readonly RemoteSegment[], offset: number
   return [...segments.slice(0, at), ...(cut === null ? [] : [cut])]
 }
 
-/** How far the segments have all offsets from `offset` on; `offset` if they do not have that one. */
+/** The end of the contiguous range that the segments cover from `offset` on, or `offset` if they do not contain it. */
 export function coveredEndOffset(segments: readonly RemoteSegment[], offset: number): number {
   let endOffset = offset
   for (let at = firstThat(segments, (one) => one.endOffset > offset); at < segments.length; at++) {
@@ -81,7 +82,7 @@ export function coveredEndOffset(segments: readonly RemoteSegment[], offset: num
   return endOffset
 }
 
-/** Of segments that a condition divides in two parts: where the second one begins, for which it holds. There may be tens of thousands. */
+/** Binary search for the index of the first segment for which a monotonic condition holds. There may be tens of thousands of segments. */
 function firstThat(segments: readonly RemoteSegment[], holds: (segment: RemoteSegment) => boolean): number {
   return firstIndex((index) => holds(segments[index]!), { to: segments.length })
 }
@@ -89,7 +90,7 @@ function firstThat(segments: readonly RemoteSegment[], holds: (segment: RemoteSe
 function cutTo(segment: RemoteSegment, endOffset: number): RemoteSegment | null {
   if (endOffset <= segment.startOffset) return null
   const epochs = segment.epochs.filter(({ startOffset }) => startOffset < endOffset)
-  // The producers are those of the old end.
+  // Drop the producer snapshot, which belongs to the old end offset.
   return { ...segment, endOffset, epochs, sizes: { ...segment.sizes, producers: 0 } }
 }
 
@@ -102,7 +103,7 @@ export function segmentsFrom(segments: readonly RemoteSegment[], offset: number)
   return [{ ...segment, startOffset: offset, epochs }, ...segments.slice(at + 1)]
 }
 
-/** The first segment that has records at or behind the offset. */
+/** The first segment that has records at or after the offset. */
 export function segmentFrom(segments: readonly RemoteSegment[], offset: number): RemoteSegment | undefined {
   return segments[firstThat(segments, ({ endOffset }) => endOffset > offset)]
 }

@@ -1,13 +1,13 @@
 /**
- * Owns the object that has one copied segment. Its parts follow each other; the manifest has their sizes:
+ * The object that holds one uploaded segment. Its parts are concatenated, and the manifest records their sizes:
  *
- * 1. the batches, as in the file of the segment
- * 2. the offset index and 3. the time index, in the form of their files, with fewer entries
- * 4. the aborted transactions that have records in the segment, in the form of a transaction index. Some were aborted in later
- *    segments, so no reader has to look there.
- * 5. the producers as of the end of the segment, in the form of a snapshot
+ * 1. the batches, as in the segment file
+ * 2. the offset index and 3. the time index, in their file formats, with fewer entries
+ * 4. the aborted transactions that have records in the segment, in the transaction index format. This includes those aborted in later
+ *    segments, so that no reader has to search there.
+ * 5. the producer state at the end of the segment, in the snapshot format
  *
- * One object has all of it, so an upload that fails leaves no part of a copy.
+ * Everything is in one object, so a failed upload leaves no partial copy.
  */
 import { assert } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
@@ -31,7 +31,7 @@ import { collect } from '../segment/transaction-indexes.ts'
 import type { ObjectChunks } from './object-chunks.ts'
 import type { PartSizes, RemoteSegment } from './remote-segments.ts'
 
-/** In a segment of 1 GB there is an entry for each 256 KB, and both indexes together have 80 KB. */
+/** A segment of 1 GB has one entry per 256 KB, and both indexes together take 80 KB. */
 const INDEX_ENTRIES_MAX = 4096
 
 type Part = ObjectSource
@@ -41,7 +41,7 @@ export interface SegmentCopy extends Disposable {
   readonly sizes: PartSizes
 }
 
-/** The batches of a copy and their indexes. */
+/** The batches to upload, and their indexes. */
 export interface CopiedBatches {
   readonly log: ObjectSource
   readonly indexes: { readonly offset: OffsetIndex; readonly time: TimeIndex }
@@ -65,7 +65,7 @@ export async function copySegment(
     readonly merged: CopiedBatches | null
   },
 ): Promise<SegmentCopy> {
-  // Null where the log was begun by a version of Kafka that wrote no snapshots. A follower then begins without producers.
+  // Null if the log was created by a Kafka version that wrote no snapshots. A follower then starts without producer state.
   const producers = await logFiles.readWhole(`${logFiles.directory}/${fileName(endOffset, SNAPSHOT_SUFFIX)}`)
   const abortedPath = segment.path(TRANSACTION_INDEX_SUFFIX)
   const abortedFile = logFiles.disk.exists(abortedPath) ? logFiles.open(abortedPath, { readOnly: true }) : null
@@ -126,7 +126,7 @@ export function objectBytes({ log, offsetIndex, timeIndex, aborted, producers }:
   return log + offsetIndex + timeIndex + aborted + producers
 }
 
-/** A copied segment with its indexes in memory. */
+/** An uploaded segment with its indexes in memory. */
 export class OpenedSegment implements ReadableSegment {
   readonly baseOffset: number
   readonly writtenBytes: number
@@ -158,7 +158,7 @@ export class OpenedSegment implements ReadableSegment {
     return new OpenedSegment(object, segment, { offset, time })
   }
 
-  /** The aborted transactions that have records in the range, which lies in the segment. Rejects as `open`. */
+  /** The aborted transactions that have records in the range, which must lie in the segment. Rejects like `open`. */
   async abortedTransactions(range: { readonly from: number; readonly to: number }): Promise<AbortedTransaction[]> {
     const { sizes } = this.#segment
     const found: AbortedTransaction[] = []
@@ -172,7 +172,7 @@ export class OpenedSegment implements ReadableSegment {
   }
 }
 
-/** The producers as of the end of the segment, as a snapshot; null if they are not known. */
+/** The producer snapshot at the end of the segment, or null if there is none. */
 export async function producersOf(chunks: ObjectChunks, key: string, { sizes }: RemoteSegment): Promise<Buffer | null> {
   if (sizes.producers === 0) return null
   const object = new StoredObject(chunks, key, objectBytes(sizes))
@@ -196,7 +196,7 @@ class StoredObject {
     return into
   }
 
-  /** A part of the object, to be read like a file. */
+  /** A part of the object, readable like a file. */
   part(from: number, length: number): Pick<DiskFile, 'read' | 'path' | 'size'> {
     assert(from + length <= this.#bytes, 'A part lies inside its object')
     const object = { key: this.#key, bytes: this.#bytes }

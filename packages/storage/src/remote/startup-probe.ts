@@ -1,4 +1,7 @@
-/** Reports at the start of a broker what would keep it from using its object store. The broker starts anyway: other topics do not need it. */
+/**
+ * Reports at startup anything that would prevent the broker from using its object store. The broker starts anyway, because other topics do
+ * not need the store.
+ */
 
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { hasFailed } from '@ottla/base/objects'
@@ -12,10 +15,11 @@ export async function probeAtStartup(store: Pick<TimedStore, 'probe' | 'isEnding
     if (hasFailed(error, 'denied')) {
       logger.error(
         'The object store failed its startup check, so tiered and diskless topics will not work. Fix the cause; the broker retries automatically',
-        { ...taskFields('object-store'), error },
+        { event: 'object-store.check-failed', ...taskFields('object-store'), error },
       )
     } else
       logger.warn('Cannot check the object store at startup. The broker retries before its first upload', {
+        event: 'object-store.check-postponed',
         ...taskFields('object-store'),
         error,
       })

@@ -1,6 +1,6 @@
 /**
- * Gives each request to an object store a time limit, and repeats reads that take much longer than usual. A store that never answers would
- * otherwise stop its partition for good, without a sign. A request that was ended may have had its effect.
+ * Applies a timeout to each object store request, and hedges reads that take much longer than usual. A store that never responds would
+ * otherwise stall its partition indefinitely, without any error. An aborted request may still have taken effect.
  */
 import { deferred } from '@ottla/base'
 import {
@@ -18,14 +18,14 @@ import type { Timers } from '@ottla/base/time'
 import { RepeatedRequests, type RepeatedRequestsOptions } from './hedged-requests.ts'
 
 const REQUEST_TIMEOUT_MS = 30_000
-/** For large objects: the rate at which an upload must go on, after the time that each request has. */
+/** The minimum upload rate for large objects, which extends the base timeout of a request. */
 const PUT_BYTES_PER_MS_MIN = 250
-/** A read of a whole object, such as a manifest, names a limit far above its size. That limit must not delay its hedged request. */
+/** A read of a whole object, such as a manifest, specifies a limit far above its size. That limit must not delay its hedged request. */
 const READ_BYTES_EXPECTED_MAX = 4 * 1024 * 1024
 
 interface Limits {
   readonly timeoutMs: number
-  /** The caller's, which ends the request sooner. */
+  /** The caller's signal, which aborts the request early. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -45,7 +45,7 @@ export class TimedStore implements AsyncDisposable {
     this.#lists = new RepeatedRequests(options)
   }
 
-  /** The broker stops, so requests fail that nobody will try again. */
+  /** Whether the broker is stopping, so that failed requests will not be retried. */
   get isEnding(): boolean {
     return this.#ending.signal.aborted
   }
@@ -87,12 +87,12 @@ export class TimedStore implements AsyncDisposable {
       request.abort(error)
       ended.reject(error)
     }
-    const stop = (): void => end('The broker stops')
-    const giveUp = (): void => end('The caller does not need the request any more')
-    if (this.isEnding) throw new ObjectStoreError('The broker stops', 'unavailable')
+    const stop = (): void => end('The broker is stopping')
+    const giveUp = (): void => end('The caller aborted the request')
+    if (this.isEnding) throw new ObjectStoreError('The broker is stopping', 'unavailable')
     this.#ending.signal.addEventListener('abort', stop, { once: true })
     signal?.addEventListener('abort', giveUp, { once: true })
-    const timer = this.#timers.after(timeoutMs, () => end(`The object store has not answered in ${timeoutMs} ms`))
+    const timer = this.#timers.after(timeoutMs, () => end(`The object store did not respond within ${timeoutMs} ms`))
     try {
       return await Promise.race([run(request.signal), ended.promise])
     } finally {
@@ -102,7 +102,7 @@ export class TimedStore implements AsyncDisposable {
     }
   }
 
-  /** Ends all requests. */
+  /** Aborts all requests. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#ending.abort()
     await this.#store[Symbol.asyncDispose]()

@@ -19,12 +19,12 @@ export interface TopicDescriptor {
   readonly configs: Settings
   /** The cluster's defaults for settings that decide which records a topic accepts and retains. */
   readonly defaults: Settings
-  /** By the clock of the controller. Of two active topics with one name, the later one has replaced the other. */
+  /** According to the controller's clock. Of two active topics with the same name, the later one has replaced the other. */
   readonly writtenMs: number
 }
 
 export const DESCRIPTOR_NAME = 'topic.json'
-/** In the folder of a topic that `ottla bucket attach` has copied (packages/bucket/src/staging.ts). */
+/** The marker object in the folder of a topic that `ottla bucket attach` has copied (packages/bucket/src/staging.ts). */
 export const ORIGIN_NAME = 'attach.json'
 const VERSION = 1
 const BYTES_MAX = 4 * 1024 * 1024

@@ -1,4 +1,4 @@
-/** Owns reading the batches of a segment's file from one position to another, in pieces of bounded size. */
+/** Reads the batches of a segment file between two positions, in chunks of bounded size. */
 import type { DiskFile } from '@ottla/base/disk'
 import {
   BATCH_MALFORMED,
@@ -10,7 +10,7 @@ import {
 } from '@ottla/protocol/records'
 
 export const SCAN_BYTES_MAX = 1024 * 1024
-/** The first piece of a search that probably ends soon. Each further piece is four times as large. */
+/** The size of the first read of a search that is likely to end soon. Each further read is four times as large. */
 export const LOOKUP_BYTES = 32 * 1024
 const GROWTH = 4
 
@@ -18,23 +18,20 @@ export interface ScanRange {
   readonly from: number
   readonly to: number
   /**
-   * `headers`: of a visited batch only the header is in the buffer, and the bodies of large batches are not read. Control
-   * batches are whole: their record says whether a transaction was aborted.
+   * With `headers`, the buffer contains only the header of a visited batch, and the bodies of large batches are not read. Control batches
+   * are always complete, because their record indicates whether a transaction was aborted.
    */
   readonly depth: 'headers' | 'whole'
-  /** The size of the first piece. Default: SCAN_BYTES_MAX. */
+  /** The size of the first read. Default: SCAN_BYTES_MAX. */
   readonly firstBytes?: number
 }
 
-/**
- * Gets the batch that starts at `at` in `buffer` and at `position` in the file. Returns false to end the scan before
- * it.
- */
+/** Receives the batch that starts at `at` in `buffer` and at `position` in the file. Returns false to end the scan before this batch. */
 export type BatchVisitor = (buffer: Buffer, at: number, position: number) => boolean
 
 /**
- * Visits each batch. Returns the position where the scan stopped: `range.to`, the first bytes that are no whole batch,
- * or the batch for which the visitor returned false.
+ * Visits each batch. Returns the position where the scan stopped: `range.to`, the first bytes that are not a complete batch, or the batch
+ * for which the visitor returned false.
  */
 export async function scanBatches(
   file: Pick<DiskFile, 'read'>,

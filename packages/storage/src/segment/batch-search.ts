@@ -1,6 +1,6 @@
 /**
- * Owns finding the next whole batch in a segment's file behind bytes that are damaged. A batch counts if its header is
- * plausible for the segment and its checksum is right.
+ * Finds the next valid batch after a corrupt region of a segment file. A batch is valid if its header is plausible for the segment and its
+ * checksum matches.
  */
 import type { DiskFile } from '@ottla/base/disk'
 import {
@@ -15,20 +15,18 @@ import {
 import { RELATIVE_OFFSET_MAX } from './index-entries.ts'
 
 const READ_BYTES_MAX = 1024 * 1024
-/** A larger batch is not found: its checksum needs the whole batch in memory. */
+/** Larger batches are not found, because verifying a checksum needs the whole batch in memory. */
 const BATCH_BYTES_MAX = 64 * 1024 * 1024
 /** Position of the version byte in a batch. */
 const MAGIC_AT = 16
 
-/** Positions in a file. */
+/** A range of positions in a file. */
 export interface Span {
   readonly from: number
   readonly to: number
 }
 
-/**
- * The position of the first whole batch that begins in the span, or null. `baseOffset` is that of the segment.
- */
+/** The position of the first valid batch that begins in the span, or null. `baseOffset` is the segment's base offset. */
 export async function findBatch(file: DiskFile, { from, to }: Span, baseOffset: number): Promise<number | null> {
   const buffer = Buffer.allocUnsafe(Math.max(0, Math.min(READ_BYTES_MAX, to - from)))
   for (let position = from; position + BATCH_OVERHEAD <= to; ) {
@@ -38,7 +36,7 @@ export async function findBatch(file: DiskFile, { from, to }: Span, baseOffset: 
     for (const at of candidates(piece, to - position, baseOffset)) {
       if (await isWhole(file, position + at, batchSize(piece, at))) return position + at
     }
-    // A header that the end of this piece cuts is read again with the next piece.
+    // A header that straddles the end of this chunk is read again with the next chunk.
     position += read - BATCH_OVERHEAD + 1
   }
   return null
@@ -56,7 +54,7 @@ function* candidates(piece: Buffer, bytesLeft: number, baseOffset: number): Gene
 /** A cheap first check: the caller then reads the batch and compares its checksum. */
 function looksLikeBatch(piece: Buffer, at: number, baseOffset: number): boolean {
   if (batchMagic(piece, at) !== MAGIC_V2) return false
-  // Read as two halves, because a number that is no offset may be too large for one.
+  // Read the offset as two halves, because a corrupt value may exceed the safe integer range.
   if (piece.readUInt32BE(at) > 0x1f_ffff) return false
   const offset = batchBaseOffset(piece, at)
   const size = batchSize(piece, at)

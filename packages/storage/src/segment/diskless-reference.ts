@@ -1,5 +1,5 @@
 /**
- * Owns the form of a reference: what the log of a diskless partition has in place of a batch whose records are in an object store.
+ * The format of a reference: what the log of a diskless partition contains in place of a batch whose records are in an object store.
  *
  * | bytes | content                                                                                    |
  * | ----- | ------------------------------------------------------------------------------------------ |
@@ -10,10 +10,10 @@
  * | 4     | the size of the object                                                                      |
  * | 4     | where the batch begins in the object                                                        |
  * | 4     | the size of the batch                                                                       |
- * | 4     | the checksum in the header of the batch: other bytes are not this batch                     |
+ * | 4     | the checksum in the header of the batch: to detect a different batch                         |
  *
- * All numbers are big-endian. A reference is a batch for everything that looks at headers only: segments, indexes, recovery, replication,
- * producers, transactions. It is valid as a batch is, so a crash leaves none that is damaged. Only `ReferencedBatches` reads what it
+ * All numbers are big-endian. A reference acts as a batch for all code that reads only headers: segments, indexes, recovery, replication,
+ * producers, transactions. It is validated like a batch, so recovery removes any that a crash has torn. Only `ReferencedBatches` reads what it
  * refers to.
  */
 import { assert } from '@ottla/base'
@@ -33,7 +33,7 @@ import { CorruptLogError } from '../log-errors.ts'
 
 /** Kafka uses the attributes 0 to 6. */
 const REFERENCE_FLAG = 0x100
-/** Offset, length and leader epoch, which a batch gets with its place in the log. */
+/** The size of the offset, length and leader epoch fields, which the log assigns to a batch on append. */
 const ASSIGNED_BYTES = 16
 const BATCH_CRC_AT = 17
 export const REFERENCE_BYTES = BATCH_OVERHEAD + 40
@@ -53,7 +53,7 @@ export interface SharedObject {
   /** Random, and different for each start of a broker. */
   readonly writer: Uuid
   readonly brokerId: number
-  /** Counts the objects of the writer. */
+  /** The object's sequence number within its writer. */
   readonly number: number
   readonly bytes: number
 }
@@ -70,9 +70,9 @@ export function isReference(buffer: Buffer, at: number): boolean {
   return (batchAttributes(buffer, at) & REFERENCE_FLAG) !== 0
 }
 
-/** The reference to the batch, which is at this place now. */
+/** Creates the reference to a batch that has been stored at this location. */
 export function formatReference(batch: Buffer, { object, position, size }: BatchPlace): Buffer {
-  assert(batchSize(batch, 0) === size, 'A place has the size of its batch')
+  assert(batchSize(batch, 0) === size, 'A location has the size of its batch')
   const reference = Buffer.allocUnsafe(REFERENCE_BYTES)
   reference.write(object.writer, WRITER_AT, 16, 'base64url')
   reference.writeInt32BE(object.brokerId, BROKER_AT)
@@ -101,7 +101,9 @@ export function placeOf(reference: Buffer, at: number): BatchPlace {
   }
   const isValid = place.size >= BATCH_OVERHEAD && place.position + place.size <= place.object.bytes
   if (!isValid || batchSize(reference, at) !== REFERENCE_BYTES) {
-    throw new CorruptLogError(`The reference at offset ${batchBaseOffset(reference, at)} names no place of a batch`)
+    throw new CorruptLogError(
+      `The reference at offset ${batchBaseOffset(reference, at)} does not contain a valid batch location`,
+    )
   }
   return place
 }
@@ -112,7 +114,7 @@ export function followsInObject(place: BatchPlace, next: BatchPlace): boolean {
   return isSameObject && next.position === place.position + place.size
 }
 
-/** Where the records of the batch are, for people; null if the batch is no valid reference. */
+/** A human-readable location of the batch's records, or null if the batch is not a valid reference. */
 export function describeReference(buffer: Buffer, at: number): string | null {
   if (!isReference(buffer, at) || batchSize(buffer, at) !== REFERENCE_BYTES) return null
   try {
@@ -124,26 +126,28 @@ export function describeReference(buffer: Buffer, at: number): string | null {
   }
 }
 
-/** What is left of the batch if its object is lost. */
+/** The empty batch that replaces a reference whose object is lost. */
 export function withoutRecords(reference: Buffer): Buffer {
   return emptiedBatch(reference, REFERENCE_FLAG)
 }
 
-/** How many bytes a consumer gets for this batch of the log. */
+/** The number of bytes that a consumer receives for this batch of the log. */
 export function readableBytes(buffer: Buffer, at: number): number {
   return isReference(buffer, at) ? buffer.readUInt32BE(at + SIZE_AT) : batchSize(buffer, at)
 }
 
 /**
- * Gives the part of a batch that was read from its object the offset and the leader epoch of its reference. `at`: where the part begins
- * in the batch. Throws CorruptLogError if the object has other bytes there.
+ * Copies the reference's offset and leader epoch into the part of a batch that was read from its object. `at` is the part's position in the
+ * batch. Throws CorruptLogError if the object contains a different batch there.
  */
 export function restorePart(part: Buffer, at: number, reference: Buffer): void {
   const checked = Buffer.allocUnsafe(4)
   checked.writeUInt32BE(reference.readUInt32BE(CRC_AT))
   const isWhole = at <= BATCH_CRC_AT && at + part.length >= BATCH_CRC_AT + 4
   if (isWhole && part.compare(checked, 0, 4, BATCH_CRC_AT - at, BATCH_CRC_AT - at + 4) !== 0) {
-    throw new CorruptLogError(`The object has another batch than that with offset ${batchBaseOffset(reference, 0)}`)
+    throw new CorruptLogError(
+      `The object does not contain the expected batch for offset ${batchBaseOffset(reference, 0)}`,
+    )
   }
   const head = Buffer.from(reference.subarray(0, ASSIGNED_BYTES))
   head.writeInt32BE(reference.readUInt32BE(SIZE_AT) - LOG_OVERHEAD, 8)
@@ -155,7 +159,7 @@ export function deletedKey(clusterId: string, brokerId: number): string {
   return `${DELETED_PREFIX}${clusterId}/${brokerId}`
 }
 
-/** In front of the names of all shared objects, or of those of a broker. No tiered topic has its segments there. */
+/** The key prefix of all shared objects, or of one broker's. No tiered topic stores its segments there. */
 export function objectPrefix(clusterId: string, brokerId?: number): string {
   return `diskless/${clusterId}/${brokerId === undefined ? '' : `${brokerId}/`}`
 }

@@ -1,10 +1,9 @@
 /**
- * Owns the memory of an index: entries of one fixed size, back to back, and how many of them are in the file. The
- * meaning of an entry is defined in offset-index.ts and time-index.ts.
+ * Owns the memory of an index: contiguous fixed-size entries, and the count of those that are in the file. offset-index.ts and
+ * time-index.ts define the meaning of an entry.
  *
- * An unloaded index has only the number of its entries in memory. Entries that are added later stay in memory, and
- * `restore` loads those of the file before them. An index can be rebuilt from its segment, so no append waits until it
- * is written.
+ * An unloaded index holds only its entry count in memory. Entries that are added later stay in memory, and `restore` loads the earlier ones
+ * from the file. An index can be rebuilt from its segment, so no append waits for the index to be written.
  */
 import { assert } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
@@ -19,21 +18,21 @@ export interface IndexFiles<File extends DiskFile> {
   open(path: string, options: { create: boolean }): File
 }
 
-/** What the owner of an index does with its entries. None of it changes their values. */
+/** The operations that an index's owner may perform on its entries. None of them changes their values. */
 export type StoredEntries = Pick<IndexEntries, 'memoryBytes' | 'unflushedBytes' | 'thinned' | 'unload' | 'flush'>
 
 export class IndexEntries {
   readonly entryBytes: number
   #buffer: Buffer
   #count: number
-  /** So many entries are in the file. */
+  /** The number of entries in the file. */
   #flushed: number
-  /** So many entries are only in the file, not in memory. */
+  /** The number of leading entries that are only in the file, not in memory. */
   #heldFrom = 0
   /** Whether the file has exactly the flushed entries, durably. */
   #isFileSure = false
 
-  /** Uses the first `count` entries of `bytes`, which are in the file already. */
+  /** Uses the first `count` entries of `bytes`, which are already in the file. */
   constructor(entryBytes: number, bytes: Buffer = EMPTY, count = 0) {
     assert(count * entryBytes <= bytes.length, 'The entries are in the buffer')
     this.entryBytes = entryBytes
@@ -68,12 +67,12 @@ export class IndexEntries {
     return (this.#count - this.#flushed) * this.entryBytes
   }
 
-  /** At most about `countMax` of the entries, evenly spread, with the last one. All must be in memory. */
+  /** Returns at most about `countMax` evenly spaced entries, including the last. All entries must be in memory. */
   thinned(countMax: number): Buffer {
     assert(this.#heldFrom === 0, 'All entries are in memory')
     const step = Math.max(1, Math.ceil(this.#count / countMax))
     const kept = Buffer.alloc(Math.ceil(this.#count / step) * this.entryBytes)
-    // From the last one backwards.
+    // Iterate backwards from the last entry.
     for (let index = this.#count - 1, to = kept.length; index >= 0; index -= step) {
       to -= this.entryBytes
       this.#buffer.copy(kept, to, this.at(index), this.at(index) + this.entryBytes)
@@ -96,16 +95,16 @@ export class IndexEntries {
   }
 
   truncate(count: number): void {
-    assert(this.#heldFrom === 0, 'What is truncated is in memory')
+    assert(this.#heldFrom === 0, 'An index is loaded before it is truncated')
     assert(count <= this.#count, 'Truncation never adds entries')
     this.#count = count
     this.#flushed = Math.min(this.#flushed, count)
     this.#isFileSure = false
   }
 
-  /** Frees the memory of all entries, which are in the file. */
+  /** Frees the memory of all entries, which must be in the file. */
   unload(): void {
-    assert(this.#flushed === this.#count, 'What is given up is in the file')
+    assert(this.#flushed === this.#count, 'An index is flushed before it is unloaded')
     this.#heldFrom = this.#count
     this.#buffer = EMPTY
   }
@@ -113,7 +112,7 @@ export class IndexEntries {
   /** Loads the entries that are only in the file. `bytes` is the content of the file. */
   restore(bytes: Buffer): void {
     const fileBytes = this.#heldFrom * this.entryBytes
-    assert(bytes.length >= fileBytes, 'The file has what is not in memory')
+    assert(bytes.length >= fileBytes, 'The file contains the entries that are not in memory')
     const held = this.#buffer.subarray(0, (this.#count - this.#heldFrom) * this.entryBytes)
     this.#buffer =
       held.length === 0 ? bytes.subarray(0, fileBytes) : Buffer.concat([bytes.subarray(0, fileBytes), held])
@@ -153,7 +152,7 @@ export class IndexEntries {
   }
 }
 
-/** Whether only zeros follow, as behind the last entry of a preallocated index. */
+/** Whether only zeros follow, as they do after the last entry of a preallocated index. */
 export function isZeroFrom(bytes: Buffer, from: number): boolean {
   for (let i = from; i < bytes.length; i++) if (bytes[i] !== 0) return false
   return true

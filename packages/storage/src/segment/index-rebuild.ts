@@ -1,4 +1,4 @@
-/** Builds the indexes of a segment anew from its batches, where their files are missing or not valid. */
+/** Rebuilds a segment's indexes from its batches, if their files are missing or invalid. */
 import { batchBaseOffset } from '@ottla/protocol/records'
 import type { BatchVisitor, ScanRange } from './batch-scan.ts'
 import { RELATIVE_OFFSET_MAX } from './index-entries.ts'
@@ -9,7 +9,7 @@ interface ScannedSegment {
   scan(range: ScanRange, visit: BatchVisitor): Promise<number>
 }
 
-/** Reads the batches below position `to`. `end` is the position behind the last one that the indexes can have. */
+/** Reads the batches below position `to`. `end` is the position after the last batch that can be indexed. */
 export async function indexesFromBatches(
   segment: ScannedSegment,
   to: number,

@@ -1,7 +1,4 @@
-/**
- * Owns opening the files of one log, and making them durable. All its segments share one object, so that a segment needs little
- * memory.
- */
+/** Opens the files of one log, and makes them durable. All its segments share one instance, so that a segment needs little memory. */
 import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
 import type { OpenSegments } from './open-segments.ts'
 
@@ -10,7 +7,7 @@ export class LogFiles {
   readonly directory: string
   readonly openSegments: OpenSegments
   readonly syncs: SyncQueue
-  /** The log is closed or deleted. Its paths may belong to another log by now, so no file is opened any more. */
+  /** Whether the log is closed or deleted. Its paths may now belong to another log, so no more files are opened. */
   isClosed = false
 
   constructor(options: { disk: Disk; directory: string; openSegments: OpenSegments; syncs: SyncQueue }) {
@@ -20,15 +17,15 @@ export class LogFiles {
     this.syncs = options.syncs
   }
 
-  /** As `Disk.open`. If the process cannot open more files, it first closes unused segments. */
+  /** Like `Disk.open`. If the process is out of file descriptors, it first closes unused segments. */
   open(path: string, options?: { create?: boolean; readOnly?: boolean }): DiskFile {
     this.#assertOpen('open', path)
     return this.openSegments.openFile(this.disk, path, options)
   }
 
   /**
-   * Makes the names in the log's directory durable. Rejects with DiskError, also if the log was closed meanwhile: the caller then
-   * changes no more names.
+   * Fsyncs the log's directory. Rejects with DiskError, including when the log was closed meanwhile, so that the caller changes no more
+   * names.
    */
   async syncNames(): Promise<void> {
     await this.syncs.syncNames(this.directory)

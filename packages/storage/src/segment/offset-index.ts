@@ -6,11 +6,11 @@
  * | 0      | 4     | last offset of a batch − base offset of the segment       |
  * | 4      | 4     | position in the segment's file at which that batch starts |
  *
- * Big-endian, entries back to back, both fields strictly increasing, zeros allowed behind the last entry (Kafka
+ * Big-endian, entries back to back, both fields strictly increasing, zeros allowed after the last entry (Kafka
  * preallocates). The first batch never gets an entry, so that no entry is all zeros. An index is rebuilt if it breaks a
  * rule, if it points outside its segment, or if its last entry does not point to its batch.
  *
- * Crash rule: a start uses an index after a clean shutdown, or if its segment lies wholly below the recovery point. It
+ * Crash rule: recovery trusts an index after a clean shutdown, or if its segment lies entirely below the recovery point. It
  * rebuilds all others from the batches.
  */
 
@@ -19,7 +19,7 @@ import { IndexEntries, isZeroFrom, type StoredEntries } from './index-entries.ts
 
 export const OFFSET_ENTRY_BYTES = 8
 
-/** What an append needs to know of an index whose entries are not in memory. */
+/** The state that an append needs from an index whose entries are not in memory. */
 export interface OffsetIndexEnd {
   readonly count: number
   readonly lastOffset: number
@@ -59,7 +59,7 @@ export class OffsetIndex {
   get count(): number {
     return this.#entries.count
   }
-  /** Whether all entries are in memory. `lookup` and `truncateTo` need that. */
+  /** Whether all entries are in memory, as `lookup` and `truncateTo` require. */
   get isWhole(): boolean {
     return this.#entries.heldFrom === 0
   }

@@ -1,17 +1,15 @@
 /**
- * Owns which segments of all logs of a broker are open, with their indexes in memory, and the blocks of memory for
- * reads from files.
+ * Tracks which segments of a broker's logs are open, with their indexes in memory, and owns the memory blocks for file reads.
  *
- * If there are too many open segments, the least recently used ones are unloaded (their files closed, their indexes
- * freed). Segments that were not used for a while are unloaded too. To choose them, each segment gets a second chance,
- * so that a use only sets a flag. A segment in use is pinned: it stays open even beyond the limits. A segment loads
- * itself again when it is used: see segment.ts.
+ * If too many segments are open, the least recently used ones are unloaded (their files closed, their indexes freed). Segments that have
+ * been idle for a while are unloaded too. Eviction uses the second-chance algorithm, so that a use only sets a flag. A segment in use is
+ * pinned, and stays open even beyond the limits. A segment reloads itself when it is used: see segment.ts.
  */
 import { assert, ByteBudget, deferred, FreeList, freeBuffer } from '@ottla/base'
 import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk'
 import type { WhenFull } from '../read-lease.ts'
 
-/** The two sizes of blocks that are kept for later reads. */
+/** The two sizes of blocks that are pooled for later reads. */
 export const SMALL_BLOCK_BYTES = 64 * 1024
 export const LARGE_BLOCK_BYTES = 1024 * 1024
 
@@ -20,7 +18,7 @@ export const LARGE_BLOCK_BYTES = 1024 * 1024
  * with 10,000 busy partitions does not open a file for each write.
  */
 export const OPEN_SEGMENTS_MAX = 12_000
-/** How many segments are closed when the process cannot open more files: other parts of the broker need files too. */
+/** How many segments are closed when the process runs out of file descriptors, which other parts of the broker also need. */
 const CLOSED_WHEN_SHORT = 64
 
 const REPLY_BYTES_DEFAULT = 96 * 1024 * 1024
@@ -31,18 +29,21 @@ const DEFAULT_LIMITS: OpenSegmentsLimits = {
   freeBlockBytesMax: 16 * 1024 * 1024,
 }
 
-/** Free blocks come on top of the budget of replies, so a small budget has few. */
+/** Free blocks are not charged to the response budget, so a small budget allows only a few. */
 const FREE_BLOCKS_DIVISOR = 6
 
 /** What OpenSegments needs of a segment. */
 export interface OpenableSegment {
-  /** Used since it was last looked at. */
+  /** Whether the segment was used since it was last checked. */
   recent: boolean
-  /** How many bytes of index memory are counted for it here. */
+  /** The bytes of index memory accounted to the segment. */
   countedIndexBytes: number
-  /** It cannot be unloaded now: its file is in use, or bytes are on their way to it. */
+  /** Whether the segment cannot be unloaded now, because its file is in use or has pending writes. */
   readonly isBusy: boolean
-  /** It stays open while idle: the kernel may forget a failed write-back of a closed file, and its next fsync would succeed. */
+  /**
+   * If set, the segment stays open while idle: the kernel may forget a failed write-back of a closed file, and the next fsync would
+   * succeed.
+   */
   readonly isInJournal?: boolean
   readonly indexMemoryBytes: number
   pin(): void
@@ -56,12 +57,12 @@ export interface OpenableSegment {
 export interface OpenSegmentsLimits {
   readonly filesMax: number
   readonly indexBytesMax: number
-  /** For free blocks. */
+  /** The memory limit for free blocks. */
   readonly freeBlockBytesMax: number
 }
 
 export interface OpenSegmentsOptions extends OpenSegmentsLimits {
-  /** For the blocks that readers use. */
+  /** The budget for the blocks that readers use. */
   readonly replyBytes: ByteBudget
 }
 
@@ -69,7 +70,7 @@ export class OpenSegments {
   readonly #limits: OpenSegmentsLimits
   readonly #replyBytes: ByteBudget
   readonly #freeBlockBytesMax: number
-  /** In the order of the second chances; `recent` segments were used since theirs. */
+  /** In second-chance order. `recent` segments have been used since they were last checked. */
   readonly #open = new Set<OpenableSegment>()
   #indexBytes = 0
   readonly #freeSmall = new FreeList<Buffer>()
@@ -109,14 +110,12 @@ export class OpenSegments {
     this.#makeRoom(null)
   }
 
-  /** As `Disk.open`. If the process cannot open more files, closes some unused segments and tries again. */
+  /** Like `Disk.open`. If the process is out of file descriptors, closes some unused segments and retries. */
   openFile(disk: Disk, path: string, options?: { create?: boolean; readOnly?: boolean }): DiskFile {
     return this.whenShort(() => disk.open(path, options))
   }
 
-  /**
-   * Runs a function that opens files, and runs it again after closing some segments if the process cannot open more.
-   */
+  /** Runs a function that opens files. If the process is out of file descriptors, closes some segments and retries. */
   whenShort<T>(run: () => T): T {
     try {
       return run()
@@ -161,8 +160,8 @@ export class OpenSegments {
   }
 
   /**
-   * A block of at least `bytes`. It counts in the budget of replies from before it is allocated until `giveBlock`. Null if the budget
-   * is used up and the reader skips its read then.
+   * Returns a block of at least `bytes`. It is charged to the response budget from before its allocation until `giveBlock`. Returns null if
+   * the budget is exhausted and the reader chose to skip.
    */
   takeBlock(bytes: number, whenFull: 'exceed'): Buffer
   takeBlock(bytes: number, whenFull: WhenFull): Buffer | null | Promise<Buffer>
@@ -202,7 +201,7 @@ export class OpenSegments {
     return size === SMALL_BLOCK_BYTES ? this.#freeSmall : this.#freeLarge
   }
 
-  /** Checks that all bytes are counted, for tests. O(open segments). */
+  /** Checks the byte accounting, for tests. O(open segments). */
   verify(): void {
     let indexBytes = 0
     for (const { countedIndexBytes } of this.#open) indexBytes += countedIndexBytes

@@ -1,16 +1,15 @@
 /**
- * Owns where the last reads of a segment ended, so that a reader that goes on there needs no search. The entry of the index for an
- * offset usually points to the batch before it. To skip a batch of a megabyte, the file was read twice.
+ * Remembers where recent reads of a segment ended, so that a sequential reader needs no search. The index entry for an offset usually
+ * points to the preceding batch, and skipping a batch of a megabyte would take a second file read.
  *
- * Valid as long as no batch below these positions changes: a truncation drops the whole object, also for reads that are
- * under way.
+ * Valid as long as no batch below these positions changes. A truncation discards the whole object, which also covers reads in flight.
  */
 
-/** How many readers are remembered at once: consumer groups and followers at different places of one segment. */
+/** How many readers are tracked at once: consumer groups and followers at different positions in one segment. */
 const READERS_MAX = 8
 
 interface ReadEnd {
-  /** The next offset, and the position behind the batches that were read. */
+  /** The next offset, and the position after the batches that were read. */
   offset: number
   position: number
 }
@@ -19,12 +18,12 @@ export class ReadEnds {
   readonly #ends: ReadEnd[] = []
   #oldest = 0
 
-  /** The position of the first batch that ends at the offset or behind it; null if no known read ended there. */
+  /** The position of the first batch that ends at or after the offset; null if no known read ended there. */
   positionOf(offset: number): number | null {
     return this.#ends.find((end) => end.offset === offset)?.position ?? null
   }
 
-  /** A read that began at the offset `from` has ended. */
+  /** Records the end of a read that began at offset `from`. */
   ended(from: number, { offset, position }: Readonly<ReadEnd>): void {
     const same = this.#ends.find((end) => end.offset === from)
     if (same !== undefined) {

@@ -1,4 +1,4 @@
-/** Decides when a log ends its active segment, because the next batch has no place there. Kafka's rules, in Kafka's order. */
+/** Decides when a log rolls its active segment because the next batch does not fit. Applies Kafka's rules, in Kafka's order. */
 import type { LogSettings } from '../settings.ts'
 import { RELATIVE_OFFSET_MAX } from './index-entries.ts'
 import { OFFSET_ENTRY_BYTES } from './offset-index.ts'
@@ -9,24 +9,24 @@ import { TIME_ENTRY_BYTES } from './time-index.ts'
 /** The largest position that the indexes can hold. */
 const POSITION_MAX = 0x7fff_ffff
 
-/** Whether the log must begin a new segment before it appends the batch. */
+/** Whether the log must roll before it appends the batch. */
 export function mustRoll(active: Segment, batch: IndexedBatch, settings: LogSettings, nowMs: number): boolean {
   if (batch.lastOffset - active.baseOffset > RELATIVE_OFFSET_MAX) return true
   if (active.bytes === 0) return false
   if (active.bytes > settings.segmentBytes - batch.bytes) return true
   const { firstTimestamp } = active
-  // Larger timestamps are nanoseconds: a segment would end after less than a second.
+  // Larger timestamps are in nanoseconds, and would roll a segment after less than a second.
   const areInMs = firstTimestamp >= 0 && batch.maxTimestamp <= Number.MAX_SAFE_INTEGER
   const coveredMs = areInMs ? batch.maxTimestamp - firstTimestamp : nowMs - active.createdMs
   if (coveredMs > settings.segmentMs - settings.segmentJitterMs) return true
   const offsetEntriesMax = Math.floor(settings.segmentIndexBytes / OFFSET_ENTRY_BYTES)
   const timeEntriesMax = Math.floor(settings.segmentIndexBytes / TIME_ENTRY_BYTES)
-  // The last place of the time index is for the entry that seals the segment.
+  // The last slot of the time index is reserved for the entry that seals the segment.
   const { offset, time } = active.activeIndexes
   return offset.count >= offsetEntriesMax || time.count >= timeEntriesMax - 1
 }
 
-/** Whether the indexes can tell where the batch is, whatever the settings say. */
+/** Whether the indexes can represent the batch's offset and position, regardless of the settings. */
 export function canHold(active: Segment, batch: IndexedBatch): boolean {
   return batch.lastOffset - active.baseOffset <= RELATIVE_OFFSET_MAX && active.bytes + batch.bytes <= POSITION_MAX
 }

@@ -22,14 +22,14 @@ import type { LogFiles } from './log-files.ts'
 import { OffsetIndex, type OffsetIndexEnd } from './offset-index.ts'
 import { TimeIndex, type TimeIndexEnd } from './time-index.ts'
 
-/** A start removes such files. */
+/** Recovery removes such files. */
 const TEMPORARY_SUFFIX = '.tmp'
 /** The upper half of the largest offset, 2^53 − 1. */
 const OFFSET_HIGH_MAX = 0x1f_ffff
 /** The smallest message of format v0, without offset and size. */
 const MESSAGE_BYTES_MIN = 14
 
-/** What the indexes and the log need to know of an appended batch. */
+/** What the indexes and the log need to know about an appended batch. */
 export interface IndexedBatch {
   readonly bytes: number
   readonly lastOffset: number
@@ -39,11 +39,11 @@ export interface IndexedBatch {
 export interface SegmentTimestamps {
   /** The largest timestamp of the first batch; −1 if it has none. */
   readonly firstMs: number
-  /** The last change of the file if no record has a timestamp. */
+  /** The largest timestamp, or the file's modification time if no record has a timestamp. */
   readonly largestMs: number
 }
 
-/** All that an append needs to know of unloaded indexes. */
+/** The state that an append needs from unloaded indexes. */
 export interface IndexesEnd {
   readonly offset: OffsetIndexEnd
   readonly time: TimeIndexEnd
@@ -114,7 +114,7 @@ export class SegmentIndexes {
       maxTimestampOffset: this.#maxTimestampOffset,
     }
   }
-  /** Whether all entries are in memory. Lookups need that. */
+  /** Whether all entries are in memory, as lookups require. */
   get areWhole(): boolean {
     return this.offset.isWhole && this.time.isWhole
   }
@@ -129,7 +129,7 @@ export class SegmentIndexes {
     return Math.max(this.#maxTimestamp, this.time.lastTimestamp)
   }
 
-  /** Adds a batch that starts at `position`, behind all others. */
+  /** Adds a batch that starts at `position`, after all others. */
   add(batch: IndexedBatch, position: number, intervalBytes: number): void {
     this.noteTimestamp(batch.maxTimestamp, batch.lastOffset)
     if (this.#bytesSinceEntry > intervalBytes) {
@@ -199,15 +199,15 @@ export class SegmentIndexes {
   }
 
   /**
-   * Writes those of a sealed segment that were made anew. They get their names when they are durable: after a crash a part of them could
-   * pass for the whole, and the segment would count as older than it is. Memory has all that is asked for, so a disk that does not take
-   * them is no failure. `isCurrent`: no other segment has these paths.
+   * Writes the rebuilt indexes of a sealed segment. They are renamed into place once durable: after a crash, a partial index could be
+   * mistaken for a complete one, and the segment would appear older than it is. Lookups are served from memory, so a failed write is not an
+   * error. `isCurrent` returns whether these paths still belong to this segment.
    */
   async storeWhole(logFiles: LogFiles, paths: IndexPaths, isCurrent: () => boolean): Promise<void> {
     const temporary = { offset: paths.offset + TEMPORARY_SUFFIX, time: paths.time + TEMPORARY_SUFFIX }
     try {
       await syncAndClose(this.flush(logFiles, temporary), logFiles.syncs)
-      // Without a right offset index, the time index is made anew too.
+      // The offset index comes last: without a valid one, the time index is rebuilt too.
       if (isCurrent()) logFiles.disk.rename(temporary.time, paths.time)
       await logFiles.syncNames()
       if (isCurrent()) logFiles.disk.rename(temporary.offset, paths.offset)
@@ -218,7 +218,7 @@ export class SegmentIndexes {
     for (const path of [temporary.offset, temporary.time]) if (logFiles.disk.exists(path)) logFiles.disk.remove(path)
   }
 
-  /** Frees the memory of all entries, which are in the files. */
+  /** Frees the memory of all entries, which must be in the files. */
   unload(): void {
     this.offset.entries.unload()
     this.time.entries.unload()
@@ -249,7 +249,7 @@ async function isOf(
   if (end.count === 0) return true
   const header = Buffer.alloc(BATCH_OVERHEAD)
   await file.read(header, end.lastPosition)
-  // Read as two halves, because a number that is no offset may be too large for one.
+  // Read the offset as two halves, because a corrupt value may exceed the safe integer range.
   if (header.readUInt32BE(0) > OFFSET_HIGH_MAX || batchSize(header, 0) < MESSAGE_BYTES_MIN) return false
   if (batchBaseOffset(header, 0) < baseOffset || batchBaseOffset(header, 0) > end.lastOffset) return false
   // Batches of the message formats v0 and v1 are not checked further: a read of them fails anyway.

@@ -1,4 +1,4 @@
-/** Owns reads of batches from the file of a segment: usually by one read, and without copying. */
+/** Reads batches from a segment file, usually with a single read and without copying. */
 import { assert } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
 import {
@@ -22,7 +22,7 @@ const LOOKUP_SLACK_BYTES = 8 * 1024
 /** The upper half of the largest offset, 2^53 − 1. */
 const OFFSET_HIGH_MAX = 0x1f_ffff
 
-/** A loaded segment: one of the log, or the copy of one in an object store. */
+/** A loaded segment, either local or in an object store. */
 export interface ReadableSegment {
   readonly baseOffset: number
   readonly writtenBytes: number
@@ -31,7 +31,7 @@ export interface ReadableSegment {
   readEnds: ReadEnds | null
 }
 
-/** Whole batches of the pinned segment; null if all its batches end before the offset. */
+/** Reads complete batches from the pinned segment. Returns null if all its batches end before the offset. */
 export async function readSegment(
   segment: ReadableSegment,
   request: ReadRequest,
@@ -40,7 +40,7 @@ export async function readSegment(
   segment.readEnds ??= new ReadEnds()
   const { readEnds } = segment
   let position = readEnds.positionOf(request.offset) ?? segment.offsetIndex.lookup(request.offset)
-  // A reader that may take no more than a small block holds has a reason: there is little memory.
+  // A reader whose limit fits into a small block is short of memory, so it gets only a small block.
   const firstBytesMax = request.maxBytes <= SMALL_BLOCK_BYTES ? SMALL_BLOCK_BYTES : LARGE_BLOCK_BYTES
   let wantedBytes = Math.min(request.maxBytes + LOOKUP_SLACK_BYTES, firstBytesMax)
   const end = segment.writtenBytes
@@ -75,7 +75,7 @@ export async function readSegment(
 }
 
 function readInto(segment: ReadableSegment, into: Buffer, position: number): Promise<number> {
-  assert(into.length > 0, 'A read has room for something')
+  assert(into.length > 0, 'A read buffer is not empty')
   return segment.file.read(into, position)
 }
 
@@ -87,7 +87,7 @@ type Selection =
       readonly endOffset: number
       readonly epochMax: number
     }
-  /** The batch with the offset is there, but the limits of the request exclude it. */
+  /** The batch with the offset exists, but the request's limits exclude it. */
   | { readonly kind: 'nothing' }
   /** The next read must begin at `at` and have at least `bytes`. */
   | { readonly kind: 'more'; readonly at: number; readonly bytes: number }
@@ -127,7 +127,7 @@ function selectBatches(buffer: Buffer, request: ReadRequest, place: ReadPlace): 
   let last = from
   let to = from + firstBytes
   while (to + BATCH_OVERHEAD <= limit) {
-    // The batches before a damaged one are returned. A read that begins at the damaged one gets the error.
+    // The batches before a corrupt one are returned. A read that begins at the corrupt batch gets the error.
     if (headerProblem(buffer, to, place.segment) !== null) break
     const next = to + batchSize(buffer, to)
     if (next > limit || batchBaseOffset(buffer, to) >= request.maxOffset) break
@@ -149,16 +149,14 @@ function checkedSize(buffer: Buffer, at: number, { segment, position }: ReadPlac
   return batchSize(buffer, at)
 }
 
-/**
- * Why no batch of the segment can begin here, or null. The body is not checked: the client does that with the checksum.
- */
+/** Returns why no batch of the segment can begin here, or null. The body is not checked, because the client verifies the checksum. */
 function headerProblem(buffer: Buffer, at: number, { baseOffset }: ReadableSegment): string | null {
   if (batchSize(buffer, at) < BATCH_OVERHEAD) return `its size is ${batchSize(buffer, at)}`
   if (batchMagic(buffer, at) !== MAGIC_V2) return `its version is ${batchMagic(buffer, at)}`
   if (batchLastOffsetDelta(buffer, at) < 0) return 'it ends before it begins'
-  // Read as two halves, because a number that is no offset may be too large for one.
+  // Read the offset as two halves, because a corrupt value may exceed the safe integer range.
   const isOffset = buffer.readUInt32BE(at) <= OFFSET_HIGH_MAX && batchBaseOffset(buffer, at) >= baseOffset
-  return isOffset ? null : 'its offset is not one of its segment'
+  return isOffset ? null : 'its offset is outside its segment'
 }
 
 function corrupt({ segment, position }: ReadPlace, problem: string): CorruptLogError {

@@ -1,14 +1,12 @@
 /**
- * Owns one segment of a log: the file `<base offset>.log`, which contains only record batches back to back, and its two
- * indexes. The base offset is the end offset of the log when the segment was begun, in 20 digits.
+ * One segment of a log: the file `<base offset>.log`, which contains only contiguous record batches, and its two indexes. The base offset
+ * is the log end offset at the time the segment was created, in 20 digits.
  *
- * Validity: each batch starts where the one before it ends, with a larger offset. Crash rule: the synced part is
- * complete. Anything may follow it, and recovery.ts cuts the file at the first batch that is incomplete or has a wrong
- * checksum.
+ * Validity: each batch starts where the previous one ends, with a larger offset. Crash rule: the fsynced part is complete. Anything may
+ * follow it, and recovery.ts truncates the file at the first batch that is incomplete or has a wrong checksum.
  *
- * A segment can be unloaded: its file is closed, and the entries of its indexes are not in memory. OpenSegments decides
- * when. A read loads the segment again, a write only opens the file: the active segment always knows the ends of its
- * indexes.
+ * A segment can be unloaded: its file is closed, and its index entries are not in memory. OpenSegments decides when. A read reloads the
+ * segment, whereas a write only opens the file, because the active segment always knows the ends of its indexes.
  */
 import { assert } from '@ottla/base'
 import { DiskError, type DiskFile } from '@ottla/base/disk'
@@ -32,15 +30,15 @@ import { type IndexedBatch, type IndexesEnd, SegmentIndexes, type SegmentTimesta
 import { readLastTimestamp, storedTimestamp, type TimeIndex } from './time-index.ts'
 import { cutTransactionIndex } from './transaction-index.ts'
 
-/** With more new bytes of an index, the next write of batches also writes the index. */
+/** Once an index has more unwritten bytes than this, the next write of batches also writes the index. */
 const UNFLUSHED_INDEX_BYTES_MAX = 64 * 1024
 
-/** What a clean close remembers of a segment, so that the next start need not look at its files. */
+/** What a clean close records about a segment, so that the next startup need not read its files. */
 export interface SegmentSummary {
   readonly baseOffset: number
   readonly bytes: number
   readonly createdMs: number
-  /** Null: it has to be read. */
+  /** Null if it has to be read from the file. */
   readonly firstTimestamp: number | null
   readonly largestTimestamp: number | null
 }
@@ -48,22 +46,22 @@ export interface SegmentSummary {
 export class Segment {
   readonly baseOffset: number
   readonly #logFiles: LogFiles
-  /** The size of all appended batches, also of those that are not in the file yet. */
+  /** The size of all appended batches, including those not yet written to the file. */
   bytes = 0
   /** The size of the batches that are in the file. */
   writtenBytes = 0
-  /** Written to since its last sync began. Only the log's writer uses this. */
+  /** Whether the segment was written to since its last fsync began. Only the log's writer uses this. */
   unsynced = false
-  /** It has batches that only the journal has durably, and no sync of its file has begun since. */
+  /** Whether the segment has batches that are durable only in the journal, and no fsync of its file has begun since. */
   isInJournal = false
-  /** Its size at the last recovery mark, and the monotonic time of that mark. */
+  /** The segment's size at the last recovery checkpoint, and the monotonic time of that checkpoint. */
   markedBytes = 0
   markedMs = 0
-  /** When the segment was begun. Used if its records have no timestamps. */
+  /** When the segment was created. Used if its records have no timestamps. */
   createdMs = 0
-  /** Used since OpenSegments last checked it. */
+  /** Whether the segment was used since OpenSegments last checked it. */
   recent = false
-  /** The index memory that OpenSegments has counted for it. */
+  /** The index memory that OpenSegments has accounted to this segment. */
   countedIndexBytes = 0
   /** Null until the segment was read, and after it was truncated or unloaded. Only segment-read.ts uses it. */
   readEnds: ReadEnds | null = null
@@ -88,15 +86,12 @@ export class Segment {
   #stage: 'swap' | 'named' | 'retired' | 'removed' = 'named'
 
   constructor(logFiles: LogFiles, baseOffset: number) {
-    assert(Number.isSafeInteger(baseOffset) && baseOffset >= 0, 'A base offset is a whole number, not negative')
+    assert(Number.isSafeInteger(baseOffset) && baseOffset >= 0, 'A base offset is a non-negative integer')
     this.#logFiles = logFiles
     this.baseOffset = baseOffset
   }
 
-  /**
-   * Begins the active segment with an empty file, even if there was one with this name. The name is durable when the
-   * directory is synced.
-   */
+  /** Creates the active segment with an empty file, replacing any file of this name. The name is durable once the directory is fsynced. */
   static create(logFiles: LogFiles, options: { baseOffset: number; nowMs: number }): Segment {
     const segment = new Segment(logFiles, options.baseOffset)
     segment.createdMs = options.nowMs
@@ -122,7 +117,7 @@ export class Segment {
     return segment
   }
 
-  /** As `existing`, for a compacted segment whose files are still named `.swap`: see segment-swap.ts. */
+  /** Like `existing`, for a compacted segment whose files are still named `.swap`: see segment-swap.ts. */
   static swapped(logFiles: LogFiles, baseOffset: number): Segment {
     return Segment.#stored(logFiles, baseOffset, 'swap')
   }
@@ -143,7 +138,7 @@ export class Segment {
     const { baseOffset, bytes, createdMs, largestTimestamp } = this
     return { baseOffset, bytes, createdMs, firstTimestamp: this.#firstTimestamp, largestTimestamp }
   }
-  /** Known also while they are unloaded. Only for the active segment. */
+  /** Available even while the indexes are unloaded. Only for the active segment. */
   get activeIndexes(): SegmentIndexes {
     assert(this.#indexes !== null, 'An active segment knows its indexes')
     return this.#indexes
@@ -168,7 +163,7 @@ export class Segment {
   get indexMemoryBytes(): number {
     return this.#indexes?.memoryBytes ?? 0
   }
-  /** The file is in use, or batches are not written yet: the segment cannot be unloaded now. */
+  /** Whether the segment cannot be unloaded now, because its file is in use or it has unwritten batches. */
   get isBusy(): boolean {
     return this.#pins > 0 || this.writtenBytes < this.bytes
   }
@@ -185,7 +180,7 @@ export class Segment {
     return this.#open()
   }
 
-  /** The files of the compacted segment have their final names now. */
+  /** Called when the files of the compacted segment have received their final names. */
   named(): void {
     assert(this.#stage === 'swap', 'A segment gets its final names once')
     this.#stage = 'named'
@@ -196,12 +191,15 @@ export class Segment {
     this.#largestTimestamp = -1
   }
 
-  /** The indexes are in their files. `areFilesSure`: these have exactly the entries up to `end`, durably. */
+  /**
+   * Adopts the indexes in the files without loading them. `areFilesSure` is whether the files durably contain exactly the entries up to
+   * `end`.
+   */
   resumeIndexes(end: IndexesEnd, { areFilesSure }: { areFilesSure: boolean }): void {
     this.#indexes = SegmentIndexes.unloaded(this.baseOffset, end, areFilesSure)
   }
 
-  /** Makes it the active segment, to which batches are appended. Its indexes must be known. */
+  /** Makes this the active segment, to which batches are appended. Its indexes must be known. */
   activate(): void {
     assert(this.#indexes !== null, 'An active segment knows its indexes')
     this.#isActive = true
@@ -214,7 +212,7 @@ export class Segment {
     this.bytes += batch.bytes
   }
 
-  /** Writes bytes behind the written ones. */
+  /** Appends bytes to the file. */
   write(bytes: Buffer): void {
     this.recent = true
     const file = this.#file ?? this.#open()
@@ -234,7 +232,7 @@ export class Segment {
     return this.flushIndexes()
   }
 
-  /** For a segment that is not the active one any more. */
+  /** Called when the segment stops being the active one. */
   deactivate(): void {
     if (!this.#isActive) return
     this.#largestTimestamp = this.activeIndexes.maxTimestamp
@@ -305,7 +303,9 @@ export class Segment {
     const header = Buffer.allocUnsafe(BATCH_OVERHEAD)
     const file = this.open()
     if (file.readSync(header, 0) < BATCH_OVERHEAD || batchBaseOffset(header, 0) < this.baseOffset) {
-      throw new CorruptLogError(`Cannot read the first batch of "${file.path}": the file has another one, or none`)
+      throw new CorruptLogError(
+        `Cannot read the first batch of "${file.path}": it is missing or has an unexpected offset`,
+      )
     }
     this.#firstTimestamp = batchMaxTimestamp(header, 0)
     return this.#firstTimestamp
@@ -341,10 +341,10 @@ export class Segment {
     return true
   }
 
-  /** Cuts the file at `position`, where the last whole batch ends. */
+  /** Truncates the file at `position`, where the last complete batch ends. */
   endAt(position: number): void {
     const file = this.open()
-    assert(position <= this.bytes || position <= file.size(), 'A segment is never made longer')
+    assert(position <= this.bytes || position <= file.size(), 'Truncation never extends a segment')
     if (position < file.size()) file.truncate(position)
     this.readEnds = null
     this.bytes = position
@@ -353,8 +353,8 @@ export class Segment {
   }
 
   /**
-   * Reads the batches from the last indexed one to the end. Restores the largest timestamp and the bytes since the last
-   * entry, which no file has. Returns the end offset, and the position behind the last whole batch.
+   * Reads the batches from the last indexed one to the end. Restores the largest timestamp and the bytes since the last entry, which no
+   * file records. Returns the end offset, and the position after the last complete batch.
    */
   async readEnd(): Promise<{ endOffset: number; position: number }> {
     const indexes = this.#loadedIndexes()
@@ -370,7 +370,7 @@ export class Segment {
     return { endOffset, position }
   }
 
-  /** Cuts off all batches that end at or beyond `offset`. The segment must be loaded. The caller syncs the file. */
+  /** Removes all batches that end at or after `offset`. The segment must be loaded. The caller fsyncs the file. */
   async truncateTo(offset: number): Promise<void> {
     let from = this.offsetIndex.lookup(offset)
     from = await this.scan({ from, to: this.bytes, depth: 'headers' }, (buffer, at) => {
@@ -381,12 +381,12 @@ export class Segment {
     this.markedBytes = 0
     await cutTransactionIndex(this.#logFiles, this.path(TRANSACTION_INDEX_SUFFIX), offset)
     const end = await this.readEnd()
-    assert(end.position === from && end.endOffset <= offset, 'A truncated segment ends where it was cut')
+    assert(end.position === from && end.endOffset <= offset, 'A truncated segment ends at the truncation point')
   }
 
   /**
-   * Removes the segment from the log. Its files are renamed now, so that a start ignores them, and closed when the last
-   * reader is done. Throws DiskError; the segment then stays as it is, if `isNamed`.
+   * Removes the segment from the log. Its files are renamed now, so that recovery ignores them, and closed when the last reader is done.
+   * Throws DiskError, in which case the segment is unchanged if `isNamed` is true.
    */
   retire(): void {
     assert(this.#stage === 'named', 'A segment is retired once')
@@ -395,7 +395,7 @@ export class Segment {
     this.close()
   }
 
-  /** Whether its files have the names that a start looks for. Throws DiskError. */
+  /** Whether the segment's files have the names that recovery looks for. Throws DiskError. */
   get isNamed(): boolean {
     return this.#logFiles.disk.exists(this.path(LOG_SUFFIX))
   }
@@ -426,7 +426,7 @@ export class Segment {
     this.recent = true
     const file = this.#logFiles.open(this.path(LOG_SUFFIX), options)
     this.#file = file
-    // Pinned, because OpenSegments may now unload other segments, and that may open files and run out of them.
+    // Pin the segment, because OpenSegments may now unload others, which may open files and run out of file descriptors.
     this.#pins++
     try {
       this.#logFiles.openSegments.opened(this)
@@ -453,7 +453,7 @@ export class Segment {
     this.#indexes = null
   }
 
-  /** If the entries cannot be written, they stay in memory. Nothing is lost by that. */
+  /** If the entries cannot be written, they stay in memory, so nothing is lost. */
   #unloadIndexes(): void {
     try {
       if (this.activeIndexes.unflushedBytes > 0) this.flushIndexes().forEach(closeFile)
@@ -488,12 +488,12 @@ export class Segment {
     const to = this.writtenBytes
     const { indexes, end } = await indexesFromBatches(this, to, indexIntervalBytes)
     if (end < to && this.#isActive) {
-      throw new CorruptLogError(`Cannot index "${this.file.path}": no whole batch at ${end} of ${to} bytes`)
+      throw new CorruptLogError(`Cannot index "${this.file.path}": no valid batch at ${end} of ${to} bytes`)
     }
     if (this.#indexes !== null) indexes.continueWith(this.#indexes)
     if (!this.#isActive) indexes.seal()
     this.#indexes = indexes
-    // Behind damage there are no entries, so these indexes stay in memory only. A read behind the damage reports it.
+    // There are no entries after the corruption, so these indexes stay in memory only. A read past the corruption reports it.
     if (this.isRetired || end < to) return
     if (this.#isActive) this.flushIndexes().forEach(closeFile)
     else await indexes.storeWhole(this.#logFiles, this.#indexPaths, () => !this.isRetired && !this.#logFiles.isClosed)

@@ -6,9 +6,9 @@
  * | 0      | 8     | the largest timestamp so far in the segment, in ms                                 |
  * | 8      | 4     | last offset of the batch that holds it − base offset of the segment                |
  *
- * Big-endian, entries back to back, timestamps strictly increasing and offsets never decreasing, zeros allowed behind
+ * Big-endian, entries back to back, timestamps strictly increasing and offsets never decreasing, zeros allowed after
  * the last entry. Each entry of the offset index gets one here, if the largest timestamp has grown since the last one.
- * The end of a segment adds another, so that the last entry of a sealed segment has its largest timestamp. Crash rule:
+ * Sealing a segment adds another, so that the last entry of a sealed segment has its largest timestamp. Crash rule:
  * as in offset-index.ts.
  */
 
@@ -19,7 +19,7 @@ import type { LogFiles } from './log-files.ts'
 
 export const TIME_ENTRY_BYTES = 12
 
-/** What an append needs to know of an index whose entries are not in memory; −1 without entries. */
+/** The state that an append needs from an index whose entries are not in memory. The fields are −1 if the index is empty. */
 export interface TimeIndexEnd {
   readonly count: number
   readonly lastTimestamp: number
@@ -40,7 +40,7 @@ export class TimeIndex {
     this.#readLast()
   }
 
-  /** Reads the bytes of an index file. Returns null if they break a rule. */
+  /** Parses the bytes of an index file. Returns null if they are invalid. */
   static parse(bytes: Buffer, baseOffset: number): TimeIndex | null {
     const count = countEntries(bytes)
     return count === null ? null : new TimeIndex(baseOffset, new IndexEntries(TIME_ENTRY_BYTES, bytes, count))
@@ -58,15 +58,15 @@ export class TimeIndex {
   get count(): number {
     return this.#entries.count
   }
-  /** Whether all entries are in memory. `lookup` and `truncateTo` need that. */
+  /** Whether all entries are in memory, as `lookup` and `truncateTo` require. */
   get isWhole(): boolean {
     return this.#entries.heldFrom === 0
   }
-  /** −1 without entries. */
+  /** −1 if the index is empty. */
   get lastTimestamp(): number {
     return this.#lastTimestamp
   }
-  /** −1 without entries. */
+  /** −1 if the index is empty. */
   get lastOffset(): number {
     return this.#lastOffset
   }
@@ -142,13 +142,14 @@ export class TimeIndex {
 }
 
 /**
- * Earlier versions stored 2^53 − 1 for all later timestamps. So a segment with it may have any later one, and is searched for each.
+ * Earlier versions stored 2^53 − 1 for all larger timestamps. So a segment with this value may contain any larger timestamp, and is
+ * searched for all of them.
  */
 export function storedTimestamp(timestamp: number): number {
   return timestamp === Number.MAX_SAFE_INTEGER ? Number.MAX_VALUE : timestamp
 }
 
-/** The number of entries; null if the bytes break a rule. */
+/** The number of entries, or null if the bytes are invalid. */
 function countEntries(bytes: Buffer): number | null {
   const entries = Math.floor(bytes.length / TIME_ENTRY_BYTES)
   let count = 0
@@ -163,11 +164,11 @@ function countEntries(bytes: Buffer): number | null {
     lastOffset = offset
   }
   if (!isZeroFrom(bytes, count * TIME_ENTRY_BYTES)) return null
-  // A record with timestamp 0 at the base offset has an entry of zeros. If only zeros follow, it was no entry.
+  // A record with timestamp 0 at the base offset has an all-zero entry. If only zeros follow, it is preallocated space instead.
   return count === 1 && lastTimestamp === 0 && lastOffset === 0 && bytes.length > TIME_ENTRY_BYTES ? 0 : count
 }
 
-/** The last timestamp in the index file of a sealed segment; null if only reading the whole file can tell. */
+/** The last timestamp in the index file of a sealed segment; null if the whole file must be read to determine it. */
 export async function readLastTimestamp(logFiles: LogFiles, path: string): Promise<number | null> {
   if (!logFiles.disk.exists(path)) return null
   const file = logFiles.open(path, { readOnly: true })

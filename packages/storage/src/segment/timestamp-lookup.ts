@@ -1,6 +1,4 @@
-/**
- * Owns finding a record of one segment by its timestamp: the batch through the indexes, then the record in the batch.
- */
+/** Finds a record in one segment by its timestamp: first the batch, through the indexes, then the record in the batch. */
 import {
   batchBaseOffset,
   batchLastOffset,
@@ -20,13 +18,13 @@ export interface TimestampOffset {
   readonly timestamp: number
 }
 
-/** Gets the batch of a reference. */
+/** Fetches the batch that a diskless reference points to. */
 export type LoadRecords = (reference: Buffer) => Promise<Buffer>
 
 export interface TimestampTarget {
   readonly timestamp: number
   readonly startOffset: number
-  /** For a log with references. */
+  /** Required for a diskless log. */
   readonly load?: LoadRecords | undefined
 }
 
@@ -59,7 +57,7 @@ export async function largestTimestampFrom(segment: Segment, startOffset: number
   return await largestTimestampIn(segment, { startOffset, endOffset: Number.POSITIVE_INFINITY })
 }
 
-/** The largest timestamp of the records in the range; −1 for none. No batch has records on both sides of its end. */
+/** The largest timestamp of the records in the range, or −1 if there is none. No batch straddles the end of the range. */
 export async function largestTimestampIn(
   segment: Omit<ReadableSegment, 'readEnds'>,
   { startOffset, endOffset }: { readonly startOffset: number; readonly endOffset: number },
@@ -83,7 +81,7 @@ export async function largestTimestampIn(
 }
 
 function largestInBatch(buffer: Buffer, at: number, startOffset: number): number {
-  // The records of a reference are elsewhere, and this need not be exact.
+  // The records of a reference are in the object store, and the result need not be exact.
   if (isReference(buffer, at)) return batchMaxTimestamp(buffer, at)
   let largest = -1
   for (const { offset, timestamp } of recordsOf(buffer.subarray(at, nextBatchAt(buffer, at)))) {

@@ -11,7 +11,7 @@
  *
  * Big-endian, entries back to back, in the order of the markers. A segment without entries has no file.
  *
- * Crash rule: an incomplete entry at the end is ignored. When a segment is cut, the entries whose marker is cut off are
+ * Crash rule: an incomplete entry at the end is ignored. When a segment is truncated, the entries of the removed markers are
  * removed too.
  */
 import type { DiskFile } from '@ottla/base/disk'
@@ -19,13 +19,13 @@ import { readInt64, writeInt64 } from '@ottla/protocol/records'
 import { CorruptLogError } from '../log-errors.ts'
 import type { LogFiles } from './log-files.ts'
 
-/** A transaction whose records no consumer is shown that wants committed ones alone. */
+/** A transaction whose records are hidden from `read_committed` consumers. */
 export interface AbortedTransaction {
   readonly producerId: number
   readonly firstOffset: number
-  /** Of the abort marker. */
+  /** The offset of the abort marker. */
   readonly lastOffset: number
-  /** As of the marker: no transaction that is aborted later has records below it. */
+  /** The last stable offset at the time of the marker. No transaction that is aborted later has records below it. */
   readonly lastStableOffset: number
 }
 
@@ -33,7 +33,7 @@ const VERSION = 0
 export const LAST_OFFSET_AT = 18
 export const TRANSACTION_ENTRY_BYTES = 34
 
-/** Throws CorruptLogError for an unknown version; `path` is for its message. */
+/** Throws CorruptLogError for an unknown version. `path` is used in its message. */
 export function parseAbortedTransactions(bytes: Buffer, path: string): AbortedTransaction[] {
   const entries: AbortedTransaction[] = []
   for (let at = 0; at + TRANSACTION_ENTRY_BYTES <= bytes.length; at += TRANSACTION_ENTRY_BYTES) {
@@ -63,14 +63,17 @@ export class TransactionIndexReader {
     this.count = Math.floor(file.size() / TRANSACTION_ENTRY_BYTES)
   }
 
-  /** Entries from this index on; none at the end. Rejects with DiskError, and with CorruptLogError for an unknown version. */
+  /**
+   * Reads entries from this index on, or none at the end of the file. Rejects with DiskError, and with CorruptLogError for an unknown
+   * version.
+   */
   async read(index: number, entriesMax = BLOCK_ENTRIES): Promise<AbortedTransaction[]> {
     const bytes = Buffer.alloc(Math.min(entriesMax, this.count - index) * TRANSACTION_ENTRY_BYTES)
     const found = await this.#file.read(bytes, index * TRANSACTION_ENTRY_BYTES)
     return parseAbortedTransactions(bytes.subarray(0, found), this.#file.path)
   }
 
-  /** How many entries have their marker below `offset`. Rejects as `read`. */
+  /** The number of entries whose marker is below `offset`. Rejects like `read`. */
   async countBelow(offset: number): Promise<number> {
     // Most readers are near the end, whose entries are in the last block.
     let [low, high] = [Math.max(0, this.count - BLOCK_ENTRIES), this.count]
@@ -92,9 +95,8 @@ export class TransactionIndexReader {
 }
 
 /**
- * Removes the entries whose marker lies at or beyond the end of a segment that may have been cut, durably. Without
- * an aborted transaction there is no file. A file of an unknown version stays as it is. Rejects
- * with DiskError.
+ * Durably removes the entries whose marker is at or after the end of a segment that may have been truncated. A segment without aborted
+ * transactions has no file. A file of an unknown version is left unchanged. Rejects with DiskError.
  */
 export async function cutTransactionIndex(logFiles: LogFiles, path: string, endOffset: number): Promise<void> {
   if (!logFiles.disk.exists(path)) return

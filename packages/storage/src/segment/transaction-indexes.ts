@@ -14,26 +14,26 @@ import {
 
 interface IndexedSegment {
   readonly baseOffset: number
-  /** Of its file with this suffix. */
+  /** The path of the segment's file with this suffix. */
   path(suffix: string): string
 }
 
-/** Offsets of records: from the first one on, and below `to`. */
+/** A range of offsets, excluding `to`. */
 export interface ReadRange {
   readonly from: number
   readonly to: number
 }
 
-/** Entries in memory. */
+/** The maximum number of entries in memory. */
 const RECENT_MAX = 500
 
 /**
- * The transaction indexes of one log's segments: what is aborted in which segment. Only the newest entries are in memory, because a
- * producer that aborts and tries again makes millions of them. A log without an aborted transaction has no such file.
+ * The transaction indexes of one log's segments, which list the aborted transactions. Only the newest entries are in memory, because a
+ * producer that keeps aborting and retrying creates millions of them. A log without aborted transactions has no such files.
  */
 export class TransactionIndexes {
   readonly #logFiles: LogFiles
-  /** All entries whose marker lies at `#recentFrom` or behind it, in the order of their markers. */
+  /** All entries whose marker is at or after `#recentFrom`, in marker order. */
   #recent: AbortedTransaction[] = []
   #recentFrom = Number.POSITIVE_INFINITY
   #additions = 0
@@ -45,7 +45,7 @@ export class TransactionIndexes {
   }
 
   /**
-   * The aborted transactions that have records in the range, where no file is needed to tell; else null. `baseOffset` is that of the
+   * The aborted transactions that have records in the range, or null if a file must be read to determine them. `baseOffset` is that of the
    * segment with the first record. Throws DiskError.
    */
   findAtOnce(baseOffset: number, range: ReadRange): AbortedTransaction[] | null {
@@ -58,8 +58,8 @@ export class TransactionIndexes {
   }
 
   /**
-   * As `findAtOnce`, from the files. `segmentAt` has the segment that begins at an offset; undefined if it is gone. What is found is
-   * wrong if the log is cut or compacted meanwhile. Rejects with DiskError and CorruptLogError.
+   * Like `findAtOnce`, but reads the files. `segmentAt` returns the segment that begins at an offset, or undefined if it is gone. The
+   * result is invalid if the log is truncated or compacted meanwhile. Rejects with DiskError and CorruptLogError.
    */
   async find(
     baseOffset: number,
@@ -82,7 +82,7 @@ export class TransactionIndexes {
     return found
   }
 
-  /** True if no later segment can have a transaction of the range. `behind` gets the first entries that were read. */
+  /** Returns true if no later segment can contain a transaction of the range. `behind` receives the first entries that were read. */
   async #findIn(
     segment: IndexedSegment,
     range: ReadRange,
@@ -130,9 +130,9 @@ export class TransactionIndexes {
     this.#recentFrom = this.#recent[0]!.lastOffset
   }
 
-  /** This segment has taken the place of the others, which followed each other. Throws DiskError. */
+  /** Called when this segment has replaced the others, which were consecutive. Throws DiskError. */
   replaced(others: readonly IndexedSegment[], segment: IndexedSegment): void {
-    // Its file may still have a name by which it would not be found.
+    // The new segment's file may still have a temporary name, which a directory listing would miss.
     const bases = this.#listed()
     const first = countBefore(bases, (base) => base < others[0]!.baseOffset)
     const end = countBefore(bases, (base) => base <= others.at(-1)!.baseOffset)
@@ -141,7 +141,7 @@ export class TransactionIndexes {
     this.#forgetRecent()
   }
 
-  /** The files are other ones now. */
+  /** Drops the cached state, because the files have changed. */
   forget(): void {
     this.#bases = null
     this.#forgetRecent()
@@ -164,7 +164,7 @@ export class TransactionIndexes {
   }
 }
 
-/** Takes what has records in the range. True if no transaction that is aborted later has any. */
+/** Collects the entries that have records in the range. Returns true if no transaction that is aborted later has any. */
 export function collect(
   entries: readonly AbortedTransaction[],
   { to }: Pick<ReadRange, 'to'>,
@@ -177,18 +177,18 @@ export function collect(
   return false
 }
 
-/** How many of the sorted items come first for which `isBefore` is true. */
+/** The number of leading items in the sorted array for which `isBefore` is true. */
 function countBefore<Item>(items: readonly Item[], isBefore: (item: Item) => boolean): number {
   return firstIndex((index) => !isBefore(items[index]!), { to: items.length })
 }
 
 /**
- * Makes the file of a segment whose batches were read from `from` on name the transactions that these batches abort. The entries of
- * earlier batches of the segment stay: they were durable before. Returns the file, for the caller to sync and close; null if the
- * segment needs none. Rejects with DiskError.
+ * Rewrites a segment's transaction index after its batches were scanned from `from` on, so that it lists the transactions that they abort.
+ * The entries of earlier batches are retained, because they were already durable. Returns the file for the caller to fsync and close, or
+ * null if the segment needs none. Rejects with DiskError.
  *
- * The entries are written again even where the file has them: a process that was killed, or whose sync failed, may have left
- * them in the memory of the kernel only.
+ * The entries are rewritten even if the file has them: a process that was killed, or whose fsync failed, may have left them only in the
+ * page cache.
  */
 export async function restoreTransactionIndex(
   logFiles: LogFiles,
@@ -201,7 +201,7 @@ export async function restoreTransactionIndex(
   const file = logFiles.open(path, { create: true })
   try {
     const kept = await bytesBefore(file, read)
-    // In this order the entries need no space that the file does not have: the disk may be full.
+    // Overwrite before truncating, so that the entries need no new space. The disk may be full.
     const entries = formatAbortedTransactions(aborted)
     if (entries.length > 0) file.write(entries, kept)
     file.truncate(kept + entries.length)
@@ -212,7 +212,7 @@ export async function restoreTransactionIndex(
   }
 }
 
-/** The size of the entries whose marker lies before `from`. A crash may leave zeros behind them, which are no entries. */
+/** The size of the entries whose marker is before `from`. A crash may leave zeros after them, which are not entries. */
 async function bytesBefore(
   file: DiskFile,
   { baseOffset, from }: { readonly baseOffset: number; readonly from: number },

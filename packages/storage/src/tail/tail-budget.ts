@@ -1,26 +1,26 @@
 /**
- * Owns the memory that the tails of all logs share: its limit, which tail gives back a chunk when another tail needs
- * one, and the free chunks.
+ * Owns the memory that the tails of all logs share: its limit, the choice of which tail releases a chunk when another needs one, and the
+ * pool of free chunks.
  *
- * The least recently used tail loses its oldest chunk first. A chunk stays if its file does not have all its bytes yet. So the
- * tails may exceed the limit, but only by what each log's writer allows.
+ * The least recently used tail loses its oldest chunk first. A chunk is not evicted until all its bytes are written to the file. So the
+ * tails may exceed the limit, but only by as much as each log's writer allows.
  *
- * A tail can lose a chunk that readers still use; the last reader gives it back. A client that does not read its reply holds
- * such chunks for minutes, and a reply of a few bytes holds a whole chunk. So readers get at most half of the memory (and one
- * chunk). Beyond that they read the files, with memory of the budget of replies.
+ * A chunk can be evicted while readers still use it; the last reader then releases it. A client that does not read its response holds such
+ * chunks for minutes, and a response of a few bytes holds a whole chunk. So readers may hold at most half of the memory (plus one chunk).
+ * Beyond that they read from the files, using memory from the response budget.
  */
 import { assert, FreeList, freeBuffer, getOrInsert } from '@ottla/base'
 
 /** Small enough for the newest batches of ten thousand logs with few writes. */
 export const CHUNK_BYTES_MIN = 4 * 1024
 export const CHUNK_BYTES_MAX = 1024 * 1024
-/** A new chunk has room for the position of one batch for each so many bytes. */
+/** A new chunk preallocates one batch position per this many bytes. */
 const BYTES_PER_BATCH = 512
-/** After so many tails that can give nothing, the search for memory ends. */
+/** The search for memory ends after this many tails had nothing to evict. */
 const REFUSALS_MAX = 64
-/** The share of the limit that free chunks may hold although no tail needs them. */
+/** The fraction of the limit that free chunks may occupy while no tail needs them. */
 const IDLE_POOLED_SHARE = 1 / 8
-/** The share of the limit that readers may hold. */
+/** The fraction of the limit that readers may hold. */
 const LENT_SHARE = 1 / 2
 
 assert(CHUNK_BYTES_MAX % CHUNK_BYTES_MIN === 0, 'Chunk sizes double from the smallest to the largest')
@@ -29,14 +29,14 @@ assert(CHUNK_BYTES_MAX % CHUNK_BYTES_MIN === 0, 'Chunk sizes double from the sma
 export class TailChunk {
   readonly buffer: Buffer
   usedBytes = 0
-  /** How much of `usedBytes` the segment's file has. */
+  /** How much of `usedBytes` has been written to the segment file. */
   writtenBytes = 0
   batchCount = 0
-  /** Base offset and position of each batch; only the first `batchCount` mean anything. */
+  /** The base offset and position of each batch. Only the first `batchCount` elements are valid. */
   baseOffsets: Float64Array
   positions: Int32Array
   leases = 0
-  /** Its tail does not need it any more: the last reader gives it back to the budget. */
+  /** Whether the chunk's tail no longer needs it. The last reader then returns it to the budget. */
   retired = false
 
   constructor(bytes: number) {
@@ -46,7 +46,7 @@ export class TailChunk {
     this.positions = new Int32Array(batches)
   }
 
-  /** Adds the batch of `bytes` that the caller has copied behind the used bytes. */
+  /** Publishes the batch of `bytes` that the caller has copied after the used bytes. */
   publish(baseOffset: number, bytes: number): void {
     assert(this.usedBytes + bytes <= this.buffer.length, 'A batch fits into its chunk')
     const isNext = this.batchCount === 0 || baseOffset > this.baseOffsets[this.batchCount - 1]!
@@ -64,7 +64,7 @@ export class TailChunk {
   }
 
   reset(): void {
-    assert(this.leases === 0, 'Nobody reads a chunk that is used again')
+    assert(this.leases === 0, 'A chunk that is reused has no readers')
     this.usedBytes = 0
     this.writtenBytes = 0
     this.batchCount = 0
@@ -85,9 +85,9 @@ export class TailChunk {
 export interface BudgetedTail {
   older: BudgetedTail | null
   newer: BudgetedTail | null
-  /** Used since the budget last checked it. */
+  /** Whether the tail was used since the budget last checked it. */
   recent: boolean
-  /** Gives back the oldest chunk, and returns whether it could. A tail without chunks leaves the budget. */
+  /** Evicts the oldest chunk, and returns whether it could. A tail without chunks leaves the budget. */
   evictOldest(): boolean
 }
 
@@ -102,11 +102,11 @@ export class TailBudget {
   #newest: BudgetedTail | null = null
 
   constructor(bytesMax: number) {
-    assert(bytesMax >= CHUNK_BYTES_MIN, 'There is room for a chunk')
+    assert(bytesMax >= CHUNK_BYTES_MIN, 'The budget fits at least one chunk')
     this.#bytesMax = bytesMax
   }
 
-  /** Held by tails and readers. */
+  /** The bytes held by tails and readers. */
   get liveBytes(): number {
     return this.#liveBytes
   }
@@ -118,7 +118,7 @@ export class TailBudget {
     return this.#lentBytes
   }
 
-  /** A chunk with room for at least `bytes`. Other tails lose their oldest chunks for it. */
+  /** Returns a chunk of at least `bytes`, evicting the oldest chunks of other tails if necessary. */
   take(bytes: number): TailChunk {
     const size = bytes > CHUNK_BYTES_MAX ? bytes : Math.max(CHUNK_BYTES_MIN, 2 ** Math.ceil(Math.log2(bytes)))
     this.#makeRoom(size)
@@ -139,7 +139,7 @@ export class TailBudget {
     return true
   }
 
-  /** A reader does not need the chunk any more. */
+  /** Called when a reader no longer needs the chunk. */
   takeBack(chunk: TailChunk): void {
     assert(chunk.leases > 0, 'Leases are counted')
     chunk.leases--
@@ -149,15 +149,15 @@ export class TailBudget {
     if (chunk.retired) this.give(chunk)
   }
 
-  /** Its tail does not need the chunk any more. */
+  /** Called when the chunk's tail no longer needs it. */
   retire(chunk: TailChunk): void {
     if (chunk.leases === 0) this.give(chunk)
     else chunk.retired = true
   }
 
   /**
-   * Takes back a chunk that neither a tail nor a reader holds. It is kept for the next tail that grows: new memory costs page
-   * faults, and each time that a few megabytes are new, V8 collects garbage.
+   * Takes back a chunk that neither a tail nor a reader holds. It is pooled for the next tail that grows: new memory causes page faults,
+   * and V8 runs a garbage collection for every few megabytes allocated.
    */
   give(chunk: TailChunk): void {
     chunk.reset()
@@ -183,7 +183,7 @@ export class TailBudget {
     this.#oldest ??= tail
   }
 
-  /** Forgets a tail; no error when it is not there. */
+  /** Removes a tail. Does nothing if it is not in the list. */
   remove(tail: BudgetedTail): void {
     if (tail.older !== null) tail.older.newer = tail.newer
     else if (this.#oldest === tail) this.#oldest = tail.newer
@@ -194,12 +194,12 @@ export class TailBudget {
   }
 
   /**
-   * Takes back the chunks of all tails that were not used since the last call. Frees most of the chunks that no tail has needed since
+   * Reclaims the chunks of all tails that have been idle since the last call. Frees most of the pooled chunks that no tail has needed since
    * then.
    */
   giveBackIdle(): void {
     for (let tail = this.#oldest; tail !== null; ) {
-      // A tail that gives back all its chunks leaves the list, so its successor is read before.
+      // A tail that releases all its chunks leaves the list, so read its successor first.
       const { newer }: BudgetedTail = tail
       if (tail.recent) tail.recent = false
       else emptyTail(tail)
@@ -211,24 +211,24 @@ export class TailBudget {
     }
   }
 
-  /** Checks that all bytes are counted, for tests. O(sizes of chunks). */
+  /** Checks the byte accounting, for tests. O(chunk sizes). */
   verify(): void {
     let pooledBytes = 0
     for (const [size, chunks] of this.#pool) pooledBytes += size * chunks.count
     assert(pooledBytes === this.#pooledBytes, 'The bytes of free chunks are counted')
-    assert(this.#lentBytes <= this.#liveBytes, 'What readers hold is not free')
+    assert(this.#lentBytes <= this.#liveBytes, 'Lent bytes are live')
   }
 
-  /** `bytes` is the size of a chunk. All tails in the list have chunks, so the oldest one usually gives one back. */
+  /** `bytes` is the size of a chunk. All tails in the list have chunks, so the oldest tail can usually evict one. */
   #makeRoom(bytes: number): void {
     for (let refusals = 0; refusals < REFUSALS_MAX && this.#isOver(bytes); ) {
-      // A free chunk of the right size is used again: it adds no memory, and new memory would cost page faults.
+      // Reuse a free chunk of the right size: it adds no memory, and new memory would cause page faults.
       if (this.#hasPooled(bytes)) return
       const oldest = this.#oldest
       if (this.#pooledBytes > 0) this.#shrinkPool(Math.max(0, this.#bytesMax - this.#liveBytes - bytes))
       else if (oldest === null) return
       else if (!oldest.evictOldest()) {
-        // Its oldest chunk is not written yet: the next search begins with other tails.
+        // This tail's oldest chunk is not written yet, so the next search starts with other tails.
         this.touch(oldest)
         refusals++
       }
@@ -250,7 +250,7 @@ export class TailBudget {
     }
   }
 
-  /** The chunk has left the pool. */
+  /** Frees a chunk that has left the pool. */
   #free({ buffer }: TailChunk): void {
     this.#pooledBytes -= buffer.length
     freeBuffer(buffer)

@@ -1,10 +1,10 @@
 /**
- * Owns the newest batches of one log in memory, whether they are written to the file or not. Reads of consumers and
- * followers that keep up are served from here, without copying.
+ * Holds the newest batches of one log in memory, whether or not they have been written to the file. Consumers and followers that are caught
+ * up read from here, without copying.
  *
- * The chunks hold one unbroken run of batches, up to the end of the log. What compaction has replaced in the files is
- * not served any more: `startOffset` says from where on reads come here. A tail without chunks costs nothing but
- * itself; the first is small and each one is twice its predecessor.
+ * The chunks hold one contiguous run of batches, up to the end of the log. Batches that compaction has replaced in the files are no longer
+ * served: `startOffset` is the first offset that is read from here. A tail without chunks uses almost no memory. The first chunk is small,
+ * and each further one is twice as large as its predecessor.
  */
 import { assert } from '@ottla/base'
 import { batchLastOffset, batchLeaderEpoch } from '@ottla/protocol/records'
@@ -41,7 +41,7 @@ export class Tail implements BudgetedTail {
     if (last !== undefined && last.buffer.length - last.usedBytes >= bytes) return last
     this.#budget.touch(this)
     const chunk = this.#budget.take(Math.max(bytes, this.#nextChunkBytes))
-    // `take` may have taken the last chunk of this tail, and so removed it from the budget.
+    // `take` may have evicted this tail's last chunk, and so removed the tail from the budget.
     this.#budget.touch(this)
     this.#nextChunkBytes = Math.min(this.#nextChunkBytes * 2, CHUNK_BYTES_MAX)
     this.#chunks.push(chunk)
@@ -49,8 +49,8 @@ export class Tail implements BudgetedTail {
   }
 
   /**
-   * Whole batches from the one that contains `request.offset`, which must not be before `startOffset`. Null if readers hold too much
-   * of this memory already.
+   * Reads complete batches from the one that contains `request.offset`, which must not be below `startOffset`. Returns null if readers
+   * already hold too much of this memory.
    */
   read(request: ReadRequest): ReadLease | null {
     const { offset, maxOffset, maxBytes } = request

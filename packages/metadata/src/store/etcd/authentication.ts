@@ -1,10 +1,10 @@
 /**
- * Signs in to etcd, and owns the token that the channel sends with its requests. An operator may switch etcd's accounts on and
- * off, and change them, while brokers run:
+ * Authenticates to etcd, and owns the token that the channel sends with its requests. An operator may enable or disable etcd's
+ * authentication, and change users, while brokers are running:
  *
- * - While accounts are off, etcd needs no token and refuses to sign in. A channel with an account then sends no token, and signs
- *   in when a request without a token is refused.
- * - A token expires when it is not used for a while, and at every change of accounts. A refused token is replaced.
+ * - While authentication is disabled, etcd needs no token and rejects Authenticate requests. A channel with credentials then sends no
+ *   token, and authenticates when a request without a token is rejected.
+ * - A token expires when it is unused for a while, and on every change to users or roles. A rejected token is replaced.
  */
 import type { Clock } from '@ottla/base/time'
 import type { EtcdConnection } from './etcd-connection.ts'
@@ -16,7 +16,7 @@ export interface Account {
   readonly password: string
 }
 
-/** null: no token is needed. */
+/** Null if no token is needed. */
 export type Token = string | null
 
 type Member = Pick<EtcdConnection, 'call'>
@@ -28,14 +28,14 @@ interface Refusal {
 }
 
 const SIGN_IN_MS_MAX = 2_000
-/** etcd needs tens of milliseconds of CPU time to check a password. So the pause doubles after each refusal. */
+/** etcd needs tens of milliseconds of CPU time to check a password, so the backoff doubles after each failure. */
 const REFUSED_PAUSE_MS = 250
 const REFUSED_PAUSE_MS_MAX = 10_000
 
 export class SignIn {
   readonly #account: Account | null
   readonly #clock: Clock
-  /** undefined: the next request signs in first. */
+  /** Undefined if the next request must authenticate first. */
   #token: Token | undefined
   #signingIn: Promise<Token> | null = null
   #refusal: Refusal | null = null
@@ -46,7 +46,7 @@ export class SignIn {
     if (account === null) this.#token = null
   }
 
-  /** Sends with a token. If etcd refuses the token, sends once more with a new one. */
+  /** Sends a request with a token. If etcd rejects the token, retries once with a new one. */
   async send<Answer>(member: Member, send: (token: Token) => Promise<Answer>): Promise<Answer> {
     const token = await this.tokenFor(member)
     try {
@@ -66,7 +66,7 @@ export class SignIn {
     return this.#signingIn
   }
 
-  /** Drops this token, so that the next request signs in. Does nothing if there is a newer token. */
+  /** Discards this token, so that the next request authenticates. Does nothing if there is a newer token. */
   forget(token: Token): void {
     if (this.#account !== null && this.#token === token) this.#token = undefined
   }

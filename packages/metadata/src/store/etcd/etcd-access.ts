@@ -1,6 +1,6 @@
 /**
- * Checks, when the store is opened, that this broker can use the etcd: its version, the rights of the account, and whether the
- * account may compact the history.
+ * Checks, when the store is opened, that this broker can use the etcd cluster: its version, the user's permissions, and whether the user
+ * may compact the history.
  */
 import type { Logger } from '@ottla/base/logging'
 import { StoreBroken } from '../metadata-store.ts'
@@ -9,7 +9,7 @@ import { EtcdError } from './etcd-errors.ts'
 import * as api from './etcd-messages.ts'
 
 export interface AccessOptions {
-  /** What the store's keys start with. */
+  /** The common prefix of the store's keys. */
   readonly root: string
   readonly compacts: boolean
   readonly logger: Logger
@@ -17,12 +17,12 @@ export interface AccessOptions {
 
 /** A running member returns its version at once. */
 const VERSION_TIMEOUT = { timeoutMs: 5_000 }
-/** Longer, because the members may have just started, and may still elect a leader. */
+/** Longer, because the members may have just started and may still be electing a leader. */
 const TIMEOUT = { timeoutMs: 10_000 }
 const OLDEST_VERSION = [3, 4] as const
 const NEVER = Number.MAX_SAFE_INTEGER
 
-/** Rejects with StoreUnavailable or StoreBroken, or with the EtcdError of another refusal. */
+/** Rejects with StoreUnavailable or StoreBroken, or with EtcdError if etcd rejects a request for another reason. */
 export async function checkAccess(
   channel: Pick<EtcdChannel, 'ask' | 'endpoints'>,
   options: AccessOptions,
@@ -30,17 +30,20 @@ export async function checkAccess(
   const { root, compacts, logger } = options
   const version = await versionOf(channel)
   if (version !== null && !isRecent(version)) {
-    throw new StoreBroken(`Cannot use etcd at ${channel.endpoints}: it is version ${version}, 3.4 is the oldest`)
+    throw new StoreBroken(
+      `Cannot use etcd at ${channel.endpoints}: it is version ${version}, but 3.4 or later is required`,
+    )
   }
   await checkRights(channel, root)
-  if (compacts && !(await mayCompact(channel))) logger.error(CANNOT_COMPACT, { endpoints: channel.endpoints })
+  if (compacts && !(await mayCompact(channel)))
+    logger.error(CANNOT_COMPACT, { event: 'etcd.compaction-denied', endpoints: channel.endpoints })
 }
 
-/** Compaction needs the role root from etcd 3.4.42, 3.5.28, 3.6.9 and 3.7 on. */
+/** Compaction requires the root role since etcd 3.4.42, 3.5.28, 3.6.9 and 3.7. */
 export const CANNOT_COMPACT =
-  'etcd does not let this account compact its history, which takes the role root, and will run full: set --auto-compaction-mode and --auto-compaction-retention there, and leave compact=true out of metadata.store: see docs/operate/etcd.md'
+  'This etcd user cannot compact the history, which requires the root role, so etcd will run out of space. Set --auto-compaction-mode and --auto-compaction-retention on etcd, and remove compact=true from metadata.store: see docs/operate/etcd.md'
 
-/** Null if only an administrator may read it: in later patch releases of 3.4 and 3.5, and in early ones of 3.6. */
+/** Returns null if only an administrator may read the version, as in later patch releases of 3.4 and 3.5, and early ones of 3.6. */
 async function versionOf(channel: Pick<EtcdChannel, 'ask'>): Promise<string | null> {
   try {
     return (await channel.ask(api.STATUS, {}, VERSION_TIMEOUT)).version
@@ -50,7 +53,7 @@ async function versionOf(channel: Pick<EtcdChannel, 'ask'>): Promise<string | nu
   }
 }
 
-/** Sends a transaction whose compare always fails. etcd still checks the rights for all its operations. */
+/** Sends a transaction whose compare always fails. etcd still checks the permissions for all its operations. */
 async function checkRights(channel: Pick<EtcdChannel, 'ask'>, root: string): Promise<void> {
   const key = `${root}~`
   const compare = [{ result: api.COMPARE_EQUAL, target: api.COMPARE_MOD_REVISION, key, modRevision: NEVER }]
@@ -59,7 +62,7 @@ async function checkRights(channel: Pick<EtcdChannel, 'ask'>, root: string): Pro
   } catch (error) {
     if (error instanceof EtcdError && (error.isOutOfSpace || error.isCorrupt)) return
     if (!isForbidden(error)) throw error
-    const missing = `the account may not read and write the keys that start with "${root}"`
+    const missing = `the user has no permission to read and write keys with the prefix "${root}"`
     throw new StoreBroken(`Cannot use the metadata store: ${missing}: ${error.message}`, { cause: error })
   }
 }

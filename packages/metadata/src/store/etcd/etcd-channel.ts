@@ -1,12 +1,11 @@
 /**
- * The connections to an etcd cluster: one to each member, of which one is used until it fails. Owns fail-over and the time
- * limit of each request.
+ * The connections to an etcd cluster: one per member, of which one is used until it fails. Owns failover and request timeouts.
  *
- * A request that changes nothing is repeated at the next member until its time is up. A request that changes something is sent
- * once, to a member with an established connection. If the answer is lost, the caller must find out the outcome.
+ * A read-only request is retried on the next member until it times out. A mutating request is sent once, to a member with an established
+ * connection. If the response is lost, the caller must determine the outcome.
  *
- * A client library such as `etcd3` is not used, because the cluster's safety depends on exactly when a request is retried, when its
- * outcome counts as unknown, and when a lease counts as expired.
+ * A client library such as `etcd3` is not used, because the cluster's safety depends on exactly when a request is retried, when its outcome
+ * is considered unknown, and when a lease is considered expired.
  */
 import type { Clock, Timers } from '@ottla/base/time'
 import { StoreUnavailable } from '../metadata-store.ts'
@@ -26,15 +25,15 @@ export interface ChannelOptions {
 }
 
 export interface RequestOptions {
-  /** The time limit of the request, including fail-over. */
+  /** The timeout of the request, including failover. */
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
 }
 
-/** The time limit of one member. After it the next member is tried. */
+/** The timeout for one member, after which the next member is tried. */
 const ATTEMPT_MS_MAX = 2_000
 const CONNECT_MS_MAX = 1_000
-/** The pause between two rounds through all members. */
+/** The backoff between two rounds through all members. */
 const ROUND_PAUSE_MS = 100
 
 export class EtcdChannel implements Disposable {
@@ -55,14 +54,14 @@ export class EtcdChannel implements Disposable {
     this.#signIn = new SignIn(options.account, options.clock)
   }
 
-  /** The members, for messages. */
+  /** The members' addresses, for error messages. */
   get endpoints(): string {
     return this.#connections.map(({ endpoint }) => endpoint).join(', ')
   }
 
   /**
-   * Sends a request that may be repeated. Rejects with StoreUnavailable, or with the EtcdError of a definite refusal. If
-   * `accept` throws a transient EtcdError, the answer is dropped and the request repeated.
+   * Sends a request that is safe to retry. Rejects with StoreUnavailable, or with EtcdError if etcd definitely rejected it. If `accept`
+   * throws a transient EtcdError, the response is discarded and the request is retried.
    */
   ask<Request, Response>(
     method: Method<Request, Response>,
@@ -80,8 +79,8 @@ export class EtcdChannel implements Disposable {
   }
 
   /**
-   * Sends a request that must not be repeated. Rejects with StoreUnavailable if it was not sent, and otherwise with EtcdError.
-   * A transient EtcdError means that the request may have been carried out.
+   * Sends a request that must not be retried. Rejects with StoreUnavailable if it was not sent, and otherwise with EtcdError. A transient
+   * EtcdError means that the request may have been applied.
    */
   async tell<Request, Response>(
     method: Method<Request, Response>,
@@ -104,8 +103,8 @@ export class EtcdChannel implements Disposable {
   }
 
   /**
-   * A stream from a member with an established connection. `leave` sends the next request to another member. `signOut` drops
-   * the token of this stream, so that the next request signs in again.
+   * Opens a stream to a member with an established connection. `leave` sends the next request to another member. `signOut` discards this
+   * stream's token, so that the next request authenticates again.
    */
   async stream<Request, Response>(
     method: Method<Request, Response>,
@@ -118,7 +117,7 @@ export class EtcdChannel implements Disposable {
     return { messages, endpoint: connection.endpoint, leave: () => this.#leave(connection), signOut }
   }
 
-  /** Sends one message over a streaming method, and returns the first answer. May be repeated. */
+  /** Sends one message over a streaming method, and returns the first response. The message may be retried. */
   exchange<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
@@ -133,7 +132,7 @@ export class EtcdChannel implements Disposable {
         } finally {
           messages.cancel()
         }
-        throw new StoreUnavailable(`etcd at ${connection.endpoint} gave no answer`)
+        throw new StoreUnavailable(`etcd at ${connection.endpoint} did not respond`)
       })
     })
   }
@@ -149,7 +148,7 @@ export class EtcdChannel implements Disposable {
     }))
   }
 
-  /** The time limit of one member. If there are several, one may take at most half of the request's time. */
+  /** The timeout for one member. If there are several members, each may use at most half of the request's timeout. */
   #attemptMs(timeoutMs: number): number {
     return Math.min(ATTEMPT_MS_MAX, timeoutMs / Math.min(2, this.#connections.length))
   }
@@ -188,5 +187,5 @@ function isTransient(error: unknown): error is EtcdError {
 }
 
 function unavailable(failures: Iterable<string>): string {
-  return `The metadata store does not answer: ${[...failures].join('; ')}`
+  return `The metadata store is unavailable: ${[...failures].join('; ')}`
 }

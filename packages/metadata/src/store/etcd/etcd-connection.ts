@@ -27,15 +27,17 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** The messages of a member. Reading throws when the member or the network ends the stream, but not after `cancel`. */
+/** A stream of messages from a member. Reading throws when the member or the network ends the stream, but not after `cancel`. */
 export interface EtcdStream<Message> extends AsyncIterable<Message> {
   cancel(): void
 }
 
-/** A page of documents of the largest size must fit. No memory is reserved for it. */
+/** Must fit a page of maximum-size documents. No memory is reserved for it. */
 const MESSAGE_BYTES_MAX = 1024 * 1024 * 1024
 
-/** gRPC reports a failed connection at once. If the connection is still being made, this does not wait for it again. */
+/**
+ * gRPC reports a failed connection immediately. The short timeout avoids waiting again for a connection that is still being established.
+ */
 const REASON_MS_MAX = 50
 
 /** The reason in gRPC's error text for a failed connection, without its timestamp. */
@@ -49,7 +51,7 @@ const CHANNEL_OPTIONS = {
   'grpc.keepalive_timeout_ms': 3_000,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1_000,
-  // A member may come back with another address. gRPC's default of 30 s is longer than a broker's session.
+  // A member may restart with a different address. gRPC's default of 30 s is longer than a broker's session.
   'grpc.dns_min_time_between_resolutions_ms': 1_000,
   // The connections are not shared with other gRPC clients, and use no proxy.
   'grpc.use_local_subchannel_pool': 1,
@@ -62,7 +64,7 @@ export async function openConnection(options: ConnectionOptions): Promise<EtcdCo
 }
 
 export class EtcdConnection {
-  /** http://HOST:PORT, for messages. */
+  /** http://HOST:PORT, for error messages. */
   readonly endpoint: string
   readonly #grpc: Grpc
   readonly #client: Client
@@ -84,7 +86,7 @@ export class EtcdConnection {
     throw this.#error({ code: GRPC_CODE.unavailable, details: await this.#whyNotReady() })
   }
 
-  /** Makes a call, because gRPC gives the reason of a failed connection only to calls. It does no harm if it succeeds. */
+  /** Makes a call, because gRPC reports the cause of a failed connection only to calls. The call is harmless if it succeeds. */
   async #whyNotReady(): Promise<string> {
     try {
       await this.call(STATUS, {}, { timeoutMs: REASON_MS_MAX, token: null })
@@ -122,14 +124,14 @@ export class EtcdConnection {
     return done.promise.finally(() => signal?.removeEventListener('abort', abort))
   }
 
-  /** Sends one message and leaves the stream open for answers. */
+  /** Sends one message and leaves the stream open for responses. */
   stream<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
     { token, timeoutMs }: { token: string | null; timeoutMs?: number },
   ): EtcdStream<Response> {
     const metadata = this.#metadata(token)
-    // With this header a member that has lost its cluster ends the stream. Otherwise it would just send nothing.
+    // With this header, a member that has no leader ends the stream. Otherwise it would just send nothing.
     metadata.set('hasleader', 'true')
     const duplex = this.#client.makeBidiStreamRequest(
       method.path,
@@ -138,7 +140,7 @@ export class EtcdConnection {
       metadata,
       timeoutMs === undefined ? {} : { deadline: this.#deadline(timeoutMs) },
     )
-    // The reader gets the error. Without this listener, an error after the last read would end the process.
+    // The reader receives the error. Without this listener, an error after the last read would crash the process.
     duplex.on('error', () => {})
     duplex.write(request)
     const read = () => this.#read(duplex)
@@ -164,7 +166,7 @@ export class EtcdConnection {
     return metadata
   }
 
-  /** gRPC takes deadlines in wall time, and sets a timer at once. So later changes of the clock do not matter. */
+  /** gRPC takes deadlines in wall-clock time, but sets a timer immediately, so later clock changes do not matter. */
   #deadline(timeoutMs: number): number {
     return this.#clock.wallMs() + timeoutMs
   }
@@ -190,8 +192,8 @@ function insecure({ credentials }: Grpc): Security {
 }
 
 /**
- * TLS sends no host name for a server that is reached by its IP address (RFC 6066). gRPC needs a name, and Node refuses an
- * address as the name. So gRPC gets a reserved name, and the certificate is compared with the address here.
+ * TLS sends no host name for a server that is reached by its IP address (RFC 6066). gRPC needs a name, and Node rejects an address as the
+ * name. So gRPC is given a reserved name, and this function checks the certificate against the address.
  */
 function secure({ experimental }: Grpc, address: string, files: TlsFiles): Security {
   const pem = new PemFiles(files)

@@ -17,7 +17,7 @@ export const GRPC_CODE = {
   unauthenticated: 16,
 } as const
 
-/** An error answer of etcd, or an error of the connection to it. */
+/** An error response from etcd, or a connection error. */
 export class EtcdError extends Error {
   override readonly name = 'EtcdError'
   readonly code: number
@@ -30,8 +30,8 @@ export class EtcdError extends Error {
   }
 
   /**
-   * Another member may answer, or this one later. It is not known whether a change was made. A stale token counts too: even a
-   * new token may be refused while an operator keeps changing accounts.
+   * Whether a retry, on another member or later, may succeed. It is unknown whether a change was applied. Includes a stale token, because
+   * even a new token may be rejected while an operator keeps changing users.
    */
   get isTransient(): boolean {
     return (
@@ -46,12 +46,12 @@ export class EtcdError extends Error {
     return this.code === GRPC_CODE.resourceExhausted && /space exceeded/.test(this.details)
   }
 
-  /** The request exceeds a limit of etcd, or gRPC's own limit, which has another message. */
+  /** Whether the request exceeds one of etcd's limits, or gRPC's own limit, which has a different message. */
   get isTooLarge(): boolean {
     return /request is too large|too many operations|message larger than max/.test(this.details)
   }
 
-  /** The alarm for damaged data is raised. */
+  /** Whether the CORRUPT alarm is active. */
   get isCorrupt(): boolean {
     return this.code === GRPC_CODE.dataLoss
   }
@@ -60,7 +60,7 @@ export class EtcdError extends Error {
     return this.code === GRPC_CODE.outOfRange && /compacted/.test(this.details)
   }
 
-  /** This member has not reached a revision that another member has shown. */
+  /** Whether this member has not yet reached a revision that another member has reported. */
   get isFutureRevision(): boolean {
     return this.code === GRPC_CODE.outOfRange && /future revision/.test(this.details)
   }
@@ -69,38 +69,41 @@ export class EtcdError extends Error {
     return this.code === GRPC_CODE.notFound && /lease not found/.test(this.details)
   }
 
-  /** The account lacks a right. */
+  /** Whether the user lacks a permission. */
   get isForbidden(): boolean {
     return this.code === GRPC_CODE.permissionDenied
   }
 
-  /** Nothing was changed, and requests keep failing until an operator changes etcd's accounts or this broker's account. */
+  /**
+   * Whether the credentials were rejected. Nothing was changed, and requests keep failing until an operator changes etcd's users or this
+   * broker's credentials.
+   */
   get isAccountRefused(): boolean {
     return this.isForbidden || this.isWithoutAccount || /authentication failed/.test(this.details)
   }
 
-  /** The token has expired, or accounts were changed. Nothing was changed by the request. */
+  /** Whether the token has expired, or users were changed. The request changed nothing. */
   get isTokenRefused(): boolean {
     return this.code === GRPC_CODE.unauthenticated || this.isTokenStale || this.isWithoutAccount
   }
 
-  /** Accounts are switched on, and the request had no token. */
+  /** Whether authentication is enabled, and the request had no token. */
   get isWithoutAccount(): boolean {
     return /user name is empty/.test(this.details)
   }
 
-  /** Accounts are switched off: etcd needs no token, and refuses to sign in. */
+  /** Whether authentication is disabled: etcd needs no token, and rejects Authenticate requests. */
   get isAccountsOff(): boolean {
     return /authentication is not enabled/.test(this.details)
   }
 
-  /** The token is no longer valid. The request may succeed with a new one. */
+  /** Whether the token is no longer valid. The request may succeed with a new one. */
   get isTokenStale(): boolean {
     return isAboutToken(this.details)
   }
 }
 
-/** Includes "revision of auth store is old", the answer to a token from before the last change of accounts. */
+/** Includes "revision of auth store is old", the response to a token issued before the last change to users or roles. */
 export function isAboutToken(details: string): boolean {
   return /auth token|auth store is old/.test(details)
 }

@@ -126,9 +126,9 @@ interface Alarm {
 /** Values of `Compare`'s `result` and `target`. */
 export const COMPARE_EQUAL = 0
 export const COMPARE_MOD_REVISION = 2
-/** Of `Event`'s `type`. */
+/** A value of `Event`'s `type`. */
 export const EVENT_DELETE = 1
-/** Of `Alarm`'s `alarm`. */
+/** Values of `Alarm`'s `alarm`. */
 export const ALARM_NOSPACE = 1
 export const ALARM_CORRUPT = 2
 

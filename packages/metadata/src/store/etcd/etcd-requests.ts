@@ -1,6 +1,6 @@
 /**
- * A store's requests to etcd, which end when the store is disposed. Rejects outdated answers (`revisions.ts`); the channel then
- * asks another member.
+ * A store's requests to etcd, which are aborted when the store is disposed. Rejects stale responses (`revisions.ts`), so that the channel
+ * retries on another member.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -12,24 +12,24 @@ import { type Level, Revisions, type Witness } from './revisions.ts'
 
 export interface RequestsOptions {
   readonly channel: EtcdChannel
-  /** A key that this account may read. It need not exist. */
+  /** A key that this user may read. It need not exist. */
   readonly anyKey: string
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger
-  /** Aborts when the store is disposed. Running requests then end without an answer. */
+  /** Aborts when the store is disposed. In-flight requests then end without a response. */
   readonly disposed: AbortSignal
 }
 
-/** The time limit of a request, including fail-over. */
+/** The timeout of a request, including failover. */
 export const REQUEST_MS_MAX = 10_000
-/** After this time the outcome of a commit is unknown. etcd itself gives up after five to seven seconds. */
+/** After this time the outcome of a commit is unknown. etcd itself times out after five to seven seconds. */
 const COMMIT_MS_MAX = 8_000
 
 export class Requests {
   readonly #options: RequestsOptions
   readonly #revisions: Revisions
-  /** The store closes its connections after these have ended. */
+  /** The in-flight requests. The store closes its connections after they have completed. */
   readonly #running = new Set<Promise<unknown>>()
 
   constructor(options: RequestsOptions) {
@@ -38,12 +38,12 @@ export class Requests {
     this.#revisions = new Revisions({ clock, timers, logger, endpoints: channel.endpoints })
   }
 
-  /** The newest revision that any answer or watch has shown. */
+  /** The latest revision seen in any response or watch. */
   get heard(): Level {
     return this.#revisions.heard
   }
 
-  /** Resolves when no request is running. */
+  /** Resolves when no request is in flight. */
   async settled(): Promise<void> {
     await Promise.allSettled(this.#running)
   }
@@ -52,7 +52,7 @@ export class Requests {
     this.#revisions.saw(witness)
   }
 
-  /** Sends a request that may be repeated. */
+  /** Sends a request that is safe to retry. */
   ask<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
@@ -64,8 +64,7 @@ export class Requests {
   }
 
   /**
-   * A linearizable read: its header must show every revision that is known already. That is also true for a page of an older
-   * revision.
+   * A linearizable read: the revision in its header must be at least the latest known revision, even for a page read at an older revision.
    */
   async range(request: api.RangeRequest, signal?: AbortSignal): Promise<api.RangeResponse> {
     const answer = await this.#rangeOnce(request, signal)
@@ -95,8 +94,8 @@ export class Requests {
   }
 
   /**
-   * Rejects with a transient EtcdError if the transaction may have been carried out. After an outdated answer the transaction is
-   * only sent when etcd has shown the newest known revision again.
+   * Rejects with a transient EtcdError if the transaction may have been applied. After a stale response, the transaction is sent only once
+   * etcd has reported the latest known revision again.
    */
   async transact(transaction: api.TxnRequest): Promise<api.TxnResponse> {
     const { channel, disposed } = this.#options
@@ -120,7 +119,7 @@ export class Requests {
     return this.ask(api.RANGE, request, { signal, accept: ({ header }) => this.#revisions.accept(header, known) })
   }
 
-  /** An etcd that went back may have reached a higher revision since, by new writes. So this compares a known document. */
+  /** Compares a known document, because an etcd that has regressed may since have reached a higher revision through new writes. */
   async #confirm(signal?: AbortSignal): Promise<void> {
     const { witness } = this.#revisions
     if (witness === null) return this.#revisions.trust()

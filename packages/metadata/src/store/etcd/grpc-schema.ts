@@ -1,12 +1,12 @@
 /**
- * Turns the text of a .proto file into gRPC methods, whose messages protobufjs encodes and decodes. Owns the JavaScript types of
- * 64-bit integers: a `uint64` is a bigint, and an `int64` is a number, which is refused if it would not be exact.
+ * Turns the text of a .proto file into gRPC methods, whose messages protobufjs encodes and decodes. Defines the JavaScript types of 64-bit
+ * integers: a `uint64` is a bigint, and an `int64` is a number, which is rejected if it would lose precision.
  */
 import protobuf, { type Field, type Type } from 'protobufjs'
 
 export interface Method<Request, Response> {
   readonly path: string
-  /** Fields that are left out are not written. All others are, also zeros, as the members of a oneof require. */
+  /** Omitted fields are not written. All others are, including zeros, as the members of a oneof require. */
   encode(request: Request): Buffer
   /** An absent field is zero, empty, or null if it is a message. Throws if the bytes are malformed. */
   decode(bytes: Buffer): Response

@@ -1,6 +1,6 @@
 /**
- * One watch of etcd at one member, and the check beside it that it still delivers. Ends with an error
- * when the watch is silent or interrupted; the store then watches again, maybe at another member.
+ * One etcd watch on one member, and the check that it still delivers events. Ends with an error if the watch stalls or is interrupted. The
+ * store then opens a new watch, possibly on another member.
  */
 
 import { assert } from '@ottla/base'
@@ -13,33 +13,33 @@ import { EVENT_DELETE, type WatchResponse } from './etcd-messages.ts'
 import { REQUEST_MS_MAX, type Requests } from './etcd-requests.ts'
 import type { Level } from './revisions.ts'
 
-/** The time for events that are still on the network. */
+/** The grace period for events that are still in flight. */
 const GRACE_MS = 200
-/** If a watch has not delivered the mark after this time, it counts as silent. */
+/** A watch that has not delivered the probe write within this time is considered stalled. */
 const SILENT_MS_MAX = 2_000
 
-/** The events of one message with all its fragments: at most 1,000 revisions with at most 128 changes each. */
+/** The maximum number of events in one message with all its fragments: 1,000 revisions with 128 changes each. */
 const FRAGMENTED_EVENTS_MAX = 128_000
 
 export interface GuardedWatchOptions {
   readonly channel: EtcdChannel
   readonly requests: Requests
   readonly timers: Timers
-  /** What the store's keys start with. */
+  /** The common prefix of the store's keys. */
   readonly root: string
-  /** The first key, in the order of bytes, after all that start with the root. */
+  /** The first key, in byte order, after all keys that start with the root. */
   readonly rootEnd: Buffer
-  /** The store's name for a key of etcd; null for the store's own keys. */
+  /** Maps an etcd key to its document key. Returns null for the store's internal keys. */
   readonly nameOf: (key: string) => string | null
-  /** Asks etcd for its newest revision, past any cache. */
+  /** Reads etcd's latest revision, bypassing any cache. */
   readonly askRevision: (signal: AbortSignal) => Promise<number>
-  /** Writes a mark. Returns its revision, or null if the outcome is unknown. */
+  /** Writes the probe key. Returns its revision, or null if the outcome is unknown. */
   readonly writeMark: () => Promise<number | null>
 }
 
 const RECHECK_MS = 5_000
 
-/** The revisions after `shown`, which is raised with each of them. Returns when `ended` aborts. */
+/** Yields the revisions after `shown`, and advances `shown` with each. Returns when `ended` aborts. */
 export async function* guardedWatch(
   shown: Level,
   ended: AbortSignal,
@@ -68,7 +68,7 @@ export async function* guardedWatch(
     ask: () => options.askRevision(signal),
     mark: options.writeMark,
   })
-  // Also a watch that cannot be checked is stopped. Reading it then ends with an error.
+  // A watch that cannot be checked is also stopped. Reading it then ends with an error.
   const guarded = guarding.then(
     (silent) => silent && stop.abort(),
     () => stop.abort(),
@@ -89,8 +89,8 @@ export async function* guardedWatch(
     leave()
     if (!isRefused(error)) throw error
     signOut()
-    // The token may have expired, and a new one helps. etcd before 3.5.6 reports that as a missing right. A read of the same
-    // keys rejects if the right is really missing.
+    // The token may have expired, which etcd before 3.5.6 reports as a missing permission. A read of the same keys renews the token, and
+    // rejects if the permission really is missing.
     await requests.range({ key: root, rangeEnd: rootEnd, countOnly: true }, ended)
     throw new StoreUnavailable(error.message, { cause: error })
   } finally {
@@ -105,26 +105,27 @@ function isRefused(error: unknown): error is EtcdError {
 
 interface WatchGuardOptions {
   readonly timers: Timers
-  /** The newest revision that any answer has shown. */
+  /** The latest revision seen in any response. */
   readonly heard: Level
-  /** The newest revision that the watch has shown. */
+  /** The latest revision that the watch has delivered. */
   readonly shown: Level
-  /** Asks etcd for its newest revision, without any cache. Raises `heard`. */
+  /** Reads etcd's latest revision, bypassing any cache. Advances `heard`. */
   readonly ask: () => Promise<number>
-  /** Writes a mark. Returns its revision, or null if the outcome is unknown. */
+  /** Writes the probe key. Returns its revision, or null if the outcome is unknown. */
   readonly mark: () => Promise<number | null>
   readonly signal: AbortSignal
   readonly recheckMs: number
 }
 
 /**
- * Finds a watch that no longer delivers although its connection is open. That happens when a member is cut off, overloaded or
+ * Detects a watch that no longer delivers events although its connection is open. This happens when a member is partitioned, overloaded or
  * faulty.
  *
- * Regularly, and whenever an answer shows a newer revision, the watch must reach the newest revision. If other programs use the
- * same etcd, that revision may contain nothing for this watch. The store then writes a mark, which a working watch must
- * deliver. If it does not, the watch is ended, and the store watches at another member.
- * Resolves with true if the watch is silent, and with false when the signal aborts. Rejects if etcd does not answer.
+ * Periodically, and whenever a response reports a newer revision, the watch must reach the latest revision. If other applications use the
+ * same etcd, that revision may contain nothing for this watch. The store then writes a probe key, which a working watch must deliver. If it
+ * does not, the watch is cancelled, and the store watches on another member.
+ *
+ * Resolves with true if the watch has stalled, and with false when the signal aborts. Rejects if etcd does not respond.
  */
 async function isSilent(options: WatchGuardOptions): Promise<boolean> {
   const { heard, shown, signal, recheckMs } = options
@@ -142,9 +143,9 @@ async function isSilent(options: WatchGuardOptions): Promise<boolean> {
 type Event = WatchResponse['events'][number]
 
 interface ReadWatchOptions {
-  /** The last revision that the broker knows. */
+  /** The last revision that the broker has seen. */
   readonly after: number
-  /** The document's key for a key of etcd; null for a key without a document. */
+  /** Maps an etcd key to its document key. Returns null for a key that is not a document. */
   readonly nameOf: (key: string) => string | null
   readonly endpoint: string
   /** Whether etcd still has the history after `after`. Called when the member has confirmed the watch. */
@@ -152,11 +153,10 @@ interface ReadWatchOptions {
 }
 
 /**
- * Turns the messages of one etcd watch into complete revisions in order. Owns no connection and no retry.
+ * Turns the messages of one etcd watch into complete revisions, in order. Handles neither connections nor retries.
  *
- * Validity: the events of a revision come in one message or in its fragments, and revisions only rise. If a watch breaks this
- * rule (etcd has had such faults, after partitions and under load), it ends as if the history had been compacted, and
- * everything is read again.
+ * Validity: the events of a revision arrive in one message or its fragments, and revisions only increase. If a watch violates this rule
+ * (etcd has had such bugs, after partitions and under load), it ends as if the history had been compacted, and everything is reloaded.
  */
 export async function* readWatch(
   messages: AsyncIterable<WatchResponse>,
@@ -172,7 +172,7 @@ export async function* readWatch(
       return
     }
     gathered = gathered.concat(message.events)
-    assert(gathered.length <= FRAGMENTED_EVENTS_MAX, `A watch of etcd sent ${gathered.length} events at once`)
+    assert(gathered.length <= FRAGMENTED_EVENTS_MAX, `An etcd watch sent ${gathered.length} events at once`)
     if (message.fragment) continue
     for (const [revision, events] of byRevision(gathered)) {
       if (revision <= position) {
@@ -208,8 +208,8 @@ function changeOf({ type, kv }: Event, nameOf: (key: string) => string | null): 
 }
 
 function cancelled(endpoint: string, reason: string): EtcdError {
-  const details = `the watch was ended: ${reason || 'no reason given'}`
-  // etcd checks accounts when a watch begins, and reports an expired token in this way.
+  const details = `the watch was cancelled: ${reason || 'no reason given'}`
+  // etcd authenticates a watch when it is created, and reports an expired token in this way.
   const code =
     /permission denied/.test(reason) || isAboutToken(reason) ? GRPC_CODE.unauthenticated : GRPC_CODE.unavailable
   return new EtcdError(endpoint, { code, details })

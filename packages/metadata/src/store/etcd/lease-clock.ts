@@ -28,7 +28,7 @@ export class LeaseClock {
     return Number(Atomics.load(this.#words, 0)) / US_PER_MS
   }
 
-  /** 0: the lease has ended. */
+  /** Returns 0 if the lease has ended. */
   endMs(slot: number): number {
     const word = Atomics.load(this.#words, 1 + slot)
     return word === ENDED ? 0 : Number(word) / US_PER_MS
@@ -38,7 +38,7 @@ export class LeaseClock {
     Atomics.store(this.#words, 1 + slot, BigInt(Math.floor(endMs * US_PER_MS)))
   }
 
-  /** Never shortens a lease, because answers may arrive late. Never renews a lease that has ended. */
+  /** Never shortens a lease, because responses may be delayed. Never renews a lease that has ended. */
   extend(slot: number, endMs: number): void {
     if (this.#isUsed(slot) && endMs > this.endMs(slot)) this.setEnd(slot, endMs)
   }

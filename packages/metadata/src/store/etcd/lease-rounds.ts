@@ -1,6 +1,6 @@
 /**
- * Renews leases regularly, as long as the event loop that uses them ticks. If the event loop has been blocked for a third of a
- * lease's time, the lease is not renewed any more: a process that cannot act must lose its leases. Runs in any thread.
+ * Renews leases periodically, as long as the event loop that uses them ticks. Once the event loop has been blocked for a third of a lease's
+ * TTL, the lease is no longer renewed: a process that cannot act must lose its leases. Runs in any thread.
  */
 import type { Clock, Timers } from '@ottla/base/time'
 import type { LeaseClock } from './lease-clock.ts'
@@ -10,7 +10,7 @@ export interface LeaseRoundsOptions {
   /** The clock of this thread. */
   readonly clock: Clock
   readonly timers: Timers
-  /** Renews the lease in etcd. Returns the remaining time, 0 if the lease has ended. Rejects if etcd does not answer. */
+  /** Renews the lease in etcd. Returns the remaining TTL, or 0 if the lease has ended. Rejects if etcd does not respond. */
   readonly keepAlive: (id: bigint, timeoutMs: number) => Promise<number>
   /** Reports an ended lease or a failed renewal to the event loop. */
   readonly tell: (news: LeaseNews) => void
@@ -26,9 +26,9 @@ export interface KeptLease {
   readonly ttlMs: number
 }
 
-/** Renewals during the time of a lease. */
+/** The number of renewals per TTL. */
 const ROUNDS = 6
-/** A third of a lease's time: the event loop may be blocked for so long, and one request may take so long. */
+/** The event loop may be blocked for a third of the TTL, and one request may take as long. */
 const STILL_SHARE = 3
 
 export class LeaseRounds {

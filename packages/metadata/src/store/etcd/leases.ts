@@ -1,13 +1,13 @@
 /**
- * The etcd leases of this process. Owns the thread that renews them (`lease-thread.ts`), and the tick that shows the thread
- * that the event loop is running.
+ * The etcd leases of this process. Owns the thread that renews them (`lease-thread.ts`), and the tick that shows the thread that the event
+ * loop is running.
  *
- * In this process the time of a lease starts at the last tick before the request that renewed it. etcd starts it later, so a
- * lease always ends here before it ends in etcd. The event loop checks its leases at each tick and on each call of `isLive`.
- * So after a pause of the process, or of the machine (`SuspendAwareClock`), an expired lease is found before the process acts on it.
+ * In this process, a lease's TTL starts at the last tick before the request that renewed it. etcd starts it later, so a lease always
+ * expires here before it expires in etcd. The event loop checks its leases at each tick and on each call of `isLive`. So after a pause of
+ * the process, or of the machine (`SuspendAwareClock`), an expired lease is detected before the process acts on it.
  *
- * etcd's lease ids are random. The epoch of a lease is the revision of its own document, `<root>/~leases/<id>`, which is tied
- * to the lease. So epochs are unique and rise. A commit with the lease compares that document.
+ * etcd's lease ids are random. The epoch of a lease is the revision of its own document, `<root>/~leases/<id>`, which is attached to the
+ * lease. So epochs are unique and increasing. A commit with the lease compares that document.
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -18,7 +18,7 @@ import { LeaseClock } from './lease-clock.ts'
 import type { LeaseNews } from './lease-rounds.ts'
 import type { LeaseCommand, LeaseThreadData } from './lease-thread.ts'
 
-/** Smaller differences are rounding, as wall time has whole milliseconds, or corrections of the clock. */
+/** Smaller differences are clock corrections, or rounding errors, because wall-clock time has millisecond resolution. */
 const JUMP_MS_MIN = 50
 
 export interface LeasesOptions {
@@ -27,7 +27,7 @@ export interface LeasesOptions {
   readonly backgroundThreads: BackgroundThreads
   readonly logger: Logger
   readonly channel: LeaseThreadData['channel']
-  /** Tells etcd that the lease has ended. Never rejects, takes a bounded time. */
+  /** Revokes the lease in etcd. Never rejects, and completes in bounded time. */
   readonly revoke: (id: bigint) => Promise<void>
 }
 
@@ -35,11 +35,11 @@ export interface Grant {
   readonly id: bigint
   readonly epoch: number
   readonly ttlMs: number
-  /** The time of the request, by `nowMs`. */
+  /** When the lease was requested, according to `nowMs`. */
   readonly askedAtMs: number
 }
 
-/** Ticks during the time of a lease. A renewed lease is shorter by up to the time between two ticks. */
+/** The number of ticks per TTL. A renewed lease is shortened by up to one tick interval. */
 const TICKS = 12
 
 interface Held extends Grant {
@@ -51,7 +51,7 @@ interface Held extends Grant {
 
 export class Leases implements AsyncDisposable {
   readonly #options: LeasesOptions
-  /** The clock for the times of leases. */
+  /** The clock that measures lease TTLs. */
   readonly time: SuspendAwareClock
   readonly #leaseClock = new LeaseClock()
   readonly #held = new Map<number, Held>()
@@ -63,7 +63,7 @@ export class Leases implements AsyncDisposable {
     this.time = new SuspendAwareClock(options.clock)
   }
 
-  /** Starts the thread that renews leases. On a busy machine this can take as long as the time of the first lease. */
+  /** Starts the thread that renews leases. On a busy machine this can take as long as the first lease's TTL. */
   prepare(): void {
     this.#thread ??= this.#startThread()
   }
@@ -88,7 +88,7 @@ export class Leases implements AsyncDisposable {
     return held !== undefined && this.#isLive(held) ? held.id : null
   }
 
-  /** etcd has reported that the lease has ended. */
+  /** Call when etcd has reported that the lease has ended. */
   ended(epoch: number): void {
     const held = this.#held.get(epoch)
     if (held !== undefined) this.#lose(held)
@@ -153,8 +153,8 @@ export class Leases implements AsyncDisposable {
     // Logged once for each lease. If the lease is lost later, its owner logs that.
     if (!held.isFailing)
       this.#options.logger.warn(
-        'etcd does not renew a lease of this broker: if this lasts, others take its work over. Look at etcd and the network to it',
-        { epoch: held.epoch, reason: news.reason },
+        "Cannot renew this broker's etcd lease. If this persists, other brokers take over its work. Check etcd and the network connection to it",
+        { event: 'etcd.lease-renewal-failed', epoch: held.epoch, reason: news.reason },
       )
     held.isFailing = true
   }
@@ -162,17 +162,17 @@ export class Leases implements AsyncDisposable {
   /** The leases of the failed thread expire. The next lease starts a new thread. */
   #threadFailed(error: Error): void {
     this.#options.logger.error(
-      'The thread that keeps leases alive has failed: the session of this broker ends, and a new one begins by itself',
-      { error },
+      "The lease renewal thread failed. This broker's session will end, and the broker starts a new one automatically",
+      { event: 'etcd.lease-thread-failed', error },
     )
     this.#thread = null
   }
 }
 
 /**
- * Monotonic time that also includes the time for which the machine was suspended (a closed lid, a halted virtual machine). The
- * system's monotonic clock may stop then, and only the wall clock shows the lost time. So a jump of the wall clock forward
- * counts as time that has passed. A jump back is ignored.
+ * Monotonic time that includes the time for which the machine was suspended (a closed lid, a paused virtual machine). The system's
+ * monotonic clock may stop then, and only the wall clock shows the lost time. So a forward jump of the wall clock is treated as elapsed
+ * time. A backward jump is ignored.
  */
 class SuspendAwareClock {
   readonly #clock: Clock

@@ -1,7 +1,7 @@
 /**
- * The certificates of a connection to etcd. The files are read for each new connection, so that they can be exchanged while the
- * broker runs: etcd asks for them again after its restart, which may be years after the start of the broker. Files that cannot be
- * used, for example because they are still being written, change nothing.
+ * The certificates for connections to etcd. The files are read for each new connection, so that they can be rotated while the broker runs:
+ * etcd requests them again after it restarts, which may be years after the broker started. Unusable files, such as partially written ones,
+ * are ignored, and the previous certificates stay in use.
  */
 import type { experimental } from '@grpc/grpc-js'
 import { decodeText } from '@ottla/base'
@@ -11,13 +11,13 @@ import { StoreBroken } from '../metadata-store.ts'
 
 /** Paths of PEM files. */
 export interface TlsFiles {
-  /** Null takes the certificates that Node trusts. */
+  /** If null, Node's default CAs are trusted. */
   readonly ca: string | null
   readonly cert: string | null
   readonly key: string | null
 }
 
-/** Texts in PEM form. */
+/** The PEM contents of the files. */
 interface Contents {
   readonly ca: string | null
   readonly cert: string | null
@@ -52,7 +52,7 @@ export class PemFiles implements experimental.CertificateProvider {
     return Buffer.from(this.#newest().key!)
   }
 
-  /** gRPC's type requires a certificate, but it passes the field to Node, for which undefined means the default authorities. */
+  /** gRPC's type requires a certificate, but it passes the field to Node, for which undefined means the default CAs. */
   addCaCertificateListener(listener: experimental.CaCertificateUpdateListener): void {
     listener(this as experimental.CaCertificateUpdate)
   }
@@ -82,13 +82,13 @@ export class PemFiles implements experimental.CertificateProvider {
     return { ca: this.#text(ca), cert: this.#text(cert), key: this.#text(key) }
   }
 
-  /** Without a byte order mark, after which OpenSSL finds no certificate. */
+  /** Strips any byte order mark, which prevents OpenSSL from finding a certificate. */
   #text(path: string | null): string | null {
     return path === null ? null : decodeText(this.#disk.readFile(path)).text
   }
 }
 
-/** Null if OpenSSL accepts them. */
+/** Returns why OpenSSL rejects the contents, or null if it accepts them. */
 function refusalOfAll({ ca, cert, key }: Contents): string | null {
   const identity = cert === null || key === null ? null : { key, chain: cert }
   return refusalOf({ identity, trusted: ca, ciphers: null, versionMin: 'TLSv1.2', versionMax: 'TLSv1.3' })

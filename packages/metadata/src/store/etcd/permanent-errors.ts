@@ -1,7 +1,7 @@
 /**
- * What etcd refuses until an operator has changed something: it is out of space, its data is damaged, it refuses this
- * broker's account, or its limits are too small. Logs the beginning and the end of each such state, and lets a caller that
- * was refused pause, so that its next try does not follow at once.
+ * The etcd errors that persist until an operator intervenes: etcd is out of space, its data is corrupt, it rejects this broker's
+ * credentials, or its limits are too small. Logs the start and the end of each such state, and makes a rejected caller back off before it
+ * retries.
  */
 import type { Logger } from '@ottla/base/logging'
 import { pause, type Timers } from '@ottla/base/time'
@@ -15,26 +15,30 @@ const NOTHING_CHANGES = 'no topic, setting or broker can be changed until'
 /** etcd's database has reached its quota. */
 const NO_SPACE: AlarmTexts = {
   begun: `etcd is out of space (alarm NOSPACE): ${NOTHING_CHANGES} it is compacted and defragmented and the alarm is cleared: see docs/operate/etcd.md`,
-  over: 'etcd has space again',
+  over: "etcd's NOSPACE alarm is cleared",
+  events: { begun: 'etcd.nospace-alarm-raised', over: 'etcd.nospace-alarm-cleared' },
 }
 
 /** The members of etcd have different data. */
 const CORRUPT: AlarmTexts = {
-  begun: `etcd has found its data damaged (alarm CORRUPT): ${NOTHING_CHANGES} the member at fault is replaced and the alarm is cleared: see docs/operate/etcd.md`,
-  over: 'etcd takes its data for whole again',
+  begun: `etcd has detected corrupt data (alarm CORRUPT): ${NOTHING_CHANGES} the faulty member is replaced and the alarm is cleared: see docs/operate/etcd.md`,
+  over: "etcd's CORRUPT alarm is cleared",
+  events: { begun: 'etcd.corrupt-alarm-raised', over: 'etcd.corrupt-alarm-cleared' },
 }
 
-/** Accounts were switched on or changed while the broker was running. */
+/** Authentication was enabled, or users were changed, while the broker was running. */
 const LOCKED_OUT: AlarmTexts = {
-  begun: `etcd refuses this broker's account: ${NOTHING_CHANGES} it is let in, or this broker is started with one that is: see docs/operate/etcd.md`,
-  over: "etcd lets this broker's account in again",
+  begun: `etcd rejects this broker's credentials: ${NOTHING_CHANGES} its user is granted access, or this broker is restarted with valid credentials: see docs/operate/etcd.md`,
+  over: "etcd accepts this broker's credentials again",
+  events: { begun: 'etcd.credentials-rejected', over: 'etcd.credentials-accepted' },
 }
 
 /** etcd was started with smaller limits than its defaults. */
 const TOO_LARGE: AlarmTexts = {
   begun:
-    'etcd refuses a change for its size, which is not made: start etcd without --max-request-bytes and --max-txn-ops',
-  over: "etcd takes this broker's changes again",
+    'etcd rejected a metadata change as too large, so it was not applied: start etcd without --max-request-bytes and --max-txn-ops',
+  over: "etcd accepts this broker's changes again",
+  events: { begun: 'etcd.change-too-large', over: 'etcd.changes-accepted' },
 }
 
 export interface RefusalsOptions {
@@ -55,7 +59,7 @@ export class Refusals {
   readonly #damage: AlarmWatch
   readonly #lockout: AlarmWatch
   readonly #limits: AlarmWatch
-  /** If etcd refuses the account later, an operator is changing accounts, and may change them back. */
+  /** If etcd rejects credentials that it once accepted, an operator is changing users, and may revert the change. */
   #wasAccountAccepted = false
 
   constructor(options: RefusalsOptions) {
@@ -67,19 +71,19 @@ export class Refusals {
     this.#limits = new AlarmWatch(logger, TOO_LARGE)
   }
 
-  /** etcd has answered a read: it accepts the account. */
+  /** Call after a successful read, which proves that etcd accepts the credentials. */
   answered(): void {
     this.#wasAccountAccepted = true
     this.#saw(this.#lockout, false)
   }
 
-  /** etcd has answered a transaction: it accepts the account, and the size of the changes. */
+  /** Call after a successful transaction, which proves that etcd accepts the credentials and the size of the changes. */
   transacted(): void {
     this.#saw(this.#lockout, false)
     this.#saw(this.#limits, false)
   }
 
-  /** Whether the error is such a refusal. If it is, resolves after a pause. */
+  /** Whether the error is one of these permanent errors. If so, resolves after a backoff. */
   async pauseAfter(error: unknown): Promise<boolean> {
     const alarm = this.#alarmOf(error)
     if (alarm === null) return false
@@ -88,7 +92,7 @@ export class Refusals {
     return true
   }
 
-  /** Asks etcd for its alarms again and again, until the store is disposed. */
+  /** Polls etcd's alarms until the store is disposed. */
   async watchAlarms(): Promise<void> {
     const { requests, timers, disposed } = this.#options
     while (!disposed.aborted) {
@@ -98,7 +102,7 @@ export class Refusals {
         this.#saw(this.#space, isRaised(api.ALARM_NOSPACE))
         this.#saw(this.#damage, isRaised(api.ALARM_CORRUPT))
       } catch {
-        // Reads and commits report what is wrong. The account may also lack the right to see alarms.
+        // Reads and commits report the problem. The user may also lack permission to list alarms.
       }
       await pause(ALARM_CHECK_MS, { timers, signal: disposed })
     }
@@ -120,11 +124,12 @@ export class Refusals {
 interface AlarmTexts {
   readonly begun: string
   readonly over: string
+  readonly events: { readonly begun: string; readonly over: string }
 }
 
 /**
- * Logs a problem that only an operator can solve: once when it begins, and once when it is over. While one of its alarms is
- * raised, etcd refuses every change, but still answers reads.
+ * Logs a problem that only an operator can solve: once when it starts, and once when it ends. While one of its alarms is active, etcd
+ * rejects every change, but still serves reads.
  */
 class AlarmWatch {
   readonly #logger: Logger
@@ -139,7 +144,7 @@ class AlarmWatch {
   saw(isRaised: boolean, endpoints: string): void {
     if (isRaised === this.#isRaised) return
     this.#isRaised = isRaised
-    if (isRaised) this.#logger.error(this.#texts.begun, { endpoints })
-    else this.#logger.info(this.#texts.over, { endpoints })
+    if (isRaised) this.#logger.error(this.#texts.begun, { event: this.#texts.events.begun, endpoints })
+    else this.#logger.info(this.#texts.over, { event: this.#texts.events.over, endpoints })
   }
 }

@@ -1,13 +1,13 @@
 /**
- * The newest revision of etcd that this process has seen, and the check of each answer against it.
+ * Tracks the latest etcd revision that this process has seen, and checks each response against it.
  *
- * The revision of a linearizable answer is never below one that was known when the request was sent, and all members belong to
- * one cluster. An etcd that was restored from a backup, or has lost data, breaks this rule: documents that brokers have used
- * are gone, and no compare would notice. The store then refuses to continue.
+ * The revision of a linearizable response is never below one that was known when the request was sent, and all members belong to one
+ * cluster. An etcd that was restored from a backup, or has lost data, violates this rule: documents that brokers have used are gone, and no
+ * compare would notice. The store then fails.
  *
- * A single older answer proves nothing: etcd before 3.4.42, 3.5.28 and 3.6.9 may send one around an election, after a process
- * was paused. Older answers are dropped, and the request is repeated. Only if all answers stay older for longer than any
- * election takes, etcd went back.
+ * A single stale response proves nothing: etcd before 3.4.42, 3.5.28 and 3.6.9 may send one around an election, after a process was paused.
+ * Stale responses are discarded, and the request is retried. etcd is considered to have regressed only if all responses remain stale for
+ * longer than any election takes.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -25,7 +25,7 @@ interface Waiter {
   readonly done: Deferred<boolean>
 }
 
-/** A number that only rises, and the waits for it. The guard of each watch has at most one wait. */
+/** A monotonically increasing number that callers can wait for. The guard of each watch has at most one wait. */
 export class Level {
   readonly #timers: Timers
   readonly #waiters = new Set<Waiter>()
@@ -40,7 +40,7 @@ export class Level {
     return this.#value
   }
 
-  /** The number of waits at this moment. */
+  /** The current number of waiters. */
   get waiting(): number {
     return this.#waiters.size
   }
@@ -63,7 +63,7 @@ export class Level {
     try {
       return await waiter.done.promise
     } finally {
-      // This runs again and again while the process lives, so it must leave nothing in memory.
+      // This runs repeatedly for the lifetime of the process, so it must not leak memory.
       this.#waiters.delete(waiter)
       signal.removeEventListener('abort', abort)
       timer.cancel()
@@ -71,13 +71,13 @@ export class Level {
   }
 }
 
-/** A key and the revision that wrote it. An etcd that went back has no such write, or another one. */
+/** A key and the revision that wrote it. An etcd that has regressed lacks this write, or has a different one. */
 export interface Witness {
   readonly key: string
   readonly revision: number
 }
 
-/** A series of answers that were all older than the newest known revision. */
+/** A series of responses that were all older than the latest known revision. */
 interface Doubt {
   readonly sinceMs: number
   latestMs: number
@@ -85,19 +85,19 @@ interface Doubt {
 
 /** Longer than any election, which takes a second or two with etcd's defaults. */
 const DOUBT_MS_MAX = 10_000
-/** After a longer gap between two older answers a new series begins: this process may have been paused. */
+/** A longer gap between two stale responses starts a new series, because this process may have been paused. */
 const DOUBT_GAP_MS_MAX = 5_000
 
 export interface RevisionsOptions {
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger
-  /** The members, for messages. */
+  /** The members' addresses, for error messages. */
   readonly endpoints: string
 }
 
 export class Revisions {
-  /** The newest revision that any answer or watch has shown. */
+  /** The latest revision seen in any response or watch. */
   readonly heard: Level
   readonly #options: RevisionsOptions
   #clusterId: bigint | null = null
@@ -114,7 +114,7 @@ export class Revisions {
     return this.#witness
   }
 
-  /** Whether an older answer has come, and etcd has not been confirmed since. */
+  /** Whether a stale response has arrived, and etcd's state has not been verified since. */
   get isDoubted(): boolean {
     return this.#doubt !== null
   }
@@ -124,8 +124,8 @@ export class Revisions {
   }
 
   /**
-   * `known`: the newest revision that was known when the request was sent. Throws StoreBroken, or a transient EtcdError for an
-   * older answer.
+   * `known` is the latest revision that was known when the request was sent. Throws StoreBroken, or a transient EtcdError for a stale
+   * response.
    */
   accept(header: Header | null, known: number): void {
     const { clusterId, revision } = header ?? { clusterId: 0n, revision: 0 }
@@ -133,20 +133,20 @@ export class Revisions {
     if (clusterId !== this.#clusterId) {
       const names = `${this.#clusterId.toString(16)} and ${clusterId.toString(16)}`
       throw new StoreBroken(
-        `Cannot go on: ${this.#options.endpoints} are members of different etcd clusters (${names}); correct metadata.store and start this broker again`,
+        `Cannot continue: ${this.#options.endpoints} are members of different etcd clusters (${names}); correct metadata.store and restart this broker`,
       )
     }
     if (revision < known) throw this.#older(revision, known)
     this.heard.raise(revision)
   }
 
-  /** `found`: the revision of the witness's key, read at the revision of the witness; 0 if there is none. Throws StoreBroken. */
+  /** `found` is the revision of the witness's key when read at the witness's revision, or 0 if the key is absent. Throws StoreBroken. */
   confirm({ revision: known }: Witness, found: number): void {
-    if (found !== known) throw this.#wentBack('has something else there', known)
+    if (found !== known) throw this.#wentBack('has different data at that revision', known)
     this.#doubt = null
   }
 
-  /** Ends the doubt without a check, because there is no write to compare. */
+  /** Clears the suspicion without a check, because there is no write to compare. */
   trust(): void {
     this.#doubt = null
   }
@@ -155,7 +155,8 @@ export class Revisions {
     const { clock, logger, endpoints } = this.#options
     const nowMs = clock.monotonicMs()
     if (this.#doubt === null || nowMs - this.#doubt.latestMs > DOUBT_GAP_MS_MAX) {
-      logger.warn('etcd has shown an older state than before: asking again until it is up to date', {
+      logger.warn('etcd returned a stale revision; retrying until it has caught up', {
+        event: 'etcd.revision-stale',
         endpoints,
         revision,
         known,
@@ -164,14 +165,14 @@ export class Revisions {
     }
     this.#doubt.latestMs = nowMs
     if (nowMs - this.#doubt.sinceMs >= DOUBT_MS_MAX) return this.#wentBack(`is at ${revision}`, known)
-    const details = `it showed revision ${revision}, and ${known} before`
+    const details = `it returned revision ${revision} after revision ${known}`
     return new EtcdError(endpoints, { code: GRPC_CODE.unavailable, details })
   }
 
   #wentBack(found: string, known: number): StoreBroken {
     return new StoreBroken(
-      `Cannot go on: etcd at ${this.#options.endpoints} went back in time: this broker has seen revision ${known}, etcd ${found}. ` +
-        'Was it put back from a backup? See docs/operate/etcd.md before starting brokers again',
+      `Cannot continue: etcd at ${this.#options.endpoints} went back in time: this broker has seen revision ${known}, but etcd ${found}. ` +
+        'Was it restored from a backup? See docs/operate/etcd.md before restarting brokers',
     )
   }
 }

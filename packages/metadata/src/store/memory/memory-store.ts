@@ -37,7 +37,7 @@ export function memoryContent(): MemoryContent {
   return { revision: 0, leaseEpoch: 0, entries: new Map(), history: [] }
 }
 
-/** Faults of the next commit. Each happens once. */
+/** Faults to inject into the next commit. Each occurs once. */
 export interface MemoryFaults {
   nextCommit?: 'unknown, applied' | 'unknown, lost'
 }
@@ -61,7 +61,7 @@ export class MemoryStore implements MetadataStore {
     this.#content = options.content ?? memoryContent()
     this.#faults = options.faults ?? {}
     this.#historyRevisionsMax = options.historyRevisionsMax ?? HISTORY_REVISIONS_MAX
-    // Leases on this content belong to a process that has died.
+    // Any leases in this content belong to a process that has died.
     this.#removeLeased(() => true)
   }
 

@@ -1,6 +1,6 @@
 /**
- * Lets several brokers share a store (local-cluster.ts, store/thread/store-server.ts, tests, the simulator). Each broker has its own
- * view. The end of a view ends the leases and watches of that broker only, as the end of a process would.
+ * Lets several brokers share a store (local-cluster.ts, store/thread/store-server.ts, tests, the simulator). Each broker has its own view.
+ * Disposing a view ends only that broker's leases and watches, as a process exit would.
  */
 import { assert } from '@ottla/base'
 import type { CommitOutcome, CommitRequest, Lease, MetadataStore, Snapshot, WatchEvent } from '../metadata-store.ts'
@@ -34,7 +34,7 @@ export class StoreView implements MetadataStore {
   }
 
   async lease(ttlMs: number): Promise<Lease> {
-    assert(!this.#disposed.signal.aborted, 'Cannot take a lease of a disposed store')
+    assert(!this.#disposed.signal.aborted, 'Cannot acquire a lease from a disposed store')
     const lease = await this.#store.lease(ttlMs)
     this.#leases.add(lease)
     lease.lost.addEventListener('abort', () => this.#leases.delete(lease), { once: true })

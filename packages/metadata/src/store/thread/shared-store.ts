@@ -1,10 +1,10 @@
 /**
- * A metadata store that another process or thread owns, and that is asked by messages. store-server.ts is the other side. The owner
- * is the first process of `ottla start --brokers 3` for the brokers that run in processes of their own, and otherwise a thread of
- * the broker's process (threaded-store.ts).
+ * A proxy for a metadata store that another process or thread owns. store-server.ts is the other side. For brokers that run in their own
+ * processes, the owner is the first process of `ottla start --brokers 3`. Otherwise it is a thread in the broker's process
+ * (threaded-store.ts).
  *
- * A lease counts from the question that renewed it last. The owner counts later, so a lease always ends here first, and
- * `isLive` is right at once after a pause of this process.
+ * A lease's TTL starts when the request that last renewed it was sent. The owner starts it later, so a lease always expires here first, and
+ * `isLive` is correct immediately after a pause of this process.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -25,9 +25,9 @@ export interface SharedStoreOptions {
   readonly clock: Clock
   readonly timers: Timers
   readonly ask: (question: StoreQuestion) => void
-  /** Whether several brokers ask the owner. */
+  /** Whether several brokers use the same owner. */
   readonly isShared: boolean
-  /** The time of every lease, whatever the caller asks for. Infinity: leases end with this store only. */
+  /** Overrides the TTL of every lease. With Infinity, leases end only when this store does. */
   readonly leaseMs?: number
   /** Called when this store has been disposed. */
   readonly close?: () => Promise<void>
@@ -44,7 +44,7 @@ interface Asked {
   readonly answer: Deferred<unknown>
 }
 
-/** Renewals during the time of a lease. */
+/** The number of renewals per TTL. */
 const RENEWALS = 6
 
 export class SharedStore implements MetadataStore {
@@ -53,7 +53,7 @@ export class SharedStore implements MetadataStore {
   readonly #asked = new Map<number, Asked>()
   readonly #leases = new Map<number, HeldLease>()
   readonly #disposed = new AbortController()
-  /** The owner has ended, and this store with it. */
+  /** Set when the owner has exited, which makes this store unusable. */
   #failure: StoreBroken | null = null
   #lastId = 0
   #renewing: Timer | null = null
@@ -63,7 +63,7 @@ export class SharedStore implements MetadataStore {
     this.#options = options
   }
 
-  /** Takes a reply of the owner. */
+  /** Handles a message from the owner. */
   handle(reply: StoreReply): void {
     if ('endedLease' in reply) return this.#lose(reply.endedLease)
     const asked = this.#asked.get(reply.id)
@@ -72,7 +72,7 @@ export class SharedStore implements MetadataStore {
     else asked?.answer.resolve(reply.answer)
   }
 
-  /** The owner has ended. All calls reject from now on. */
+  /** Call when the owner has exited. All calls reject from then on. */
   fail(error: StoreBroken): void {
     this.#failure ??= error
     this.#renewing?.cancel()
@@ -113,7 +113,7 @@ export class SharedStore implements MetadataStore {
 
   async lease(askedTtlMs: number): Promise<Lease> {
     const ttlMs = this.#options.leaseMs ?? askedTtlMs
-    assert(!this.#disposed.signal.aborted, 'Cannot take a lease of a disposed store')
+    assert(!this.#disposed.signal.aborted, 'Cannot acquire a lease from a disposed store')
     const askedMs = this.#options.clock.monotonicMs()
     const epoch = await this.#ask('lease', { ttlMs })
     const held: HeldLease = { ttlMs, lost: new AbortController(), endMs: askedMs + ttlMs }
@@ -144,7 +144,7 @@ export class SharedStore implements MetadataStore {
     return answer.promise
   }
 
-  /** The owner answers no more. The error is null if this store has been disposed: watches end then without an error. */
+  /** Called when no more responses will arrive. The error is null if this store was disposed, and watches then end without an error. */
   #abandon(error: StoreBroken | null): void {
     for (const { call, answer } of this.#asked.values()) {
       if (call === 'commit') answer.resolve({ type: 'unknown' } satisfies CommitOutcome)
@@ -154,7 +154,7 @@ export class SharedStore implements MetadataStore {
     this.#asked.clear()
   }
 
-  /** Asks without interest in the answer. If the owner has ended, there is nothing to tell it. */
+  /** Sends a request and ignores the response. If the owner has exited, the request is unnecessary. */
   #tell<Call extends StoreCall>(call: Call, ask: StoreCalls[Call]['ask']): void {
     this.#ask(call, ask).catch(() => {})
   }
@@ -163,7 +163,7 @@ export class SharedStore implements MetadataStore {
     const held = this.#leases.get(epoch)
     if (held === undefined) return false
     if (this.#options.clock.monotonicMs() < held.endMs) return true
-    // The owner may not have ended it yet. Its keys must not outlive what this broker believes.
+    // The owner may not have expired the lease yet. Its keys must not remain once this broker considers it lost.
     void this.#release(epoch)
     return false
   }
@@ -202,5 +202,5 @@ export class SharedStore implements MetadataStore {
 function errorOf({ name, message }: { readonly name: string; readonly message: string }): Error {
   if (name === 'StoreUnavailable') return new StoreUnavailable(message)
   if (name === 'StoreBroken') return new StoreBroken(message)
-  return new Error(`The metadata store: ${message}`)
+  return new Error(`The metadata store failed: ${message}`)
 }

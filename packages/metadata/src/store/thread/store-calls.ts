@@ -1,10 +1,10 @@
 /**
- * The messages between a broker and the process or thread that owns its metadata store. Each question has a number, and its answer
- * has the same number. All of it is plain data. Between processes it is JSON.
+ * The messages between a broker and the process or thread that owns its metadata store. Each request has an id, which its response repeats.
+ * All messages are plain data, sent as JSON between processes.
  */
 import type { ChangeSet, CommitOutcome, Snapshot, WatchEvent } from '../metadata-store.ts'
 
-/** The calls: their arguments and their answers. */
+/** The arguments and the result of each call. */
 export interface StoreCalls {
   readonly read: { readonly ask: { readonly prefix: string }; readonly answer: Snapshot }
   readonly commit: {
@@ -12,17 +12,17 @@ export interface StoreCalls {
     readonly ask: { readonly changes: ChangeSet; readonly lease: number | null }
     readonly answer: CommitOutcome
   }
-  /** The next event of a watch, which begins with the first question for it. Null when the watch has ended. */
+  /** The next event of a watch. The first such request starts the watch. Returns null when the watch has ended. */
   readonly next: {
     readonly ask: { readonly watch: number; readonly after: number }
     readonly answer: WatchEvent | null
   }
   /** Ends a watch. */
   readonly unwatch: { readonly ask: { readonly watch: number }; readonly answer: null }
-  /** The answer is the epoch of the new lease. Infinity, which JSON lacks: the lease ends when it is released. */
+  /** Returns the epoch of the new lease. With a TTL of Infinity, which JSON cannot represent, the lease lasts until it is released. */
   readonly lease: { readonly ask: { readonly ttlMs: number }; readonly answer: number }
   readonly release: { readonly ask: { readonly lease: number }; readonly answer: null }
-  /** Shows that the broker lives, as every question does. */
+  /** A heartbeat. Every other request also serves as one. */
   readonly renew: { readonly ask: null; readonly answer: null }
 }
 

@@ -1,8 +1,8 @@
 /**
- * Answers the questions of another process or thread from the store that this one owns. shared-store.ts is the other side.
+ * Serves the store that this process or thread owns to another one. shared-store.ts is the other side.
  *
- * The leases of the broker end when its process ends, and when nothing was heard of it for the time of a lease. That time is
- * counted in looks of this event loop. So a broker does not lose its lease because this process was busy or paused.
+ * A broker's leases end when its process exits, or when it has sent no request for the lease's TTL. That time is measured in ticks of this
+ * event loop, so a broker does not lose its lease because this process was busy or paused.
  */
 import type { Timer, Timers } from '@ottla/base/time'
 import { StoreView } from '../memory/store-view.ts'
@@ -16,12 +16,12 @@ export interface StoreServerOptions {
   readonly reply: (reply: StoreReply) => void
 }
 
-/** Looks during the time of a lease. */
+/** The number of liveness checks per TTL. */
 const LOOKS = 12
 
 interface HeldLease {
   readonly lease: Lease
-  /** Looks since the broker was heard. */
+  /** The number of liveness checks since the broker's last request. */
   silentLooks: number
   timer: Timer | null
 }
@@ -42,13 +42,13 @@ export class StoreServer implements AsyncDisposable {
     this.#view = new StoreView(options.store)
   }
 
-  /** Takes a question of the broker. */
+  /** Handles a request from the broker. */
   handle(question: StoreQuestion): void {
     for (const held of this.#leases.values()) held.silentLooks = 0
     void this.#reply(question)
   }
 
-  /** The broker has ended: so do its leases and watches. */
+  /** Ends the leases and watches of a broker that has exited. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#view[Symbol.asyncDispose]()
   }

@@ -1,6 +1,6 @@
 /**
- * The thread that holds the SQLite file of the metadata store: SQLite waits for the disk in each commit, and the event loop of a
- * broker must not. threaded-store.ts is the other side.
+ * The thread that owns the metadata store's SQLite file. SQLite blocks on the disk in each commit, which a broker's event loop must not do.
+ * threaded-store.ts is the other side.
  */
 import { NodeDisk } from '@ottla/base/disk'
 import { serveBackgroundThread } from '@ottla/base/threads'
@@ -17,7 +17,7 @@ export interface OpenStoreFile {
 
 export type ToStoreThread = OpenStoreFile | StoreQuestion | 'close'
 
-/** The thread says `opened` or why it cannot open the file, then replies to questions, and says `closed` at last. */
+/** The thread sends `opened` or the reason why it cannot open the file, then responds to requests, and finally sends `closed`. */
 export type FromStoreThread = StoreReply | 'opened' | 'closed' | { readonly cannotOpen: string }
 
 serveBackgroundThread((host) => {

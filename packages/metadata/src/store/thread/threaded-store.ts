@@ -1,6 +1,6 @@
 /**
- * The metadata store of the brokers of one machine: an SQLite file that a thread of this process holds (store-thread.ts). So no
- * change of topics or settings stops the event loop while the disk is slow.
+ * The metadata store for the brokers of one machine: an SQLite file owned by a thread of this process (store-thread.ts), so that metadata
+ * changes do not block the event loop when the disk is slow.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { BackgroundThread, BackgroundThreads } from '@ottla/base/threads'
@@ -9,7 +9,7 @@ import { type MetadataStore, StoreBroken } from '../metadata-store.ts'
 import { SharedStore } from './shared-store.ts'
 import type { FromStoreThread, OpenStoreFile, ToStoreThread } from './store-thread.ts'
 
-/** Of the SQLite file, in the first log directory. */
+/** The name of the SQLite file in the first log directory. */
 const FILE_NAME = 'metadata.sqlite'
 
 export interface ThreadedStoreOptions {
@@ -22,8 +22,8 @@ export interface ThreadedStoreOptions {
 }
 
 /**
- * Opens one store, and ends with it. The thread starts at once: a process that makes it before it loads the code of a broker does not
- * wait for it.
+ * Opens one store, and exits when that store is disposed. The thread starts immediately, so a process that creates it before loading the
+ * broker's code does not have to wait for it.
  */
 export class StoreThread {
   readonly #thread: BackgroundThread
@@ -36,13 +36,13 @@ export class StoreThread {
     this.#thread = threads.start(new URL('./store-thread.ts', import.meta.url), {
       data: null,
       onMessage: (message) => this.#hear(message as FromStoreThread),
-      onFailure: (error) => this.#fail(new StoreBroken(`The thread of the metadata store has ended: ${error.stack}`)),
+      onFailure: (error) => this.#fail(new StoreBroken(`The metadata store thread has exited: ${error.stack}`)),
     })
   }
 
-  /** Called once. Throws StoreBroken if the file is no metadata store, or has a later form. */
+  /** Called once. Throws StoreBroken if the file is not a metadata store, or is in a later format. */
   async open({ directory, clock, timers, historyRevisionsMax }: ThreadedStoreOptions): Promise<MetadataStore> {
-    // The program must not end while its broker starts or stops, and waits for the store.
+    // The process must not exit while its broker waits for the store during startup or shutdown.
     this.#thread.keepProcess()
     // The broker and the thread end together, so no lease ends because of a pause of the process.
     const leaseMs = Number.POSITIVE_INFINITY
@@ -58,7 +58,7 @@ export class StoreThread {
     }
   }
 
-  /** Ends the thread, for a caller that opens no store. */
+  /** Stops the thread, for a caller that never opens a store. */
   async discard(): Promise<void> {
     await this.#thread[Symbol.asyncDispose]()
   }
