@@ -109,6 +109,6 @@ test('brokers that could not log in to each other are not started', () => {
 listeners=SASL_PLAINTEXT://:9094
 inter.broker.listener.name=SASL_PLAINTEXT
 sasl.enabled.mechanisms=PLAIN`
-  assert.throws(() => checkClusterOptions({ ...file(text), brokers: 2 }), /needs the user of the brokers/)
+  assert.throws(() => checkClusterOptions({ ...file(text), brokers: 2 }), /needs the inter-broker credentials/)
   checkClusterOptions({ ...file(text), brokers: 1 })
 })

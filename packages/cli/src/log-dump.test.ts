@@ -52,7 +52,7 @@ test('damage is reported with its position, the rest is shown, and the exit code
   const { code, out, err } = await run(['log', 'dump', SEGMENT], files)
   assert.equal(code, 1)
   assert.match(out, /crc: \d+ isvalid: false\nDAMAGED at 0: the checksum of the batch is wrong\nbaseOffset: 0 .*true\n/)
-  assert.match(out, new RegExp(`DAMAGED at ${2 * BATCH_BYTES}: 100 bytes are no whole batch\\n$`))
+  assert.match(out, new RegExp(`DAMAGED at ${2 * BATCH_BYTES}: 100 bytes are not a valid batch\\n$`))
   assert.match(err, /2 places are damaged/)
 })
 

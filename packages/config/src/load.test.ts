@@ -194,14 +194,14 @@ const BETWEEN_BROKERS = {
 
 const REFUSED: readonly (readonly [settings: { [key: string]: string }, told: RegExp])[] = [
   [{ listeners: 'SSL://:9093' }, /Cannot use listener PLAINTEXT between brokers: .* to one of SSL/],
-  [BETWEEN_BROKERS, /Cannot use listener IN between brokers: brokers cannot log in with GSSAPI/],
+  [BETWEEN_BROKERS, /Cannot use listener IN between brokers: brokers cannot authenticate with GSSAPI/],
   [
     { ...BETWEEN_BROKERS, 'sasl.enabled.mechanisms': 'PLAIN', [MECHANISM]: 'SCRAM-SHA-512' },
     /between brokers: sasl\.mechanism\.inter\.broker\.protocol=SCRAM-SHA-512 is not in sasl\.enabled\.mechanisms/,
   ],
   [
     { ...BETWEEN_BROKERS, 'sasl.enabled.mechanisms': 'PLAIN', 'listener.name.in.plain.sasl.jaas.config': ONLY_CLIENTS },
-    /listener\.name\.in\.plain\.sasl\.jaas\.config needs the user of the brokers, like PlainLoginModule required user/,
+    /listener\.name\.in\.plain\.sasl\.jaas\.config needs the inter-broker credentials, like PlainLoginModule required user/,
   ],
   [{ listeners: 'FRONT://:9092' }, /"listener.security.protocol.map" does not name its protocol/],
   [{ listeners: 'PLAINTEXT://0.0.0.0:9092' }, /Cannot advertise 0\.0\.0\.0 .*Set advertised\.listeners=PLAINTEXT:/],
@@ -209,14 +209,14 @@ const REFUSED: readonly (readonly [settings: { [key: string]: string }, told: Re
   [{ listeners: 'PLAINTEXT://:9092', 'metadata.store': 'etcd://h:2379' }, /without a host to other machines/],
   [{ 'advertised.listeners': 'PLAINTEXT://0.0.0.0:9092' }, /Cannot advertise 0\.0\.0\.0 .*"advertised.listeners"/],
   [{ 'advertised.listeners': 'OTHER://a:9092' }, /Cannot advertise listener "OTHER": "listeners" does not name it/],
-  [{ listeners: 'PLAINTEXT://:9092,PLAINTEXT://:9093' }, /PLAINTEXT is there twice/],
-  [{ listeners: 'PLAINTEXT://127.0.0.1:9092,SSL://127.0.0.2:9092' }, /port 9092 is there twice/],
-  [{ listeners: 'PLAINTEXT://[::1]:9092,SSL://here:9092' }, /port 9092 is there twice/],
+  [{ listeners: 'PLAINTEXT://:9092,PLAINTEXT://:9093' }, /PLAINTEXT is listed twice/],
+  [{ listeners: 'PLAINTEXT://127.0.0.1:9092,SSL://127.0.0.2:9092' }, /port 9092 is listed twice/],
+  [{ listeners: 'PLAINTEXT://[::1]:9092,SSL://here:9092' }, /port 9092 is listed twice/],
   [{ listeners: 'PLAINTEXT://:70000' }, /expected NAME:\/\/host:port/],
   [{ listeners: 'CONTROLLER://:9093', 'controller.listener.names': 'CONTROLLER' }, /has only controller listeners/],
-  [{ 'node.id': '1', 'broker.id': '2' }, /they mean the same/],
+  [{ 'node.id': '1', 'broker.id': '2' }, /they are synonyms/],
   [{ 'node.id': '-1' }, /expected a whole number of 32 bits from 0/],
-  [{ 'broker.id': '-1' }, /expected a whole number from 0/],
+  [{ 'broker.id': '-1' }, /expected a non-negative integer/],
   [{ 'metadata.store': 'zookeeper' }, /Cannot use "metadata.store": expected embedded or etcd:/],
   [{ 'process.roles': 'controller' }, /process\.roles=controller/],
   [{ 'process.roles': 'broker' }, /process\.roles=broker,controller.*metadata\.store=etcd:/],
@@ -227,7 +227,7 @@ const REFUSED: readonly (readonly [settings: { [key: string]: string }, told: Re
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       'listener.name.plaintext.principal.builder.class': 'com.acme.Names',
     },
-    /principal\.builder\.class=com\.acme\.Names with access control lists/,
+    /principal\.builder\.class=com\.acme\.Names with ACLs/,
   ],
   [{ 'super.users': 'User:a;bob' }, /"bob" of "super.users": expected type:name/],
   [{ 'create.topic.policy.class.name': 'My' }, /Java class/],
@@ -255,8 +255,8 @@ for (const [settings, told] of REFUSED) {
 }
 
 test('an empty token of the console is refused, because it would let everybody in', () => {
-  assert.match(problems(file('console.token=')), /console\.token.*a text that is not empty/)
-  assert.match(problems(set({ 'console.token': '' })), /console\.token.*a text that is not empty/)
+  assert.match(problems(file('console.token=')), /console\.token.*a non-empty string/)
+  assert.match(problems(set({ 'console.token': '' })), /console\.token.*a non-empty string/)
   assert.equal(problems(set({ 'console.token': 'x' })), '')
 })
 
@@ -699,8 +699,7 @@ test('a password that is only named needs its provider, whatever that is called'
     ] as const) {
       assert.throws(
         () => loadConfig({ overrides: { ...TWO_LISTENERS, ...provider, [name]: value } }),
-        (error: Error) =>
-          error.message.includes('config.providers does not have') && !error.message.includes('users:a'),
+        (error: Error) => error.message.includes('is not in config.providers') && !error.message.includes('users:a'),
         name,
       )
     }

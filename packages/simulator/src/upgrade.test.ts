@@ -160,7 +160,7 @@ test('a new cluster starts at the latest level, and a broker that does not suppo
   w.cluster.install(3, 'previous')
   await assert.rejects(w.cluster.startBroker(3), {
     name: 'UnsupportedFeatureError',
-    message: /supports the levels 1 to 3/,
+    message: /supports levels 1 to 3/,
   })
   await w.nothingIsLost()
 })
@@ -181,6 +181,6 @@ test('brokers stop, and do not start again, if the level is higher than they sup
   await w.cluster.time.untilTrue(() => w.cluster.ids.every((id) => !w.cluster.isRunning(id)))
   await assert.rejects(w.cluster.startBroker(1), {
     name: 'UnsupportedFeatureError',
-    message: /feature ottla\.metadata is at level 5, and this version of Ottla supports the levels 1 to 4/,
+    message: /feature ottla\.metadata is at level 5, and this version of Ottla supports levels 1 to 4/,
   })
 })

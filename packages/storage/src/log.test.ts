@@ -446,7 +446,7 @@ test('a follower keeps offsets, gaps and epochs of its leader', async () => {
   const lease = readTail(log, 15)
   assert.equal(batchBaseOffset(lease.parts[0]!, 0), 20, 'the first batch behind the gap')
   lease.release()
-  assert.throws(() => log.appendAsFollower(testBatch({ baseOffset: 5 }), 0), /behind all that the log has/)
+  assert.throws(() => log.appendAsFollower(testBatch({ baseOffset: 5 }), 0), /at or after the log end offset/)
   await fixture.finished(log.whenSynced())
   const again = await fixture.finished(fixture.open())
   assert.equal(again.logEndOffset, 21)

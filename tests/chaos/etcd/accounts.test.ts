@@ -63,7 +63,7 @@ test(
     await store.compact(revision)
     const told = logger.lines.filter(({ level }) => level === 'error')
     assert.equal(told.length, 2, 'at the start, and when the history is due')
-    for (const { message } of told) assert.match(message, /compact .* takes the role root/)
+    for (const { message } of told) assert.match(message, /compact .* requires the root role/)
   },
 )
 
@@ -178,9 +178,9 @@ test(
       const opening = openStore({ addresses: [etcd.address], prefix: PREFIX, account: given })
       await assert.rejects(opening, { name: StoreBroken.name, message })
     }
-    await refused(account, /may not read and write the keys that start with "\/test\/"/)
+    await refused(account, /no permission to read and write keys with the prefix "\/test\/"/)
     await refused({ ...account, password: 'guessed' }, /authentication failed/)
-    await refused(null, /asks for an account: name one in metadata.store/)
+    await refused(null, /requires authentication: set a user in metadata.store/)
   },
 )
 

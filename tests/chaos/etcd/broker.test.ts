@@ -75,10 +75,7 @@ test('a data directory of another cluster is refused, as is an etcd that is not 
   await using other = await EtcdMember.start()
   await assert.rejects(start(other, directory.path), ended(/belongs to cluster/))
   await etcd.kill()
-  await assert.rejects(
-    start(etcd, directory.path),
-    ended(new RegExp(`does not answer: etcd at http://${etcd.address}`)),
-  )
+  await assert.rejects(start(etcd, directory.path), ended(new RegExp(`is unavailable: etcd at http://${etcd.address}`)))
 })
 
 test(
@@ -94,8 +91,8 @@ test(
       return BrokerProcess.start({ dataDir: directory.of(name), args: ['--set', store] })
     }
     await Promise.all([
-      assert.rejects(startWith(`cert=${cert}&key=${key}`, 'trusts-nobody'), ended(/does not answer: .*certificate/)),
-      assert.rejects(startWith(`ca=${authority.cert}`, 'shows-nothing'), ended(/does not answer: .*certificate/)),
+      assert.rejects(startWith(`cert=${cert}&key=${key}`, 'trusts-nobody'), ended(/is unavailable: .*certificate/)),
+      assert.rejects(startWith(`ca=${authority.cert}`, 'shows-nothing'), ended(/is unavailable: .*certificate/)),
     ])
     await using broker = await startWith(`ca=${authority.cert}&cert=${cert}&key=${key}`, 'one')
     await using client = await connect(broker)
@@ -103,7 +100,7 @@ test(
     // The broker must also renew its session over TLS.
     await etcd.restart()
     await createTopic(client, { name: 'made-later' })
-    assert.doesNotMatch(broker.logLines.join('\n'), /keeps leases alive/)
+    assert.doesNotMatch(broker.logLines.join('\n'), /lease renewal thread/)
   },
 )
 

@@ -146,7 +146,7 @@ test(
     await assert.rejects(store.lease(1_000), StoreUnavailable)
     assert.equal((await store.read('a')).entries[0]?.value, '1')
     const told = logger.lines.filter(({ level }) => level === 'error')
-    assert.deepEqual([told.length, /damaged \(alarm CORRUPT\)/.test(told[0]!.message)], [1, true])
+    assert.deepEqual([told.length, /corrupt data \(alarm CORRUPT\)/.test(told[0]!.message)], [1, true])
     await channel.ask(ALARM, { action: CLEAR, memberId: 1n, alarm: ALARM_CORRUPT }, TIMEOUT)
     await committed(store, 'a', '2')
   },

@@ -40,7 +40,7 @@ async function withOlderAnswers(
   proxy.redirect(older.port)
   const isDoubted = () =>
     waitUntil('an older answer to be noticed', async () =>
-      logger.lines.some(({ message }) => /older state than before/.test(message))
+      logger.lines.some(({ message }) => /returned a stale revision/.test(message))
         ? { found: true }
         : { missing: 'no word of it' },
     )

@@ -8,11 +8,11 @@ import { StoreUnavailable } from './metadata-store.ts'
 export interface StoreRetryOptions {
   readonly timers: Timers
   readonly logger: Logger
-  /** Ends the attempts: the promise rejects with its reason. */
+  /** Stops the retries. The promise then rejects with the signal's reason. */
   readonly signal: AbortSignal
 }
 
-/** Between two attempts. */
+/** The backoff between two attempts. */
 export const STORE_RETRY_BACKOFF_MS = 250
 
 export async function retryWhileUnavailable<Answer>(

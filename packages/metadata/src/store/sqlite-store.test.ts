@@ -62,7 +62,10 @@ it('refuses a file of a later form', async () => {
   const database = new DatabaseSync(path)
   database.exec('PRAGMA user_version = 2')
   database.close()
-  assert.throws(() => openSqliteStore({ path, disk }), { name: 'StoreBroken', message: /later\.sqlite.*its form is 2/ })
+  assert.throws(() => openSqliteStore({ path, disk }), {
+    name: 'StoreBroken',
+    message: /later\.sqlite.*its format version is 2/,
+  })
 })
 
 it('refuses a file that is no store', () => {

@@ -63,7 +63,7 @@ test('the batches behind a hole are shown, and the hole is reported with its pos
   assert.deepEqual(lines[1], {
     kind: 'problem',
     position: SMALL_BYTES,
-    problem: `${SMALL_BYTES} bytes are no whole batch; the next begins at ${2 * SMALL_BYTES}`,
+    problem: `${SMALL_BYTES} bytes are not a valid batch; the next begins at ${2 * SMALL_BYTES}`,
   })
   assert.deepEqual([lines.length, values(lines, 'baseOffset')[2]], [3, 2])
 })
@@ -124,7 +124,12 @@ for (const [what, name, bytes, problem] of [
   ['a torn index', '00000000000000000000.index', indexOf([5, 50]).subarray(0, 7), /ends inside an entry/],
   ['an unknown version', '00000000000000000000.txnindex', Buffer.alloc(34, 1), /version is 257/],
   ['a torn snapshot', '00000000000000000003.snapshot', Buffer.alloc(9), /checksum of the snapshot/],
-  ['a checkpoint that promises more', 'leader-epoch-checkpoint', Buffer.from('0\n2\n0 0\n'), /1 entries where it/],
+  [
+    'a checkpoint that promises more',
+    'leader-epoch-checkpoint',
+    Buffer.from('0\n2\n0 0\n'),
+    /1 entries, but its header/,
+  ],
   [
     'a checkpoint with other fields',
     'leader-epoch-checkpoint',

@@ -53,7 +53,7 @@ test('a corrupt group is damage, and so are the records that it takes', async ()
     'it says 4 of t-0, whose log ends at 2',
   ])
   assert.deepEqual(await damageIn(last), [
-    'the bytes after the last group are no valid group',
+    'the bytes after the last group are not a valid group',
     'it says 4 of t-0, whose log ends at 3',
   ])
 })

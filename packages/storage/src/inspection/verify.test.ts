@@ -117,7 +117,7 @@ test('aborted transactions that are not of the segment, and a recovery point far
   fixture.disk.replaceFile('/data/recovery-point-offset-checkpoint', Buffer.from('0\n1\nt 0 0\n'))
   assert.deepEqual(await problems(), [
     ['note', 'an entry has its marker at 5, which is not in the segment'],
-    ['note', 'it says 0 of t-0, and 2 segments lie behind that'],
+    ['note', 'it says 0 of t-0, and 2 segments lie after that'],
   ])
   fixture.disk.replaceFile(path, Buffer.alloc(34, 1))
   assert.match((await problems())[0]![1]!, /its version is 257/)

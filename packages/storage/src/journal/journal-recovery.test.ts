@@ -49,7 +49,7 @@ test('a corrupt group is reported, its file is kept, and a log with a gap is mar
   assert.deepEqual(fixture.files, [`${path}.damaged`])
   assert.deepEqual(
     fixture.messages.map((message) => message.slice(0, 23)),
-    ['Journal file is corrupt', 'A log lacks records tha'],
+    ['Journal file is corrupt', 'A log is missing record'],
   )
   fixture.end('power failure')
   await fixture.start()

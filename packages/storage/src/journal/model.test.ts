@@ -212,7 +212,7 @@ test('logs that share a journal keep what was acknowledged, and nothing that was
     fixture.syncMs = () => (fixture.random.below(20) === 0 ? 30 : fixture.random.below(4))
     const models = Array.from({ length: LOGS }, (_, index) => new LogModel(`t-${index}`))
     for (let life = 1; life <= LIVES; life++) await live(fixture, models, life === LIVES)
-    const alarms = fixture.messages.filter((message) => /corrupt|lacks records|another history/.test(message))
+    const alarms = fixture.messages.filter((message) => /corrupt|is missing records|has diverged/.test(message))
     assert.deepEqual(alarms, [], 'the disk has lost nothing that was durable')
   })
 })

@@ -74,7 +74,7 @@ test('a torn end that was never synced is cut without keeping a copy', async () 
   one.damage(FIRST, (bytes) => bytes.subarray(0, bytes.length - 1))
   const log = await one.open({ recoveryPoint: 5 })
   assert.deepEqual([await one.offsets(log), one.kept], [upTo(9), []])
-  assert.match(one.logged('warn').join(), /not written whole/)
+  assert.match(one.logged('warn').join(), /Truncated an incomplete write/)
 })
 
 test('zeros at the end, as a file system leaves them, are cut', async () => {
@@ -97,7 +97,7 @@ for (const [what, change] of [
     assert.deepEqual(await one.offsets(log), upTo(4))
     assert.deepEqual(one.kept, [`00000000000000000000-at-${4 * BATCH_BYTES}.damaged`])
     assert.deepEqual(one.keptBytes(one.kept[0]!), before.subarray(4 * BATCH_BYTES))
-    const [line] = one.fixture.logger.lines.filter(({ message }) => message.includes('kept in a file'))
+    const [line] = one.fixture.logger.lines.filter(({ message }) => message.includes('preserved in a .damaged file'))
     const { file, position, keptIn, logEndOffset } = line!.fields
     assert.deepEqual([file, position, logEndOffset], [FIRST, 4 * BATCH_BYTES, 4])
     assert.equal(keptIn, `${DIRECTORY}/${one.kept[0]}`)
@@ -212,7 +212,7 @@ test('a log that ends below its recovery point after an orderly close is logged'
   one.damage(FIRST, (bytes) => bytes.subarray(0, 8 * BATCH_BYTES))
   const log = await one.open({ cleanShutdown: true, recoveryPoint: 10 })
   assert.equal(log.logEndOffset, 8)
-  assert.match(one.logged('warn').join(), /lost synced records at its end/)
+  assert.match(one.logged('warn').join(), /lost fsynced records at its end/)
 })
 
 /** As Kafka's compaction leaves a log: its segments end before the next one begins. The last batch may be torn. */
@@ -256,7 +256,7 @@ test('a start reports a segment missing in the middle of a log, clean or not, an
       }
       const log = await one.open({ cleanShutdown, recoveryPoint: 10 })
       const lines = logger.lines.filter(({ message }) => message.includes('missing'))
-      const fields = { file: `${DIRECTORY}/${gone}.log`, position: 0, from: 4, to: 6 }
+      const fields = { event: 'log.segment-missing', file: `${DIRECTORY}/${gone}.log`, position: 0, from: 4, to: 6 }
       assert.deepEqual(
         lines.map((line) => [line.level, line.fields]),
         [['error', fields]],
@@ -333,7 +333,7 @@ test('leader epochs that are lost or garbage are taken from the batches', async 
     const log = await one.open({ cleanShutdown: true })
     assert.deepEqual(log.leaderEpochs.entries, [{ epoch: 0, startOffset: 0 }])
     assert.deepEqual(one.fixture.disk.readFile(path), before, 'and written')
-    assert.match(one.logged('warn').join(), /leader epochs of a log are lost/)
+    assert.match(one.logged('warn').join(), /leader epoch checkpoint is missing or corrupt/)
   }
 })
 

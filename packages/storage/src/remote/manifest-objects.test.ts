@@ -119,5 +119,5 @@ test('a reader whose chapters are deleted meanwhile reads again, and a chapter t
   }
   assert.deepEqual((await objects.read([]))!.manifest.segments, segments.slice(4))
   await store.delete(await names())
-  await assert.rejects(objects.read([]), /Cannot read "manifest.ndjson": a chapter is missing: .*\.chapter/)
+  await assert.rejects(objects.read([]), /Cannot read "manifest.ndjson": a manifest page is missing: .*\.chapter/)
 })

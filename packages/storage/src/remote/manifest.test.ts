@@ -22,10 +22,13 @@ test('what the first version with tiered storage has written is read, and writte
 
 const HEAD = '{"version":1,"write":"x","leaderEpoch":1,"segments":1}'
 for (const [lines, told] of [
-  [['{'], /no JSON/],
+  [['{'], /not valid JSON/],
   [['[]'], /this version/],
   [['{"version":3}'], /this version/],
-  [['{"version":2,"write":"x","leaderEpoch":1,"startOffset":0,"chapters":2,"segments":0}', '["a",5]'], /a chapter/],
+  [
+    ['{"version":2,"write":"x","leaderEpoch":1,"startOffset":0,"chapters":2,"segments":0}', '["a",5]'],
+    /a manifest page entry/,
+  ],
   [['{"version":1,"write":"x","leaderEpoch":-1,"segments":0}'], /lacks a field/],
   [[HEAD], /has 0 of 1/],
   [[HEAD, '["a",0,0,0,[],0,0,[1,1,1,1,1]]'], /segment 0/],
@@ -38,5 +41,5 @@ for (const [lines, told] of [
 }
 
 test('a chapter of another version is not taken for an empty one', async () => {
-  await assert.rejects(parseChapter(Buffer.from('{"version":2,"segments":0}\n'), 'key', TURN), /no chapter/)
+  await assert.rejects(parseChapter(Buffer.from('{"version":2,"segments":0}\n'), 'key', TURN), /not a manifest page/)
 })

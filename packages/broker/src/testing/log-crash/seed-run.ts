@@ -206,9 +206,9 @@ class Run {
 
   #countRecovery({ logger }: LogProcess): void {
     for (const { message } of logger.lines) {
-      if (message.startsWith('Checking a log from its mark')) this.#count('recovery began at a mark')
-      if (message.startsWith('Cut off the end of a log')) this.#count('recovery cut a torn tail')
-      if (message.startsWith('Removed the segments behind')) this.#count('recovery removed segments behind a gap')
+      if (message.startsWith('Recovering a log from its recovery')) this.#count('recovery began at a mark')
+      if (message.startsWith('Truncated an incomplete write')) this.#count('recovery cut a torn tail')
+      if (message.startsWith('Removed the segments after')) this.#count('recovery removed segments behind a gap')
     }
   }
 

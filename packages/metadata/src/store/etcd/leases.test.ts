@@ -121,7 +121,7 @@ test('that a lease cannot be kept alive is told once', () => {
     logger.lines.map(({ message, fields }) => [message, fields['reason']]),
     [
       [
-        'etcd does not renew a lease of this broker: if this lasts, others take its work over. Look at etcd and the network to it',
+        "Cannot renew this broker's etcd lease. If this persists, other brokers take over its work. Check etcd and the network connection to it",
         'nobody there',
       ],
     ],
