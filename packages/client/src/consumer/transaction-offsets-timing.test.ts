@@ -218,14 +218,17 @@ for (const loop of ['records', 'batches'] as const) {
 }
 
 test('onRevoked commits the record of an async handler that has just returned', async () => {
-  const cases = [false, true].flatMap((yields) => [0, 1, 2, 3, 4, 5].map((microtasks) => ({ yields, microtasks })))
-  for (const { yields, microtasks } of cases) {
+  const cases = ['nothing', 'turn', 'tick'].flatMap((awaits) =>
+    Array.from({ length: 12 }, (_, microtasks) => ({ awaits, microtasks })),
+  )
+  for (const { awaits, microtasks } of cases) {
     const { time, script, consumer, collected, flush, id } = await collecting()
     await settled(time, flush(), 1000)
     consumer.pause(places(1))
     const reading = consumer.forEach(async ({ partition, offset }) => {
       if (partition === 0) await time.sleep(8000)
-      else if (yields && offset === 0) await nextTurn(time)
+      else if (awaits === 'turn' && offset === 0) await nextTurn(time)
+      else if (awaits === 'tick') await new Promise<void>((resolve) => time.soon(resolve))
       for (let left = microtasks; left > 0; left--) await Promise.resolve()
       collected.push(`${partition}:${offset}`)
     })
@@ -235,7 +238,7 @@ test('onRevoked commits the record of an async handler that has just returned', 
     script.heartbeat = 'REBALANCE_IN_PROGRESS'
     await time.run(8000)
     assert.equal(id.offsets.get('g 0'), 1)
-    assert.equal(id.offsets.get('g 1') ?? 0, id.committed.length - 1, `with ${microtasks} microtasks`)
+    assert.equal(id.offsets.get('g 1') ?? 0, id.committed.length - 1, `after ${awaits} and ${microtasks} microtasks`)
     await settled(time, Promise.all([consumer.leave(), reading]), 10_000)
   }
 })

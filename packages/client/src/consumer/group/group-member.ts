@@ -6,7 +6,7 @@
  * begins after it. Heartbeats continue meanwhile. If the program is too slow with a record or batch, the member leaves.
  */
 
-import { deferred, randomUuid } from '@ottla/base'
+import { randomUuid } from '@ottla/base'
 import { CallScope } from '@ottla/base/call-scope'
 import { pause } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
@@ -259,12 +259,9 @@ export class GroupMember implements CallHost {
     // Earlier commits may still be retried. They must end before the next member of the partition commits.
     await this.#commits.underWay
     // An async handler counts as processed some microtasks after it has returned. The callback may commit, and must not run in between.
-    if (this.#options.onRevoked !== undefined && this.#options.autoCommit === false) {
-      // Not `endOfTurn`: a reader that has yielded to the event loop would resume together with the callback.
-      const drained = deferred<void>()
-      this.#client.ports.timers.soon(() => drained.resolve())
-      await drained.promise
-    }
+    // Only a timer has a task of its own: `soon` and `endOfTurn` may resume a handler together with the callback.
+    if (this.#options.onRevoked !== undefined && this.#options.autoCommit === false)
+      await this.#client.ports.timers.sleep(0)
     await this.#callbacks.call(this.#options.onRevoked, () => left.filter((owned) => owned.revoke()))
     // A transaction of the callback may have taken the offsets, and aborted.
     this.partitions.leaveBehind(left.filter((owned) => this.partitions.has(owned)))
