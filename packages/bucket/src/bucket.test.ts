@@ -1,4 +1,4 @@
-/** What `ottla bucket` finds in, and does to, the objects that a whole broker has written. */
+/** Tests `ottla bucket` against objects that a real broker has written. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
@@ -45,7 +45,7 @@ import { chainOf } from './segment-chain.ts'
 
 const TIERED = { 'internal.segment.bytes': '1000', 'local.retention.bytes': '1' }
 
-/** Without other `configs`, the offsets 0 to 5 have an object each. */
+/** With the default `configs`, offsets 0 to 5 have one object each. */
 async function filled({
   configs = TIERED,
   count = 7,
@@ -106,7 +106,7 @@ async function readAll(client: RawClient, { topic = 't', offset = 0 } = {}): Pro
   ]
 }
 
-/** As the topic `copy` of the same broker. */
+/** Attaches the partition as the topic `copy` on the same broker. */
 async function attach(
   { fixture, client, access, place }: Awaited<ReturnType<typeof filled>>,
   recovered: RecoveredPartition,
@@ -123,7 +123,7 @@ async function attach(
   await fixture.time.run(2000)
 }
 
-test('verify names the offsets of missing, truncated and corrupt objects, and of gaps', async () => {
+test('verify reports the offsets of missing, truncated and corrupt objects, and of gaps', async () => {
   await using bucket = await filled()
   const { store, keyOf, content, listed } = bucket
   assert.deepEqual(await bucket.verify(true), [])
@@ -137,7 +137,7 @@ test('verify names the offsets of missing, truncated and corrupt objects, and of
   assert.deepEqual(await bucket.verify(true), ['gap 4-5', 'missing 0-1', 'corrupt 2-3', 'corrupt 3-4'])
 })
 
-test('what cannot be read is neither reported as lost nor rebuilt', async (t) => {
+test('unreadable objects are neither reported as lost nor rebuilt', async (t) => {
   await using bucket = await filled()
   const get = bucket.store.get.bind(bucket.store)
   let denied = bucket.keyOf(1)
@@ -206,7 +206,7 @@ test('segments that a restored leader has quarantined are listed again', async (
   assert.deepEqual((await bucket.recover()).segments, bucket.listed)
 })
 
-test('of two histories, that of the later leader is recovered', () => {
+test('of two divergent histories, the later leader’s is recovered', () => {
   const sizes = { log: 1, offsetIndex: 0, timeIndex: 0, aborted: 0, producers: 0 }
   const segment = (startOffset: number, endOffset: number, leaderEpoch: number) => {
     const entry = {
@@ -233,7 +233,7 @@ test('of two histories, that of the later leader is recovered', () => {
   )
 })
 
-test('the leader names the offsets of a lost object, and consumers pass them after a rebuild', async () => {
+test('the leader reports the offsets of a lost object, and consumers skip them after a rebuild', async () => {
   await using bucket = await filled()
   const { fixture, client, store } = bucket
   const described = async () => (await client.ask(DescribeRemoteLogs, 0, { topic: 't' })).partitions[0]!.error
@@ -266,7 +266,7 @@ test('records that a leader has rejected stay out of a rebuilt manifest, and can
   assert.deepEqual(await readAll(bucket.client, { topic: 'copy', offset: 3 }), [3, 4, 5])
 })
 
-test('an interrupted copy continues, changes nothing in its source, and starts without the old producers', async (t) => {
+test('an interrupted copy resumes, does not modify its source, and starts without the old producer state', async (t) => {
   await using bucket = await filled()
   const { store, access, place, client } = bucket
   const put = store.put.bind(store)
@@ -295,7 +295,7 @@ test('a partition that a listing omits is found by its manifest', async (t) => {
   assert.deepEqual(await readPartitions(bucket.access, bucket.place), [0])
 })
 
-test('an object with a corrupt batch is not copied, also by a second attempt', async () => {
+test('an object with a corrupt batch is not copied, even on a retry', async () => {
   await using bucket = await filled()
   const flipped = await bucket.content(bucket.keyOf(3))
   flipped[100]! ^= 1
@@ -360,7 +360,7 @@ test('the sweep of unknown topics spares a topic that is created while it delete
   assert.equal((await readPartition(access, { ...topic, partition: 0 })).manifest?.segments.length, 6)
 })
 
-test('a partition whose records were all deleted keeps its next offset', async () => {
+test('a partition whose records were all deleted keeps its log end offset', async () => {
   await using bucket = await filled()
   const { fixture, client } = bucket
   await client.ask(DeleteRecords, 2, {

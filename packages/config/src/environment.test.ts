@@ -18,14 +18,14 @@ test('environment variables are read as in Apache Kafka’s container image', ()
   assert.deepEqual(others, [])
 })
 
-test('variables that name no setting are ignored and reported', () => {
+test('variables that match no setting are ignored and reported', () => {
   const environment = { KAFKA_SERVICE_HOST: '10.0.0.1', KAFKA_PORT: 'tcp://10.0.0.1:9092', KAFKA_HEAP_OPTS: '-Xmx1G' }
   const { settings, others } = settingsFromEnvironment(environment)
   assert.deepEqual(settings, {})
   assert.deepEqual(others, ['KAFKA_SERVICE_HOST', 'KAFKA_PORT', 'KAFKA_HEAP_OPTS'])
 })
 
-test('a variable that is nearly a setting is a mistake, and its right name is told', () => {
+test('a variable that is a misspelt setting is rejected with the correct name', () => {
   const environment = {
     KAFKA_AUTHORIZER_CLASSNAME: 'x',
     KAFKA_SUPERUSERS: 'User:a',
@@ -42,7 +42,7 @@ test('a variable that is nearly a setting is a mistake, and its right name is to
   })
 })
 
-test('a variable that names no setting, and seems to protect the broker, is worth a warning', () => {
+test('an unknown variable that looks security-related causes a warning', () => {
   const protecting = [
     'KAFKA_AUTHORIZER_CLASS',
     'KAFKA_SUPER_USER',

@@ -4,7 +4,7 @@ import { SECURITY_KEYS } from './broker-keys-security.ts'
 import type { ConfigKey } from './key.ts'
 import { ConfigError, type ConfigSources, loadConfig } from './load.ts'
 
-/** The settings of the file that Kafka 4.2 comes with. */
+/** The settings of the file that ships with Kafka 4.2. */
 const STOCK = `
 process.roles=broker,controller
 node.id=1
@@ -45,7 +45,7 @@ function problems(sources: ConfigSources): string {
   return ''
 }
 
-test("Kafka's own server.properties loads, its controller listener stays closed", () => {
+test("Kafka's own server.properties loads, and its controller listener is not opened", () => {
   const { config, ignored } = loadConfig(file(STOCK))
   assert.deepEqual(config.listeners, [
     {
@@ -69,7 +69,7 @@ test("Kafka's own server.properties loads, its controller listener stays closed"
   for (const { reason } of ignored) assert.notEqual(reason, '')
 })
 
-test('the controllers of a compose file for Kafka do no harm where the brokers share an etcd', () => {
+test('the controller settings of a Kafka compose file are accepted when the brokers share an etcd', () => {
   const overrides = {
     'controller.quorum.voters': '1@a:1,2@b:1',
     'metadata.store': 'etcd://h:2379',
@@ -123,7 +123,7 @@ test('an empty configuration is valid', () => {
   assert.deepEqual(ignored, [])
 })
 
-test('later values win: defaults, files, overrides', () => {
+test('later values take precedence: defaults, files, overrides', () => {
   const sources = {
     defaults: { 'num.partitions': '2', 'default.replication.factor': '2', 'log.dirs': '/d' },
     files: [
@@ -136,14 +136,14 @@ test('later values win: defaults, files, overrides', () => {
   assert.deepEqual([config.numPartitions, config.defaultReplicationFactor, config.rack], [4, 2, 's'])
 })
 
-test('an unknown key is refused with its line and the probable name', () => {
+test('an unknown key is rejected with its line and a suggested name', () => {
   assert.equal(
     problems(file('\nlog.retention.hour=1')),
     'Unknown configuration key "log.retention.hour" (server.properties, line 2): did you mean "log.retention.hours"?',
   )
 })
 
-test('the lines of a private key are not shown if the backslashes before them are missing', () => {
+test('errors do not reveal the lines of a private key that lacks its line continuations', () => {
   const lines = [
     'ssl.keystore.key=-----BEGIN PRIVATE KEY-----',
     'MIGHAgEAMBMGByqGSM49',
@@ -158,7 +158,7 @@ test('the lines of a private key are not shown if the backslashes before them ar
   )
 })
 
-test('every mistake is told with its file and line, also that of a listener or of two settings', () => {
+test('every error is reported with its file and line, including those of a listener or of two settings', () => {
   const text = `max.connections=0
 listener.name.plaintext.ssl.clientauth=required
 super.users=bob
@@ -174,7 +174,7 @@ queued.max.request.bytes=5`
   )
 })
 
-test('all mistakes are reported at once, without secret values', () => {
+test('all errors are reported at once, without secret values', () => {
   const told = problems(
     set({ 'num.partitions': 'many', 'ssl.keystore.type': 'JKS', 'compression.type': 'rar', nonsense: '1' }),
   )
@@ -249,18 +249,18 @@ const REFUSED: readonly (readonly [settings: { [key: string]: string }, told: Re
 ]
 
 for (const [settings, told] of REFUSED) {
-  test(`${JSON.stringify(settings)} is refused`, () => {
+  test(`${JSON.stringify(settings)} is rejected`, () => {
     assert.match(problems(set(settings)), told)
   })
 }
 
-test('an empty token of the console is refused, because it would let everybody in', () => {
+test('an empty console token is rejected, because it would admit everyone', () => {
   assert.match(problems(file('console.token=')), /console\.token.*a non-empty string/)
   assert.match(problems(set({ 'console.token': '' })), /console\.token.*a non-empty string/)
   assert.equal(problems(set({ 'console.token': 'x' })), '')
 })
 
-test('a listener on every address may be advertised by name', () => {
+test('a listener on the wildcard address may be advertised by name', () => {
   const { config } = loadConfig(
     set({ listeners: 'PLAINTEXT://0.0.0.0:0', 'advertised.listeners': 'PLAINTEXT://kafka.example:9092' }),
   )
@@ -270,7 +270,7 @@ test('a listener on every address may be advertised by name', () => {
   )
 })
 
-test('IPv6 addresses and several listeners are supported, also one of each family on the same port', () => {
+test('IPv6 addresses and multiple listeners are supported, including one of each family on the same port', () => {
   const { config } = loadConfig(
     set({
       listeners: 'IN://[::1]:9092, OUT://127.0.0.1:9092',
@@ -303,7 +303,7 @@ test('with only an advertised address the broker listens on all interfaces, as i
   }
 })
 
-test('a listener between brokers that is not advertised gets the advertised host', () => {
+test('an inter-broker listener that is not advertised gets the advertised host', () => {
   const text = `
 metadata.store=etcd://store:2379
 listeners=PLAINTEXT://:9092,REPLICATION://:9091
@@ -334,7 +334,7 @@ test('settings without effect are reported unless they have Kafka’s default', 
   assert.deepEqual(reported(usual), [])
 })
 
-test('tiered storage without an object store is a warning, and no topic can have it', () => {
+test('tiered storage without an object store causes a warning, and no topic can enable it', () => {
   const { config, ignored } = loadConfig(set({ 'remote.log.storage.system.enable': 'true' }))
   assert.deepEqual(
     ignored.map(({ key, isWarning }) => [key, isWarning]),
@@ -343,7 +343,7 @@ test('tiered storage without an object store is a warning, and no topic can have
   assert.equal(config.hasTieredStorage, false)
 })
 
-test('super users that a comma makes one name are reported as a warning', () => {
+test('super users that are separated by a comma cause a warning', () => {
   const AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
   const named = { 'authorizer.class.name': AUTHORIZER, 'super.users': 'User:root;User:a, User:b;User:CN=x,O=y' }
   const { ignored } = loadConfig(set(named))
@@ -353,7 +353,7 @@ test('super users that a comma makes one name are reported as a warning', () => 
   )
 })
 
-test('of the settings of TLS those without effect are reported, also for a single listener', () => {
+test('TLS settings without effect are reported, including listener-prefixed ones', () => {
   const listeners = {
     listeners: 'A.B://127.0.0.1:0,A://127.0.0.1:0',
     'listener.security.protocol.map': 'A.B:SSL,A:SSL',
@@ -376,7 +376,7 @@ test('a single broker may listen with TLS only', () => {
   assert.deepEqual([config.listeners.length, config.listeners[0]!.securityProtocol], [1, 'SSL'])
 })
 
-test('limits of single addresses are read, IPv6 too', () => {
+test('per-address connection limits are parsed, including IPv6', () => {
   const { config } = loadConfig(set({ 'max.connections.per.ip.overrides': '10.0.0.1:5,::1:7' }))
   assert.deepEqual(
     [...config.connectionsPerIpMaxOverrides],
@@ -387,7 +387,7 @@ test('limits of single addresses are read, IPv6 too', () => {
   )
 })
 
-// No setting about security is silently without effect: it is in force, stops the start, or is a warning.
+// No security setting is silently ignored: it takes effect, fails startup, or causes a warning.
 type Settings = { readonly [name: string]: string }
 
 const AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
@@ -402,7 +402,7 @@ const TWO_LISTENERS: Settings = {
 
 const OAUTH: Settings = { ...TWO_LISTENERS, 'sasl.enabled.mechanisms': 'OAUTHBEARER' }
 
-/** What becomes of a start with these settings. */
+/** The outcome of starting with these settings. */
 function outcome(settings: Settings): 'refused' | 'warned' | 'silent' {
   try {
     const { ignored } = loadConfig({ overrides: { ...TWO_LISTENERS, ...settings } })
@@ -413,13 +413,13 @@ function outcome(settings: Settings): 'refused' | 'warned' | 'silent' {
   }
 }
 
-/** A value that the setting may have, and that differs from its default where it can. */
+/** A valid value for the setting that differs from its default, if possible. */
 function sampleOf({ defaultValue, type, valid }: ConfigKey): string {
   if (type === 'class') return 'org.apache.kafka.common.security.ssl.DefaultSslEngineFactory'
   return valid.oneOf?.[0] ?? defaultValue ?? (['int', 'short', 'long', 'double'].includes(type) ? '1' : 'x')
 }
 
-/** Its last two letters have changed places, or the last one stands twice. */
+/** Transposes the last two letters, or doubles the last one. */
 function misspelt(name: string): string {
   const [before, last] = [name.at(-2)!, name.at(-1)!]
   return before === last ? name + last : `${name.slice(0, -2)}${last}${before}`
@@ -427,7 +427,7 @@ function misspelt(name: string): string {
 
 const OF_LISTENERS = SECURITY_KEYS.filter(({ name }) => /^(ssl|sasl)\./.test(name))
 
-test('every setting of security that is misspelt stops the start, for all listeners or for one', () => {
+test('every misspelt security setting fails startup, whether broker-wide or listener-prefixed', () => {
   for (const key of SECURITY_KEYS) {
     assert.equal(outcome({ [misspelt(key.name)]: sampleOf(key) }), 'refused', misspelt(key.name))
   }
@@ -445,7 +445,7 @@ test('every setting of security that is misspelt stops the start, for all listen
   }
 })
 
-test('a limit of one listener that is misspelt stops the start', () => {
+test('a misspelt per-listener limit fails startup', () => {
   for (const name of ['max.connections', 'max.connection.creation.rate', 'connections.max.reauth.ms']) {
     assert.equal(outcome({ [`listener.name.login.${name}`]: '5' }), 'silent', name)
     for (const wrong of [misspelt(name), name.toUpperCase(), name.replace('nn', 'n')]) {
@@ -455,7 +455,7 @@ test('a limit of one listener that is misspelt stops the start', () => {
   assert.equal(outcome({ 'listener.name.login.oauth.valid.issuer.uri': 'x' }), 'silent', 'It belongs to a Java class')
 })
 
-test('a setting of one listener without its ssl or sasl, or behind a mechanism, stops the start', () => {
+test('a listener setting that lacks its ssl or sasl prefix, or has a mechanism prefix, fails startup', () => {
   for (const { name } of OF_LISTENERS) {
     const half = name.replace(/^(ssl|sasl)\./, '')
     assert.equal(outcome({ [`listener.name.secure.${half}`]: 'x' }), 'refused', half)
@@ -465,7 +465,7 @@ test('a setting of one listener without its ssl or sasl, or behind a mechanism, 
   }
 })
 
-test('a protection that only the whole broker has is a warning for one listener', () => {
+test('a broker-wide security setting causes a warning if it is set for one listener', () => {
   for (const [name, value] of [
     ['max.connections.per.ip', '5'],
     ['connections.max.idle.ms', '5000'],
@@ -477,7 +477,7 @@ test('a protection that only the whole broker has is a warning for one listener'
   }
 })
 
-test('a Java class that decides who gets in stops the start where it would be in force', () => {
+test('a Java class that authenticates clients fails startup if it would take effect', () => {
   const handler = 'sasl.server.callback.handler.class'
   const rows: [setting: string, className: string, result: ReturnType<typeof outcome>][] = [
     [`listener.name.login.plain.${handler}`, 'com.acme.Directory', 'refused'],
@@ -496,7 +496,7 @@ test('a Java class that decides who gets in stops the start where it would be in
   )
 })
 
-test("a trust manager of Java's that decides about certificates of clients stops the start", () => {
+test('a Java trust manager that validates client certificates fails startup', () => {
   const [all, own] = ['ssl.trustmanager.algorithm', 'listener.name.secure.ssl.trustmanager.algorithm']
   const asked = { 'listener.name.secure.ssl.client.auth': 'required' }
   for (const name of [all, own]) {
@@ -505,7 +505,7 @@ test("a trust manager of Java's that decides about certificates of clients stops
   }
 })
 
-test('limits for requests before a login are in force for one listener, and let somebody in', () => {
+test('size limits for unauthenticated requests apply per listener, and must allow authentication', () => {
   const bytesMax = (settings: Settings): number =>
     loadConfig({ overrides: { ...TWO_LISTENERS, ...settings } }).config.loginBytesMax('LOGIN')
   const own = 'listener.name.login.sasl.server.max.receive.size'
@@ -514,31 +514,31 @@ test('limits for requests before a login are in force for one listener, and let 
   for (const value of ['0', '-2']) assert.equal(outcome({ [own]: value }), 'refused')
 })
 
-test('a setting for a listener that does not exist is a warning', () => {
+test('a setting for a listener that does not exist causes a warning', () => {
   for (const key of OF_LISTENERS) assert.equal(outcome({ [`listener.name.gone.${key.name}`]: sampleOf(key) }), 'warned')
   const ofController = { 'controller.listener.names': 'CONTROLLER', 'listener.name.controller.ssl.client.auth': 'none' }
   assert.equal(outcome(ofController), 'silent', 'Kafka’s files have settings for it')
 })
 
-test('an empty value is refused where the setting chooses what clients have to show', () => {
+test('an empty value is rejected if the setting selects how clients authenticate', () => {
   const names = ['ssl.client.auth', 'listener.name.secure.ssl.client.auth', 'delegation.token.expiry.time.ms']
   for (const name of [...names, 'connections.max.reauth.ms', 'console.token']) {
     assert.equal(outcome({ [name]: '' }), 'refused', name)
   }
 })
 
-test('an empty value that leaves everything open is a warning', () => {
+test('an empty value that disables a protection causes a warning', () => {
   for (const name of ['authorizer.class.name', 'console.masked.fields', 'console.shown.fields']) {
     assert.deepEqual([outcome({ [name]: ' ' }), outcome({ [name]: '' })], ['warned', 'warned'], name)
   }
 })
 
-test('a misspelt mechanism is told with the right one', () => {
+test('a misspelt mechanism is reported with the correct name', () => {
   const setting = 'listener.name.login.plian.sasl.jaas.config'
   assert.throws(() => loadConfig({ overrides: { ...TWO_LISTENERS, [setting]: JAAS } }), /did you mean "plain"/)
 })
 
-/** Without what it needs. */
+/** A prerequisite is missing. */
 const INCOMPLETE: readonly (readonly [Settings, warned: readonly string[]])[] = [
   [{ 'super.users': 'User:admin' }, ['super.users']],
   [{ 'super.users': 'User:admin', 'authorizer.class.name': AUTHORIZER }, []],
@@ -562,7 +562,7 @@ const INCOMPLETE: readonly (readonly [Settings, warned: readonly string[]])[] = 
   ],
 ]
 
-test('a setting for all listeners that none of them uses is a warning', () => {
+test('a broker-wide setting that no listener uses causes a warning', () => {
   const ssl = { listeners: 'SSL://127.0.0.1:0', 'inter.broker.listener.name': 'SSL' }
   const named = { ...ssl, 'ssl.client.auth': 'required' }
   const rules = ['ssl.principal.mapping.rules', 'RULE:^CN=(.*)$/$1/'] as const
@@ -597,7 +597,7 @@ test('a setting for all listeners that none of them uses is a warning', () => {
   )
 })
 
-test('what a token need not have is told with the settings that decide', () => {
+test('unverified token claims are reported with the settings that control them', () => {
   const reasons = loadConfig({ overrides: OAUTH }).ignored.map(({ key, reason }) => `${key}: ${reason}`)
   assert.match(
     reasons[0]!,
@@ -606,7 +606,7 @@ test('what a token need not have is told with the settings that decide', () => {
   assert.match(reasons[1]!, /^sasl.oauthbearer.expected.issuer: .*: set it to the "iss" .*allow.unverified.issuer=true/)
 })
 
-test('what a token must have may be set for one listener, or for its mechanism', () => {
+test('expected token claims may be set per listener or per mechanism', () => {
   for (const place of ['', 'listener.name.login.', 'listener.name.login.oauthbearer.']) {
     for (const [audience, value] of [
       ['expected', 'kafka'],
@@ -631,7 +631,7 @@ const MIXED: Settings = {
   'sasl.enabled.mechanisms': 'PLAIN',
 }
 
-test('a setting for a listener whose protocol does not use it is a warning', () => {
+test('a setting for a listener whose protocol does not use it causes a warning', () => {
   const rows: [setting: string, value: string, isWarned: boolean][] = [
     ['listener.name.open.ssl.client.auth', 'required', true],
     ['listener.name.open.ssl.client.auth', 'none', false],
@@ -652,7 +652,7 @@ test('a setting for a listener whose protocol does not use it is a warning', () 
   }
 })
 
-test('a listener that has less than its name says is a warning', () => {
+test('a listener that is less secure than its name suggests causes a warning', () => {
   const told = (name: string, protocol: string): boolean => {
     const listener = { listeners: `${name}://127.0.0.1:0`, 'inter.broker.listener.name': name }
     const map = { 'listener.security.protocol.map': `${name}:${protocol}` }
@@ -668,7 +668,7 @@ test('a listener that has less than its name says is a warning', () => {
   )
 })
 
-test('a setting of a mechanism that the listener does not have, or that no single mechanism has, is a warning', () => {
+test('a setting for a disabled mechanism, or one that cannot be set per mechanism, causes a warning', () => {
   const rows: [setting: string, value: string, result: ReturnType<typeof outcome>][] = [
     ['scram-sha-512.connections.max.reauth.ms', '3600000', 'warned'],
     ['plain.connections.max.reauth.ms', '3600000', 'silent'],
@@ -684,7 +684,7 @@ test('a setting of a mechanism that the listener does not have, or that no singl
   }
 })
 
-test('a password that is only named needs its provider, whatever that is called', () => {
+test('a password that refers to a provider requires that provider, whatever its name', () => {
   const jaas = 'listener.name.login.plain.sasl.jaas.config'
   const named = 'PlainLoginModule required user_a="${' + 'file:/etc/users:a}";'
   for (const provider of [
@@ -708,7 +708,7 @@ test('a password that is only named needs its provider, whatever that is called'
   assert.equal(outcome({ [jaas]: price }), 'silent')
 })
 
-test('a limit of a provider that is misspelt, or for another provider, is a warning', () => {
+test('a provider restriction that is misspelt, or is for another provider, causes a warning', () => {
   const files = { 'config.providers': 'file', 'config.providers.file.class': 'FileConfigProvider' }
   assert.equal(outcome({ ...files, 'config.providers.file.param.allowed.paths': '/etc' }), 'silent')
   for (const name of ['file.param.allowed.path', 'file.allowed.paths', 'flie.param.allowed.paths']) {
@@ -716,7 +716,7 @@ test('a limit of a provider that is misspelt, or for another provider, is a warn
   }
 })
 
-test('a super user that no client can be is a warning', () => {
+test('a super user that no principal can match causes a warning', () => {
   const users = (text: string) => outcome({ 'authorizer.class.name': AUTHORIZER, 'super.users': text })
   for (const text of ['User:a;User:CN=a,O=b', 'User:a b']) assert.equal(users(text), 'silent', text)
   for (const text of ['user:a', 'Group:a', '"User:a"', 'User: a', 'User:', 'User:*', 'User:b;User:a, User:c']) {
@@ -724,13 +724,13 @@ test('a super user that no client can be is a warning', () => {
   }
 })
 
-test('a setting for the HTTP endpoint is a warning if that is open without TLS', () => {
+test('a setting for the HTTP endpoint causes a warning if the endpoint has no TLS', () => {
   const overrides = { ...TWO_LISTENERS, 'listener.name.http.ssl.client.auth': 'required' }
   const told = (hasHttps: boolean): string[] => loadConfig({ overrides, hasHttps }).ignored.map(({ key }) => key)
   assert.deepEqual([told(false), told(true)], [['listener.name.http.ssl.client.auth'], []])
 })
 
-test('a setting that lacks what it needs is a warning', () => {
+test('a setting that lacks a prerequisite causes a warning', () => {
   for (const [settings, warned] of INCOMPLETE) {
     const { ignored } = loadConfig({ overrides: settings })
     const told = ignored.filter(({ isWarning }) => isWarning).map(({ key }) => key)
@@ -738,7 +738,7 @@ test('a setting that lacks what it needs is a warning', () => {
   }
 })
 
-test('a key store that only the HTTP endpoint uses is in force', () => {
+test('a key store that only the HTTP endpoint uses takes effect', () => {
   const { ignored } = loadConfig({ overrides: { 'ssl.keystore.location': 'a.p12' }, hasHttps: true })
   assert.deepEqual(ignored, [])
 })

@@ -21,7 +21,7 @@ const PLACES: readonly (readonly [text: string, place: object])[] = [
 ]
 
 for (const [text, place] of PLACES) {
-  test(`"${text}" is a place for metadata`, () => assert.deepEqual(metadataStorePlace(text), place))
+  test(`"${text}" is a valid metadata.store`, () => assert.deepEqual(metadataStorePlace(text), place))
 }
 
 const PROBLEMS: readonly (readonly [text: string, told: RegExp])[] = [
@@ -51,7 +51,7 @@ const PROBLEMS: readonly (readonly [text: string, told: RegExp])[] = [
 ]
 
 for (const [text, told] of PROBLEMS) {
-  test(`"${text}" is refused, without its secrets`, () => {
+  test(`"${text}" is rejected without revealing its secrets`, () => {
     const isTold = (error: Error) =>
       error instanceof MetadataStoreProblem && told.test(error.message) && !/secret/.test(error.message)
     assert.throws(() => metadataStorePlace(text), isTold)

@@ -30,7 +30,7 @@ const PLACES: readonly (readonly [text: string, place: object])[] = [
 ]
 
 for (const [text, place] of PLACES) {
-  test(`"${text}" is a place for objects`, () => assert.deepEqual(objectStorePlace(text), place))
+  test(`"${text}" is a valid object.store`, () => assert.deepEqual(objectStorePlace(text), place))
 }
 
 const PROBLEMS: readonly (readonly [text: string, told: RegExp])[] = [
@@ -55,7 +55,7 @@ const PROBLEMS: readonly (readonly [text: string, told: RegExp])[] = [
 ]
 
 for (const [text, told] of PROBLEMS) {
-  test(`"${text}" is refused`, () => {
+  test(`"${text}" is rejected`, () => {
     assert.throws(() => objectStorePlace(text), { name: 'ObjectStoreProblem', message: told })
   })
 }
@@ -66,7 +66,7 @@ for (const text of [
   's3://KEY:hid?hidden@logs',
   's3://logs?endpoint=http://user:hidden@minio',
 ]) {
-  test(`the refusal of "${text}" does not tell the secret`, () => {
+  test(`the error for "${text}" does not reveal the secret`, () => {
     assert.throws(
       () => objectStorePlace(text),
       (error) => error instanceof ObjectStoreProblem && !error.message.includes('hidden'),

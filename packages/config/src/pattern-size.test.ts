@@ -17,21 +17,21 @@ const PATTERNS: readonly string[] = [
   '[]{9}]{9}',
 ]
 
-test('the size of an expression is near to that of the compiled one, and not below', () => {
+test('the estimated size of an expression is close to its compiled size, and not below it', () => {
   for (const pattern of PATTERNS) {
     const [size, compiled] = [patternSize(pattern).steps, RE2JS.compile(pattern).programSize()]
     assert.ok(size >= compiled - 4 && size <= 20 * compiled, `${pattern}: ${size} for ${compiled}`)
   }
 })
 
-test('a short text that would take seconds to compile is refused', () => {
+test('a short expression that would take seconds to compile is rejected', () => {
   for (const pattern of ['a{1000}'.repeat(1_000), '((a{100}b){10}c)'.repeat(100), 'x'.repeat(PATTERN_SIZE_MAX + 1)]) {
     assert.throws(() => clientPattern(pattern, 'The pattern'), /The pattern is too large/)
   }
   for (const pattern of PATTERNS) assert.ok(clientPattern(pattern, 'The pattern'))
 })
 
-test('choices are counted along the longest way through an expression', () => {
+test('choices are counted along the longest path through an expression', () => {
   const rows: [pattern: string, choices: number][] = [
     ['orders-.*', 1],
     ['(.?){1000}', 1000],
@@ -42,7 +42,7 @@ test('choices are counted along the longest way through an expression', () => {
   for (const [pattern, choices] of rows) assert.equal(patternSize(pattern).choices, choices, pattern)
 })
 
-test('a pattern whose matches would take long is refused, and a long list of names or beginnings is not', () => {
+test('a pattern that would be slow to match is rejected, but a long list of names or prefixes is not', () => {
   const wrong = ['(.?){1000}', 'x?'.repeat(PATTERN_CHOICES_MAX + 1), '((a?){20}){20}']
   for (const pattern of wrong) assert.throws(() => clientPattern(pattern, 'The pattern'), /The pattern is too large/)
   const names = Array.from({ length: 1_000 }, (_, i) => `topic-${i}`)

@@ -18,7 +18,7 @@ const SOURCES = {
   environment: { TOKEN: 'from-the-environment', HOME: '/root' },
 }
 
-/** With `$` for `@`: the linter takes a string with `$` before a brace for a mistake. */
+/** Replaces `@` with `$`, because the linter flags a string with `$` before a brace. */
 function named(text: string): string {
   return text.replaceAll('@{', '$' + '{')
 }
@@ -30,7 +30,7 @@ function textOf(name: string, text: string, settings: Readonly<Record<string, st
   return loadConfig({ files: given.files, overrides: given.settings }).config.text(name)
 }
 
-test('values that are only named are looked up in files, directories and the environment', () => {
+test('provider variables are resolved from files, directories and the environment', () => {
   const rows: [text: string, value: string][] = [
     ['@{file:/secrets/users.properties:bob}', 'b'],
     ['x @{file:/secrets/users.properties:alice} @{env:TOKEN}', 'x a\\b "c" from-the-environment'],
@@ -44,17 +44,17 @@ test('values that are only named are looked up in files, directories and the env
   assert.equal(textOf('broker.rack', `broker.rack=${other}`), named(other), 'There is no such provider')
 })
 
-test('a value that is given in another way wins, and the one in the file need not be there', () => {
+test('an override takes precedence, and the variable in the file need not resolve', () => {
   assert.equal(textOf('console.token', 'console.token=@{env:GONE}', { 'console.token': 'given' }), 'given')
   assert.equal(textOf('console.token', 'console.token=@{env:GONE}\nconsole.token=last'), 'last')
 })
 
-test('the names of variables may be limited by a pattern of Java', () => {
+test('environment variable names may be restricted by a Java regular expression', () => {
   const text = 'config.providers.env.param.allowlist.pattern=(?i)tok.*\nconsole.token=@{env:TOKEN}'
   assert.equal(textOf('console.token', text), 'from-the-environment')
 })
 
-test('a value that cannot be found stops the start', () => {
+test('a variable that cannot be resolved fails startup', () => {
   const wrong: [text: string, why: RegExp][] = [
     [
       'console.token=@{env:GONE}',
@@ -83,12 +83,12 @@ test('a value that cannot be found stops the start', () => {
   }
 })
 
-test('a value from another place that the setting cannot have is told with the line of the setting', () => {
+test('an invalid resolved value is reported with the line of the setting', () => {
   const text = 'console.schema.registry.url=@{env:HOME}'
   assert.throws(() => textOf('console.token', text), /Cannot use "console.schema.*\(server.properties, line 5\)$/)
 })
 
-test('nobody can log in with the name of a value that was not looked up', () => {
+test('an unresolved variable cannot be used as a password', () => {
   const files = [{ name: 'a', text: DECLARED + named('console.token=@{env:TOKEN}') }]
   assert.throws(() => loadConfig({ files }), /Cannot use \$\{env:TOKEN\} in console.token \(a, line 5\)/)
 })

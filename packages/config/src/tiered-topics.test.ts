@@ -50,21 +50,21 @@ for (const [own, told] of RULES) {
   })
 }
 
-test('brokers without tiered storage refuse tiered and diskless topics', () => {
+test('brokers without tiered storage reject tiered and diskless topics', () => {
   const { config } = loadConfig({ overrides: {} })
   for (const own of [{}, { 'diskless.enable': 'true' }] as Values[]) {
     assert.match(problemOf(own, config) ?? '', /set remote\.log\.storage\.system\.enable=true and object\.store on all/)
   }
 })
 
-test('the local limits of the broker count for topics without their own', () => {
+test('the broker’s local retention applies to topics without their own', () => {
   const config = broker({ 'log.local.retention.ms': '5000' })
   assert.equal(new TopicConfig(config, new Map()).localRetentionMs, 5000)
   assert.match(problemOf({ 'retention.ms': '1000' }, config) ?? '', /Invalid value 5000 for configuration local\./)
   assert.equal(new TopicConfig(broker(), new Map([['retention.ms', '7']])).localRetentionMs, 7)
 })
 
-test('tiered storage ends only together with its records', () => {
+test('tiered storage can be disabled only together with deleting its records', () => {
   const topic = (values: Values) => new TopicConfig(broker(), new Map(Object.entries(values)))
   const tiered = topic({ 'remote.storage.enable': 'true' })
   assert.match(tieringChangeProblem(tiered, topic({})) ?? '', /without deleting remote data/)

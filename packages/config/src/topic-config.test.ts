@@ -10,7 +10,7 @@ const broker = (overrides: { [key: string]: string } = {}): BrokerConfig => load
 const values = (object: { [key: string]: string }): ReadonlyMap<string, string> => new Map(Object.entries(object))
 const dynamic = (parts: Partial<DynamicOverrides>): DynamicOverrides => ({ ...NO_OVERRIDES, ...parts })
 
-test('a topic without values has the defaults', () => {
+test('a topic without overrides has the defaults', () => {
   const topic = new TopicConfig(broker(), new Map())
   assert.deepEqual(
     [topic.retentionMs, topic.segmentBytes, topic.segmentMs, topic.deleted, topic.compacted],
@@ -28,7 +28,7 @@ test('the first broker setting that is set gives the default, in its own unit', 
   assert.equal(new TopicConfig(broker({ 'log.roll.hours': '1' }), new Map()).segmentMs, 3_600_000)
 })
 
-test('a topic’s own values win over dynamic broker settings, and these over files', () => {
+test('topic overrides take precedence over dynamic broker settings, and those over files', () => {
   const written = broker({ 'log.segment.bytes': '2000000' })
   const changed = written.withDynamic(
     dynamic({
@@ -52,11 +52,11 @@ test('a topic’s own values win over dynamic broker settings, and these over fi
   assert.equal(new TopicConfig(changed, new Map()).segmentBytes, 3_000_000)
 })
 
-test('a key whose only value is in a weaker unit has no settings of its own, as in Kafka', () => {
+test('a key that is set only through a lower-priority synonym has no settings of its own, as in Kafka', () => {
   assert.deepEqual(new TopicConfig(broker({ 'log.retention.hours': '2' }), new Map()).settings('retention.ms'), [])
 })
 
-test('a compacted topic rolls in time for its largest lag', () => {
+test('a compacted topic rolls in time for its maximum compaction lag', () => {
   const own = values({ 'cleanup.policy': 'compact', 'max.compaction.lag.ms': '1000' })
   assert.equal(new TopicConfig(broker(), own).segmentMs, 1000)
 })
@@ -70,12 +70,12 @@ const REFUSED: readonly (readonly [own: { [key: string]: string }, told: RegExp]
   [{ 'cleanup.policy': 'x'.repeat(40_000) }, /longer than 32767/],
 ]
 for (const [own, told] of REFUSED) {
-  test(`a topic is refused ${JSON.stringify(own).slice(0, 60)}`, () => {
+  test(`rejects the topic configuration ${JSON.stringify(own).slice(0, 60)}`, () => {
     assert.match(topicConfigProblem(values(own), broker()) ?? '', told)
   })
 }
 
-test('lags of 64 bits are compared exactly', () => {
+test('64-bit lags are compared exactly', () => {
   const own = { 'min.compaction.lag.ms': '9223372036854775807', 'max.compaction.lag.ms': '9223372036854775806' }
   assert.notEqual(topicConfigProblem(values(own), broker()), null)
 })
@@ -109,7 +109,7 @@ for (const [name, value, cluster, told] of DYNAMIC) {
   })
 }
 
-test('a group keeps within the bounds of the broker', () => {
+test('group settings must be within the broker’s bounds', () => {
   assert.equal(groupConfigProblem(values({ 'consumer.session.timeout.ms': '50000' }), broker()), null)
   assert.match(
     groupConfigProblem(values({ 'consumer.session.timeout.ms': '1000' }), broker()) ?? '',
@@ -123,7 +123,7 @@ test('a group keeps within the bounds of the broker', () => {
   assert.match(groupConfigProblem(values({ 'streams.assignor.name': 'mine' }), broker()) ?? '', /must be sticky/)
 })
 
-test('client metrics answer a bad match with another error than the rest', () => {
+test('an invalid client metrics match has a different error code than other invalid values', () => {
   assert.equal(clientMetricsConfigProblem(values({ match: 'nobody=x' }))?.error, 'INVALID_CONFIG')
   assert.equal(clientMetricsConfigProblem(values({ 'interval.ms': '99' }))?.error, 'INVALID_REQUEST')
   assert.equal(clientMetricsConfigProblem(values({ 'interval.ms': '100', match: 'client_id=a' })), null)

@@ -42,7 +42,7 @@ const CASES: readonly (readonly [
 ]
 
 for (const [table, name, legal, illegal] of CASES) {
-  test(`${name} takes ${JSON.stringify(legal)} and refuses ${JSON.stringify(illegal)}`, () => {
+  test(`${name} accepts ${JSON.stringify(legal)} and rejects ${JSON.stringify(illegal)}`, () => {
     const key = table.get(name)!
     for (const text of legal) assert.equal(violation(key, text), null, text)
     for (const text of illegal) assert.match(violation(key, text) ?? '', /^expected /, text)

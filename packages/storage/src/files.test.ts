@@ -1,4 +1,4 @@
-/** The small files of a log and of a log directory, and what interrupted operations leave. */
+/** The small files of a log and a log directory, and the leftovers of interrupted operations. */
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -37,7 +37,7 @@ function namesIn({ disk }: LogFixture): string[] {
     .sort()
 }
 
-test('offset checkpoints are Kafka’s text and keep what was flushed', async () => {
+test('offset checkpoints use Kafka’s text format and retain flushed entries', async () => {
   const ports = new LogFixture()
   const { disk } = ports
   const checkpoints = new LogDirectoryCheckpoints(ports, '/data')
@@ -57,13 +57,13 @@ test('offset checkpoints are Kafka’s text and keep what was flushed', async ()
     disk.replaceFile(file, Buffer.from(text))
     const damaged = OffsetCheckpoint.load(ports, '/data', RECOVERY_POINT_NAME)
     assert.ok(damaged.damage instanceof CheckpointError)
-    assert.equal(damaged.get('orders', 3) ?? damaged.get('a', 0), undefined, 'nothing of it is believed')
+    assert.equal(damaged.get('orders', 3) ?? damaged.get('a', 0), undefined, 'none of it is trusted')
     await damaged.flush()
-    assert.equal(disk.readFile(file).toString(), '0\n0\n', 'it is written anew')
+    assert.equal(disk.readFile(file).toString(), '0\n0\n', 'it is rewritten')
   }
 })
 
-test('partition.metadata is Kafka’s text', () => {
+test('partition.metadata uses Kafka’s text format', () => {
   const { disk } = fixtureWith({})
   assert.equal(readPartitionMetadata(disk, DIRECTORY), null)
   beginPartitionMetadata(disk, DIRECTORY, 'vPeOCWypqUOSepEvx0cbog')
@@ -74,7 +74,7 @@ test('partition.metadata is Kafka’s text', () => {
   assert.throws(() => readPartitionMetadata(disk, DIRECTORY), PartitionMetadataError)
 })
 
-test('snapshots of segments that exist and the two newest are kept', () => {
+test('the snapshots of existing segments and the two newest are retained', () => {
   const { disk } = fixtureWith({})
   const snapshots = new ProducerSnapshots(disk, DIRECTORY)
   for (const offset of [10, 20, 30, 40, 50]) snapshots.take(new ProducerStates(1), offset).close()
@@ -84,7 +84,7 @@ test('snapshots of segments that exist and the two newest are kept', () => {
   assert.equal(snapshots.load(new ProducerStates(1), 60), 40, 'the newest valid one')
 })
 
-test('when a log loses its oldest segments, their snapshots go, except the two newest', () => {
+test('deleting the oldest segments deletes their snapshots, except the two newest', () => {
   const { disk } = fixtureWith({})
   const snapshots = new ProducerSnapshots(disk, DIRECTORY)
   for (const offset of [10, 20, 30, 40]) snapshots.take(new ProducerStates(1), offset).close()
@@ -96,7 +96,7 @@ test('when a log loses its oldest segments, their snapshots go, except the two n
   assert.deepEqual(left(50), [30, 40])
 })
 
-test('interrupted operations are finished or undone, and unknown files stay', async () => {
+test('interrupted operations are completed or rolled back, and unknown files are retained', async () => {
   const fixture = fixtureWith({
     [path(0, '.log')]: batches(0, 1),
     [path(0, '.log.cleaned')]: batches(0),
@@ -112,7 +112,7 @@ test('interrupted operations are finished or undone, and unknown files stay', as
   assert.deepEqual(namesIn(fixture), [fileName(0, '.log'), fileName(0, '.txnindex'), 'notes.txt'])
 })
 
-test('a log is open before the deleted segments of an earlier process are removed', async () => {
+test('a log opens before the deleted segments of an earlier process are removed', async () => {
   const fixture = fixtureWith({ [path(2, '.log')]: batches(2), [path(0, '.log.deleted')]: batches(0, 1) })
   const removal = deferred<void>()
   const removeTree = fixture.disk.removeTree.bind(fixture.disk)
@@ -125,7 +125,7 @@ test('a log is open before the deleted segments of an earlier process are remove
   assert.equal(namesIn(fixture)[0], fileName(2, '.log'))
 })
 
-test('a finished compaction replaces its segments at the next start', async () => {
+test('a finished compaction replaces its segments at the next startup', async () => {
   const fixture = fixtureWith({
     [path(0, '.log')]: batches(0, 1),
     [path(2, '.log')]: batches(2, 3),
@@ -151,7 +151,7 @@ test('an unfinished split is removed, because the original segment is still ther
   assert.deepEqual(namesIn(fixture), [fileName(0, '.log')])
 })
 
-test('a finished segment whose originals are gone takes its place, whatever a later compaction has left', async () => {
+test('a finished segment whose originals are gone is swapped in, whatever a later compaction has left', async () => {
   const fixture = fixtureWith({
     [path(0, '.log')]: batches(0, 1),
     [path(0, '.log.cleaned')]: batches(1),
@@ -192,7 +192,7 @@ test('an index that is torn, missing or wrong is rebuilt from its segment when i
   }
 })
 
-test('aborted transactions beyond the end of a log that was cut are gone from its index, after a crash and in a truncation', async () => {
+test('aborted transactions beyond the log end offset are removed from the index, by recovery and by truncation', async () => {
   const index = path(0, '.txnindex')
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())

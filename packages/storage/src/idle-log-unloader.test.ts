@@ -1,4 +1,4 @@
-/** Logs at rest: what is given back, and that nobody notices. */
+/** Idle logs release their resources, transparently to their users. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { batchBaseOffset } from '@ottla/protocol/records'
@@ -24,7 +24,7 @@ async function filled(fixture: LogFixture, batches: number) {
   return log
 }
 
-test('a log that was idle for two ticks of the one timer holds no file, no index and no tail', async () => {
+test('a log that was idle for two timer ticks holds no file, index or tail', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await filled(fixture, 20)
   using idle = new IdleLogUnloader({ ...fixture, timers: fixture.time })
@@ -40,7 +40,7 @@ test('a log that was idle for two ticks of the one timer holds no file, no index
   assert.equal(fixture.time.pendingTimers, 0)
 })
 
-test('the memory for reads from files is freed when no reader has needed it for a while', () => {
+test('the memory for file reads is freed when no reader has needed it for a while', () => {
   const { openSegments } = new LogFixture()
   const blocks = Array.from({ length: 5 }, () => openSegments.takeBlock(LARGE_BLOCK_BYTES, 'exceed'))
   for (const block of blocks) openSegments.giveBlock(block)
@@ -112,7 +112,7 @@ test('batches that were written before a log was unloaded are synced by the next
   assert.equal((await fixture.finished(fixture.open())).logEndOffset, 1)
 })
 
-test('active and other segments share the limit of open files, and the least used are closed first', async () => {
+test('active and sealed segments share the open file limit, and the least recently used are closed first', async () => {
   const fixture = new LogFixture()
   const names = [0, 1, 2, 3].map((index) => `/data/many-${index}`)
   const logs = await Promise.all(names.map((directory) => fixture.finished(fixture.open({ directory }))))
@@ -126,7 +126,7 @@ test('active and other segments share the limit of open files, and the least use
   for (const log of logs) assert.equal((await fixture.finished(readBatches(log))).length, 5)
 })
 
-test('when the process cannot open more files, it closes unused segments and continues', async () => {
+test('when the process runs out of file descriptors, it closes unused segments and continues', async () => {
   const fixture = new LogFixture()
   Object.assign(fixture, { openSegments: new OpenSegments({ filesMax: 100 }) })
   const names = [0, 1, 2].map((index) => `/data/many-${index}`)
@@ -136,14 +136,14 @@ test('when the process cannot open more files, it closes unused segments and con
   assert.equal(fixture.openSegments.fileCount, 3)
   fixture.disk.failNext({ operation: 'open', code: 'EMFILE' })
   const another = await fixture.finished(fixture.open())
-  assert.equal(fixture.openSegments.fileCount, 0, 'a new log rests until it is written to')
+  assert.equal(fixture.openSegments.fileCount, 0, 'a new log stays unloaded until it is written to')
   fixture.append(another)
   for (const log of logs) fixture.append(log)
   for (const log of [...logs, another]) await fixture.finished(log.whenSynced())
   assert.deepEqual([fixture.failures, another.syncedOffset], [[], 1])
 })
 
-test('a log that cannot be loaded again is offline and reports it', async () => {
+test('a log that cannot be reloaded goes offline and reports it', async () => {
   const fixture = new LogFixture()
   const log = await filled(fixture, 1)
   rest(fixture)

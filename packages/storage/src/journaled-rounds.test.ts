@@ -47,7 +47,7 @@ async function truncateAndCrash(seed: number): Promise<void> {
   assert.equal((await readBatches(again)).length, 4)
 }
 
-test('the first records after an orderly restart, and those of a new leader, need no sync of the log’s own files', async () => {
+test('the first records after a clean restart, and those of a new leader, need no fsync of the log’s own files', async () => {
   const fixture = new LogFixture()
   const sync = async (log: Log, leaderEpoch: number): Promise<boolean> => {
     fixture.append(log, { leaderEpoch })
@@ -70,7 +70,7 @@ test('the first records after an orderly restart, and those of a new leader, nee
   )
 })
 
-test('a start after a crash syncs the files of a log once, when the journal restores them', async () => {
+test('crash recovery fsyncs a log’s files once, when the journal restores them', async () => {
   const fixture = new LogFixture()
   const { syncs } = fixture
   const log = await fixture.open({ journal: await openJournal(fixture) })

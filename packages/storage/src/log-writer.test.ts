@@ -1,4 +1,4 @@
-/** When a log syncs though nobody waits for it. */
+/** When a log fsyncs although no caller is waiting for it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogFixture } from './testing/log-fixture.ts'

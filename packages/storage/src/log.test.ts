@@ -15,7 +15,7 @@ const everything = (log: Log, offset: number) =>
 
 function readTail(log: Log, offset: number): ReadLease {
   const lease = log.read(everything(log, offset))
-  assert.ok(!(lease instanceof Promise), 'the tail answers at once')
+  assert.ok(!(lease instanceof Promise), 'the tail returns synchronously')
   return lease
 }
 
@@ -43,7 +43,7 @@ test('all appends of one turn are written together, and their callers share one 
   assert.deepEqual([log.writtenOffset, log.syncedOffset], [10, 0])
 })
 
-test('callers that ask for a sync while one runs share the next one', async () => {
+test('callers that request a sync while one is running share the next one', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)
@@ -84,7 +84,7 @@ test('with flush.messages=1 whenWritten waits for the sync', async () => {
 })
 
 for (const operation of ['write', 'sync'] as const) {
-  test(`after a failed ${operation} the log refuses everything, says so once, and loses nothing durable`, async () => {
+  test(`after a failed ${operation} the log rejects all operations, reports the failure once, and loses nothing durable`, async () => {
     const fixture = new LogFixture()
     const log = await fixture.finished(fixture.open())
     fixture.append(log)
@@ -106,7 +106,7 @@ for (const operation of ['write', 'sync'] as const) {
   })
 }
 
-test('a segment ends by size, by record time and by a full index, as Kafka’s do', async () => {
+test('a segment rolls by size, by record time and on a full index, as in Kafka', async () => {
   const size = testBatch().length
   const bySize = new LogFixture({ settings: { segmentBytes: size * 2 } })
   const log = await bySize.finished(bySize.open())
@@ -121,17 +121,17 @@ test('a segment ends by size, by record time and by a full index, as Kafka’s d
   const byIndex = new LogFixture({ settings: { indexIntervalBytes: 0, segmentIndexBytes: 24 } })
   const indexed = await byIndex.finished(byIndex.open())
   for (let i = 0; i < 3; i++) byIndex.append(indexed, { timestampsMs: [NOW_MS + i] })
-  assert.equal(indexed.segmentCount, 2, 'the time index counts as full one entry early')
+  assert.equal(indexed.segmentCount, 2, 'the time index is considered full one entry early')
 })
 
-test('a new log is used before the name of its segment is durable, and ends the segment only then', async () => {
+test('a new log is usable before the name of its segment is durable, but rolls only afterwards', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 1 } })
   fixture.disk.holdSyncs(DIRECTORY)
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 3; i++) fixture.append(log)
   log.roll()
   assert.deepEqual([log.segmentCount, log.logEndOffset], [1, 3])
-  // Far away from the others, so that their index cannot hold it.
+  // An offset so far from the others that their index cannot hold it.
   const far = testBatch({ baseOffset: 2 ** 32 })
   log.appendAsFollower(far, 0)
   assert.equal(log.segmentCount, 2)
@@ -142,7 +142,7 @@ test('a new log is used before the name of its segment is durable, and ends the 
   log.verify()
 })
 
-test('a batch larger than a chunk, and one larger than maxBytes, come back whole', async () => {
+test('a batch larger than a chunk, and one larger than maxBytes, are returned complete', async () => {
   const fixture = new LogFixture({ tailBytesMax: 64 * 1024 })
   const log = await fixture.finished(fixture.open())
   const large = testBatch({ valueBytes: 1_500_000 })
@@ -171,7 +171,7 @@ test('a read returns the same batches from memory and from files', async () => {
     for (const maxBytes of [1, 100, 500]) {
       const request = { offset, maxOffset: log.logEndOffset - 5, maxBytes, minOneBatch: offset % 2 === 0 }
       const [tail, history] = [readTailRequest(log, request), await reopened.read(request)]
-      // A read of files ends with the segment.
+      // A file read ends at the end of the segment.
       const bytes = Buffer.concat(history.parts)
       assert.deepEqual(bytes, Buffer.concat(tail.parts).subarray(0, bytes.length))
       assert.equal(bytes.length === 0, tail.bytes === 0)
@@ -200,7 +200,7 @@ test('the bytes of a lease do not change when the log is truncated and continues
   log.verify()
 })
 
-test('reads that a truncation overtakes see the log as it was or as it is, never something between', async () => {
+test('reads that race with a truncation see the log before or after it, never in between', async () => {
   const fixture = new LogFixture({ tailBytesMax: 16 * 1024, settings: { segmentBytes: 10_000 } })
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 40; i++) fixture.append(log, { valueBytes: 1000 })
@@ -222,7 +222,7 @@ test('reads that a truncation overtakes see the log as it was or as it is, never
   assert.equal((await readBatches(log, 3)).length, 2)
 })
 
-test('removing segments leaves a reader its file, and removes it after', async () => {
+test('a deleted segment’s file is removed only after its last reader is done', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 1000 }, tailBytesMax: 16 * 1024 })
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 60; i++) fixture.append(log, { valueBytes: 400 })
@@ -243,7 +243,7 @@ test('removing segments leaves a reader its file, and removes it after', async (
   assert.equal(log.segmentCount, 1, 'the active segment stays')
 })
 
-test('a segment is not ended early on a full disk, as that would take the log offline', async () => {
+test('a segment is not rolled early on a full disk, which would take the log offline', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)
@@ -270,7 +270,7 @@ test('a new leader removes its last sealed segments on a full disk, and stays on
   assert.deepEqual([log.segmentCount, log.isUsable], [1, true])
 })
 
-test('a roll, a recovery mark and a clean close fail if a full disk rejects the leader epochs', async () => {
+test('a roll, a recovery checkpoint and a clean close fail if the leader epochs cannot be written to a full disk', async () => {
   for (const cause of ['roll', 'mark', 'close'] as const) {
     const fixture = new LogFixture()
     const marks = { ...DEFAULT_MARK_RULE, bytesMin: 1, bytesMax: 1 }
@@ -283,7 +283,7 @@ test('a roll, a recovery mark and a clean close fail if a full disk rejects the 
   }
 })
 
-test('a truncation or a close that comes while a segment is removed waits for the disk', async () => {
+test('a truncation or close during a segment deletion waits for the disk', async () => {
   for (const end of ['truncate', 'close', 'abandon'] as const) {
     const fixture = new LogFixture({ settings: { segmentBytes: 500 } })
     const log = await fixture.finished(fixture.open())
@@ -314,7 +314,7 @@ test('a truncation or a close that comes while a segment is removed waits for th
   }
 })
 
-test('after an orderly close nothing is scanned, and indexes and snapshot are as Kafka wants them', async () => {
+test('after a clean close nothing is scanned, and the indexes and snapshot are as Kafka expects', async () => {
   const fixture = new LogFixture({ settings: { indexIntervalBytes: 100 } })
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 10; i++) {
@@ -335,7 +335,7 @@ test('after an orderly close nothing is scanned, and indexes and snapshot are as
   const size = testBatch().length
   assert.deepEqual([index.readInt32BE(0), index.readInt32BE(4)], [2, 2 * size], 'last offset and start of the batch')
   assert.equal(Number(timeIndex.readBigInt64BE(timeIndex.length - 12)), NOW_MS + 9, 'the last entry seals')
-  // One flipped bit: a scan would cut the log here.
+  // One flipped bit: a scan would truncate the log here.
   const file = fixture.disk.open(`${DIRECTORY}/${base}.log`)
   file.write(Buffer.from([0xff]), 65)
   const again = await fixture.finished(fixture.open({ cleanShutdown: true, recoveryPoint: 10 }))
@@ -345,7 +345,7 @@ test('after an orderly close nothing is scanned, and indexes and snapshot are as
   again.verify()
 })
 
-test('a producer whose records are of long ago is known again after a crash, and after an orderly stop', async () => {
+test('the state of a producer with old timestamps is restored after a crash and after a clean shutdown', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const batch = { producerId: 5, producerEpoch: 0, baseSequence: 0, timestampsMs: [NOW_MS - 1000 * 86_400_000] }
@@ -366,7 +366,7 @@ test('a producer whose records are of long ago is known again after a crash, and
   }
 })
 
-test('without an orderly close the log is cut at the first bad batch, with one line that says where', async () => {
+test('after an unclean close the log is truncated at the first bad batch, and one log line reports where', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 500 } })
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 20; i++) fixture.append(log)
@@ -381,7 +381,7 @@ test('without an orderly close the log is cut at the first bad batch, with one l
   assert.equal(trusting.logEndOffset, 1)
 })
 
-test('what lies below the recovery point is not checked', async () => {
+test('batches below the recovery point are not checked', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 5; i++) fixture.append(log)
@@ -391,7 +391,7 @@ test('what lies below the recovery point is not checked', async () => {
   assert.equal(again.logEndOffset, 5)
 })
 
-test('records are found by time inside batches, compressed ones too, in any segment', async () => {
+test('records are found by timestamp inside batches, including compressed ones, in any segment', async () => {
   for (const codec of ['none', 'gzip'] as const) {
     const fixture = new LogFixture({ settings: { segmentBytes: 400, indexIntervalBytes: 50 } })
     const log = await fixture.finished(fixture.open())
@@ -414,7 +414,7 @@ test('records are found by time inside batches, compressed ones too, in any segm
   }
 })
 
-test('a record is found by time however far behind the last index entry it lies, in batches of all sizes', async () => {
+test('a record is found by timestamp however far after the last index entry it is, in batches of all sizes', async () => {
   const fixture = new LogFixture({ settings: { indexIntervalBytes: 1 << 30 } })
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 300; i++) {
@@ -426,7 +426,7 @@ test('a record is found by time however far behind the last index entry it lies,
   }
 })
 
-test('the latest record is looked for from the log’s start on, also inside the batch that it lies in', async () => {
+test('the max timestamp lookup starts at the log start offset, even inside a batch', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log, { count: 3, timestampsMs: [NOW_MS + 90, NOW_MS + 20, NOW_MS + 30] })
@@ -444,7 +444,7 @@ test('a follower keeps offsets, gaps and epochs of its leader', async () => {
   assert.equal(log.logEndOffset, 21)
   assert.deepEqual(log.leaderEpochs.endOffsetFor(3, log.logEndOffset), { epoch: 3, endOffset: 20 })
   const lease = readTail(log, 15)
-  assert.equal(batchBaseOffset(lease.parts[0]!, 0), 20, 'the first batch behind the gap')
+  assert.equal(batchBaseOffset(lease.parts[0]!, 0), 20, 'the first batch after the gap')
   lease.release()
   assert.throws(() => log.appendAsFollower(testBatch({ baseOffset: 5 }), 0), /at or after the log end offset/)
   await fixture.finished(log.whenSynced())
@@ -452,7 +452,7 @@ test('a follower keeps offsets, gaps and epochs of its leader', async () => {
   assert.equal(again.logEndOffset, 21)
 })
 
-test('a far offset of a follower begins a segment whose index can hold it', async () => {
+test('a large offset jump on a follower rolls a new segment whose index can hold it', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   log.appendAsFollower(testBatch({ baseOffset: 3_000_000_000 }), 0)
@@ -464,7 +464,7 @@ test('a far offset of a follower begins a segment whose index can hold it', asyn
   assert.equal(again.logEndOffset, 3_000_000_001)
 })
 
-test('a log that is closed while it is truncated is closed whole, with its new end', async () => {
+test('a log that is closed during a truncation closes cleanly, with its new end offset', async () => {
   for (let turns = 0; turns < 5; turns++) {
     const fixture = new LogFixture()
     const log = await fixture.finished(fixture.open())
@@ -476,7 +476,7 @@ test('a log that is closed while it is truncated is closed whole, with its new e
   }
 })
 
-test('starting over at an offset leaves nothing of before', async () => {
+test('a full truncation leaves none of the previous content', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 200 } })
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 6; i++) fixture.append(log, { producerId: 1, producerEpoch: 0, baseSequence: i })
@@ -489,7 +489,7 @@ test('starting over at an offset leaves nothing of before', async () => {
   assert.deepEqual([again.logStartOffset, again.logEndOffset], [100, 101])
 })
 
-test('an abandoned log leaves no timer and no memory behind, and refuses', async () => {
+test('an abandoned log leaks no timer or memory, and rejects further use', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)
@@ -500,7 +500,7 @@ test('an abandoned log leaves no timer and no memory behind, and refuses', async
   await log[Symbol.asyncDispose]()
 })
 
-test('leases are of whole batches', async () => {
+test('leases contain only complete batches', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const size = testBatch().length
@@ -512,7 +512,7 @@ test('leases are of whole batches', async () => {
   assert.throws(() => lease.release(), /released once/)
 })
 
-test('a turn that appends more than may stay unwritten is written before it ends', async () => {
+test('a turn that exceeds the unwritten byte limit is written before it ends', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const batch = testBatch({ valueBytes: 1024 * 1024 })
@@ -541,10 +541,10 @@ test('the recovery point of another log is not trusted', async () => {
   await fixture.finished(log.whenSynced())
   fixture.disk.open(`${DIRECTORY}/${'0'.repeat(20)}.log`).write(Buffer.from([0xff]), 2 * testBatch().length + 65)
   const again = await fixture.finished(fixture.open({ recoveryPoint: 1000 }))
-  assert.equal(again.logEndOffset, 2, 'all checksums are looked at')
+  assert.equal(again.logEndOffset, 2, 'all checksums are verified')
 })
 
-test('abandoning a log whose directory was renamed, with appends and a sync on their way, is no failure', async () => {
+test('abandoning a log whose directory was renamed, with appends and an fsync in flight, is not a failure', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 200 } })
   const log = await fixture.finished(fixture.open())
   fixture.disk.holdSyncs()
@@ -561,7 +561,7 @@ test('abandoning a log whose directory was renamed, with appends and a sync on t
   assert.deepEqual(fixture.failures, [])
 })
 
-test('a segment whose delay ended while it was read is gone after an orderly close', async () => {
+test('a segment whose deletion delay elapsed during a read is gone after a clean close', async () => {
   const fixture = new LogFixture({ settings: { fileDeleteDelayMs: 10 } })
   const log = await fixture.finished(fixture.open())
   fixture.append(log)
@@ -589,7 +589,7 @@ test('a segment whose delay ended while it was read is gone after an orderly clo
   assert.ok(log.summary !== null)
 })
 
-test('a record is found by its time in nanoseconds, and does not end its segment', async () => {
+test('a record with a nanosecond timestamp is found by it, and does not roll its segment', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const timeOf = (offset: number) => 1_700_000_000_000_000_000 + offset * 1_000_000_000
@@ -603,7 +603,7 @@ test('a record is found by its time in nanoseconds, and does not end its segment
   assert.deepEqual(await fixture.finished(log.maxTimestampOffset()), { offset: 19, timestamp: timeOf(19) })
 })
 
-test('a log whose first batch is damaged while it is open goes offline at the next append', async () => {
+test('a log whose first batch is corrupted while it is open goes offline at the next append', async () => {
   const fixture = new LogFixture()
   const before = await fixture.finished(fixture.open())
   fixture.append(before)

@@ -1,4 +1,4 @@
-/** Clients never get the end of a mirror's copy, and reads that cannot contain one are not searched. */
+/** Clients never receive the marker that ends mirroring, and reads that cannot contain one are not scanned. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { batchesIn, batchRecordCount, buildEndTransactionBatch, buildMirrorEndBatch } from '@ottla/protocol/records'
@@ -27,13 +27,13 @@ function recordCounts(...parts: Buffer[]): number[] {
   return Array.from(batchesIn(Buffer.concat(lease.parts)), (batch) => batchRecordCount(batch, 0))
 }
 
-test('the end of a copy is emptied after copied records, after abort markers, and at the start of a read', () => {
+test('the mirror end marker is emptied after mirrored records, after abort markers, and at the start of a read', () => {
   assert.deepEqual(recordCounts(inEpoch(0, testBatch()), inEpoch(7, ABORT, END, testBatch())), [1, 1, 0, 1])
   assert.deepEqual(recordCounts(inEpoch(7, ABORT), inEpoch(7, ABORT, END)), [1, 1, 0])
   assert.deepEqual(recordCounts(inEpoch(7, END, testBatch())), [0, 1])
 })
 
 test('the search ends at the first records of the last leader epoch', () => {
-  // No log has this order. It shows which batches are looked at.
+  // No real log has this order. It reveals which batches are scanned.
   assert.deepEqual(recordCounts(inEpoch(7, ABORT, testBatch(), END)), [1, 1, 1])
 })

@@ -11,7 +11,7 @@ import {
 const NOW_MS = 1_700_000_000_000
 const RULES: RetentionRules = { deletes: true, retentionMs: 1000, retentionBytes: -1 }
 
-/** Segments of ten offsets each: their bytes, and how many milliseconds ago their youngest record was written. */
+/** Segments of ten offsets each: their size, and the age of their newest record in milliseconds. */
 function logOf(rows: readonly (readonly [bytes: number, ageMs: number | null])[], at: Partial<RetainedLog> = {}) {
   const segments: RetainedSegment[] = rows.map(([bytes, ageMs], index) => ({
     baseOffset: index * 10,
@@ -22,7 +22,7 @@ function logOf(rows: readonly (readonly [bytes: number, ageMs: number | null])[]
   return { segments, logStartOffset: 0, highWatermark: logEndOffset, logEndOffset, canRoll: true, ...at }
 }
 
-/** What goes, as `reason count`, and where the log starts after it. A segment has ten offsets. */
+/** The deletions, as `reason count`, and the resulting log start offset. A segment has ten offsets. */
 function decision(log: RetainedLog, rules: Partial<RetentionRules> = {}): string {
   const verdict = decideRetention(log, { ...RULES, ...rules }, NOW_MS)
   if (verdict.kind === 'unknown time') return `unknown ${verdict.segment}`
@@ -40,20 +40,20 @@ const OLD = 1001
 const YOUNG = 1000
 const EVER = { retentionMs: -1 }
 
-test('time: segments go from the oldest on while their youngest record is older than retention.ms', () => {
+test('time: the oldest segments are deleted while their newest record is older than retention.ms', () => {
   const rows: [rows: [number, number][], expected: string][] = [
     [[[5, YOUNG], [5, YOUNG]], 'from 0'], // biome-ignore format: a table
     [[[5, OLD], [5, YOUNG]], 'time 1, from 10'], // biome-ignore format: a table
     [[[5, OLD], [5, OLD], [5, YOUNG]], 'time 2, from 20'], // biome-ignore format: a table
-    // An old one behind one that is kept stays: the log has no holes.
+    // An expired segment after a retained one is retained too, so that the log has no holes.
     [[[5, YOUNG], [5, OLD], [5, YOUNG]], 'from 0'], // biome-ignore format: a table
-    // The active one too, when nothing in it is kept.
+    // The active segment is deleted too if all of it has expired.
     [[[5, OLD], [5, OLD]], 'time 2, from 20'], // biome-ignore format: a table
     [[[5, OLD]], 'time 1, from 10'],
-    // An empty active one has nothing to lose.
+    // An empty active segment is not deleted.
     [[[0, OLD]], 'from 0'],
     [[[5, OLD], [0, OLD]], 'time 1, from 10'], // biome-ignore format: a table
-    // The clock of a producer that is ahead keeps its records, and all behind them.
+    // Future timestamps retain their segment, and all later ones.
     [[[5, -50_000], [5, OLD]], 'from 0'], // biome-ignore format: a table
   ]
   for (const [segments, expected] of rows) assert.equal(decision(logOf(segments)), expected, JSON.stringify(segments))
@@ -62,7 +62,7 @@ test('time: segments go from the oldest on while their youngest record is older 
   assert.equal(decision(logOf([[5, 0]]), { retentionMs: 0 }), 'from 0')
 })
 
-test('size: segments go from the oldest on while the log without them still has retention.bytes', () => {
+test('size: the oldest segments are deleted while the remaining log still has retention.bytes', () => {
   const three = logOf([[10, 0], [20, 0], [30, 0]]) // biome-ignore format: a table
   const rows: [retentionBytes: number, expected: string][] = [
     [-1, 'from 0'],
@@ -84,7 +84,7 @@ test('size: segments go from the oldest on while the log without them still has 
   assert.equal(decision(logOf([[0, 0]]), { ...EVER, retentionBytes: 0 }), 'from 0')
 })
 
-test('start offset: segments that end at or below it go, whatever the policy; the active one never for it', () => {
+test('start offset: sealed segments that end at or below it are deleted, whatever the policy', () => {
   const segments: [number, number][] = [[5, 0], [5, 0], [5, 0]] // biome-ignore format: a table
   const rows: [logStartOffset: number, expected: string][] = [
     [0, 'from 0'],
@@ -104,14 +104,14 @@ test('start offset: segments that end at or below it go, whatever the policy; th
   }
 })
 
-test('the three rules follow each other, each over what is left', () => {
+test('the three rules apply in turn, each to the remaining segments', () => {
   const log = logOf([[10, OLD], [10, OLD], [10, OLD], [10, YOUNG]], { logStartOffset: 10 }) // biome-ignore format: a table
   assert.equal(decision(log, { retentionBytes: 25 }), 'start offset 1, time 2, from 30')
   assert.equal(decision(log, { retentionBytes: 20 }), 'start offset 1, size 1, time 1, from 30')
   assert.equal(decision(log, { retentionBytes: 0 }), 'start offset 1, size 3, from 40')
 })
 
-test('nothing goes that ends beyond the high watermark', () => {
+test('no segment that ends beyond the high watermark is deleted', () => {
   const rows: [highWatermark: number, expected: string][] = [
     [30, 'time 3, from 30'],
     [29, 'time 2, from 20'],
@@ -125,13 +125,13 @@ test('nothing goes that ends beyond the high watermark', () => {
   }
 })
 
-test('the active segment stays while no other one can follow it', () => {
+test('the active segment is retained while the log cannot roll', () => {
   const log = logOf([[5, OLD], [5, OLD]], { canRoll: false }) // biome-ignore format: a table
   assert.equal(decision(log), 'time 1, from 10')
   assert.equal(decision(log, { ...EVER, retentionBytes: 0 }), 'size 1, from 10')
 })
 
-test('a time is asked for only where it decides', () => {
+test('a retention time is requested only if it affects the decision', () => {
   const log = logOf([[5, OLD], [5, null], [5, null]]) // biome-ignore format: a table
   assert.equal(decision(log), 'unknown 1')
   assert.equal(decision(log, EVER), 'from 0')
@@ -140,7 +140,7 @@ test('a time is asked for only where it decides', () => {
   assert.equal(decision({ ...log, highWatermark: 15 }), 'time 1, from 10')
 })
 
-test('records from the future are as old as the end of their segment, also if the clock was ahead then', () => {
+test('a segment with future timestamps is dated by its closing time, even if the clock was ahead then', () => {
   const [past, aheadMs] = [NOW_MS - 5000, NOW_MS + 1e12]
   const times = (rows: readonly (readonly [createdMs: number, retentionTimeMs: number])[]): (number | null)[] => {
     const segments = rows.map(([createdMs, retentionTimeMs], at) => ({

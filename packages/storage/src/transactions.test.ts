@@ -10,7 +10,7 @@ import { DIRECTORY, LogFixture, testBatch } from './testing/log-fixture.ts'
 const SEEDS = 80
 const ACTS = 60
 const PRODUCERS = 3
-/** What finding the aborted transactions of one read may read of their index. */
+/** How much of the transaction index one lookup of aborted transactions may read. */
 const INDEX_READ_BYTES_MAX = 75_000
 
 interface Entry {
@@ -18,7 +18,7 @@ interface Entry {
   readonly kind: 'data' | 'commit' | 'abort'
 }
 
-/** What a log says of transactions, worked out from all of its batches, of which each has one offset. */
+/** The expected transaction state of a log, computed from all its batches, each of which has one offset. */
 function expected(entries: readonly Entry[], highWatermark: number, from: number, to: number) {
   const open = new Map<number, number>()
   const aborted: string[] = []
@@ -39,7 +39,7 @@ function expected(entries: readonly Entry[], highWatermark: number, from: number
 
 async function found(fixture: LogFixture, log: Log, [highWatermark, from, to]: readonly [number, number, number]) {
   const aborted = await fixture.finished(Promise.resolve(log.abortedTransactions(from, to)))
-  assert.ok(aborted !== null, 'Nothing was cut meanwhile')
+  assert.ok(aborted !== null, 'Nothing was truncated meanwhile')
   return {
     stable: log.lastStableOffset(highWatermark, { isExact: true }),
     aborted: aborted.map(({ producerId, firstOffset, lastOffset }) => `${producerId}: ${firstOffset} to ${lastOffset}`),
@@ -60,7 +60,7 @@ function nextEntry(random: Random): Entry {
   return { producerId, kind: (['data', 'data', 'data', 'commit', 'abort', 'abort'] as const)[random.below(6)]! }
 }
 
-test('a log knows its open and aborted transactions, whatever was cut, closed, or lost in a crash', async () => {
+test('a log tracks its open and aborted transactions across truncations, closes and crashes', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     const random = seededRandom(`transactions ${seed}`)
     const fixture = new LogFixture({ random, settings: { segmentBytes: 600 } })
@@ -79,7 +79,7 @@ test('a log knows its open and aborted transactions, whatever was cut, closed, o
         log = await fixture.finished(fixture.open({ cleanShutdown: true, recoveryPoint: entries.length }))
       } else if (choice === 3 || choice === 4) {
         const recoveryPoint = random.below(2) === 0 ? log.syncedOffset : random.below(log.syncedOffset + 1)
-        // Nothing of the old log is on its way any more.
+        // No operation of the old log is in flight any more.
         await fixture.finished(log.whenWritten())
         if (choice === 3) fixture.disk.crash()
         else fixture.disk.killProcess()
@@ -91,7 +91,7 @@ test('a log knows its open and aborted transactions, whatever was cut, closed, o
         entries.push(entry)
       }
       assert.equal(log.logEndOffset, entries.length, `act ${act}, choice ${choice}`)
-      // The high watermark only rises, as that of a partition does; for a log that was opened anew it begins at the log's end.
+      // The high watermark only increases, like a partition's. For a reopened log it starts at the log end offset.
       if (choice > 1 && choice <= 4) highWatermark = log.logEndOffset
       highWatermark = Math.min(highWatermark, log.logEndOffset)
       highWatermark += random.below(entries.length - highWatermark + 1)
@@ -106,7 +106,7 @@ test('a log knows its open and aborted transactions, whatever was cut, closed, o
   })
 })
 
-test('a transaction stays aborted if its machine loses power after its broker was killed and started again', async () => {
+test('a transaction stays aborted if the machine loses power after the broker was killed and restarted', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed) })
     const killed = await fixture.finished(fixture.open())
@@ -124,7 +124,7 @@ test('a transaction stays aborted if its machine loses power after its broker wa
   }
 })
 
-test('a truncation does not make a transaction stable whose marker is not replicated yet', async () => {
+test('a truncation does not stabilize a transaction whose marker is not replicated yet', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   append(fixture, log, { producerId: 1, kind: 'data' })
@@ -169,7 +169,7 @@ test('a log with aborted transactions is opened on a full disk after a crash', a
   assert.deepEqual(await found(fixture, log, [2, 0, 2]), { stable: 2, aborted: ['1: 0 to 1'] })
 })
 
-test('zeros that a crash has left in the index of aborted transactions abort nothing', async () => {
+test('zeros that a crash has left in the transaction index abort nothing', async () => {
   const fixture = new LogFixture()
   const crashed = await fixture.finished(fixture.open())
   append(fixture, crashed, { producerId: 0, kind: 'data' })
@@ -182,7 +182,7 @@ test('zeros that a crash has left in the index of aborted transactions abort not
   assert.deepEqual(await found(fixture, log, [2, 0, 2]), { stable: 2, aborted: [] })
 })
 
-test('a log whose marker lies across two pieces of a scan can be cut, and knows that the transaction has ended', async () => {
+test('a log whose marker straddles two scan chunks can be truncated, and knows that the transaction has ended', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const batch = { producerId: 1, producerEpoch: 0, baseSequence: 0, transactional: true }
@@ -222,7 +222,7 @@ test('finding aborted transactions costs nothing for segments without any, howev
   assert.ok(asked <= 5, `asked the disk ${asked} times`)
 })
 
-/** Calls `wait` with the number of bytes before each read of an index of aborted transactions that is opened from now on. */
+/** Calls `wait` with the number of bytes before each read of a transaction index that is opened from now on. */
 function beforeIndexReads({ disk }: LogFixture, wait: (bytes: number) => Promise<void>): void {
   const open = disk.open.bind(disk)
   disk.open = (path, options) => {
@@ -264,7 +264,7 @@ test('aborted transactions are found among thousands by reading a small part of 
   }
 })
 
-test('a reader is told to read again if the log was cut while its aborted transactions were looked up', async () => {
+test('a reader must retry if the log was truncated during the lookup of aborted transactions', async () => {
   const fixture = new LogFixture()
   const closed = await fixture.finished(fixture.open())
   for (const kind of ['data', 'abort', 'data', 'abort'] as const) append(fixture, closed, { producerId: 1, kind })

@@ -9,7 +9,7 @@ const put = (key: string, value: string) => ({ ifRevision: [], puts: [{ key, val
 const cluster = (id: string) => put('cluster', JSON.stringify({ v: 1, clusterId: id }))
 const fail = (error: unknown): void => assert.fail(String(error))
 
-test('images come one after the other, the first before open resolves', async () => {
+test('images are published in order, the first before open resolves', async () => {
   await using store = new MemoryStore()
   await store.commit(cluster('one'))
   const seen: string[] = []
@@ -22,7 +22,7 @@ test('images come one after the other, the first before open resolves', async ()
   assert.deepEqual([seen, image.clusterId, watcher.image], [['one', 'two', 'three'], 'three', image])
 })
 
-test('a watcher that fell behind the history reads everything again', async () => {
+test('a watcher whose revision was compacted reloads everything', async () => {
   await using store = new MemoryStore({ historyRevisionsMax: 1 })
   await using watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: fail })
   for (const id of ['one', 'two', 'three']) await store.commit(cluster(id))
@@ -33,7 +33,7 @@ test('a watcher that fell behind the history reads everything again', async () =
   assert.deepEqual([image.clusterId, image.brokers.get(1)!.epoch], ['three', 4])
 })
 
-/** Its first watch tells of a revision without what was changed, and breaks off. */
+/** The first watch delivers a revision without its changes, and then fails. */
 class TornStore extends MemoryStore {
   #isTorn = false
 
@@ -48,7 +48,7 @@ class TornStore extends MemoryStore {
   }
 }
 
-test('what a broken watch left out is there once all is read again, though nothing was written since', async () => {
+test('a reload picks up changes that a broken watch missed, even if nothing was written since', async () => {
   await using store = new TornStore()
   await using watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: fail })
   await store.commit(cluster('one'))
@@ -56,7 +56,7 @@ test('what a broken watch left out is there once all is read again, though nothi
   assert.equal(image.revision, 1)
 })
 
-test('what cannot be read is a failure, and ends all waits', async () => {
+test('an unreadable document is a failure, and ends all waits', async () => {
   await using store = new MemoryStore()
   const failures: unknown[] = []
   await using watcher = await MetadataWatcher.open({
@@ -79,7 +79,7 @@ test('waits end when the watcher is disposed', async () => {
   await assert.rejects(watcher.reached(9), WatcherClosed)
 })
 
-test('a caller that waits for an image may end the wait', async () => {
+test('a caller can abort its wait for an image', async () => {
   await using store = new MemoryStore()
   await using watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: fail })
   const stop = new AbortController()

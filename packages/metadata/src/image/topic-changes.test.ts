@@ -11,7 +11,7 @@ function imageOf(...topics: readonly TopicImage[]): MetadataImage {
   return { ...emptyImage, topicsByName: new Map(topics.map((one) => [one.name, one])) }
 }
 
-test('created, deleted, changed and recreated topics are named, and no others', () => {
+test('reports created, deleted, changed and recreated topics, and no others', () => {
   const [same, changed, recreated, deleted] = [topic('same'), topic('changed'), topic('recreated'), topic('deleted')]
   const before = imageOf(same, changed, recreated, deleted)
   const [grown, again, created] = [topic('changed'), topic('recreated', 'other'), topic('created')]
@@ -31,6 +31,6 @@ test('created, deleted, changed and recreated topics are named, and no others', 
 test('unchanged topics are not compared', () => {
   const before = imageOf(topic('t'))
   const image = { ...before, revision: 2 }
-  Object.defineProperty(before.topicsByName, Symbol.iterator, { value: () => assert.fail('Topics were gone through') })
+  Object.defineProperty(before.topicsByName, Symbol.iterator, { value: () => assert.fail('Topics were iterated') })
   assert.deepEqual(imageChange(before, image).topics, [])
 })

@@ -22,7 +22,7 @@ async function open(path: string, options: { historyRevisionsMax?: number } = {}
 
 storeContract('the SQLite store', {
   open: (options) => open(join(directory, `${paths.size}.sqlite`), options),
-  // The crashed store stays open, as a killed process would have left its file: nothing was tidied up.
+  // The crashed store stays open, so that its file is left as a killed process would leave it.
   reopenAfterCrash: (store) => open(paths.get(store)!),
 })
 
@@ -34,7 +34,7 @@ it('keeps its file in write-ahead mode', async () => {
   database.close()
 })
 
-it('deletes what has filled the disk without more room than it had when it was opened', async () => {
+it('commits deletions on a full disk, using only the space reserved at open', async () => {
   const path = join(directory, 'full.sqlite')
   await using store = openSqliteStore({ path, disk })
   const keys = Array.from({ length: 20 }, (_, i) => `topics/${i}`)
@@ -45,7 +45,7 @@ it('deletes what has filled the disk without more room than it had when it was o
   assert.deepEqual(occupied(), before)
 })
 
-it('takes any number of changes without more room than it had when it was opened', async () => {
+it('commits any number of changes, using only the space reserved at open', async () => {
   const path = join(directory, 'long-full.sqlite')
   await using store = openSqliteStore({ path, disk })
   const occupied = () => [path, `${path}-wal`].map((file) => statSync(file).size)
@@ -57,7 +57,7 @@ it('takes any number of changes without more room than it had when it was opened
   assert.deepEqual(occupied(), before)
 })
 
-it('refuses a file of a later form', async () => {
+it('rejects a file in a later format', async () => {
   const path = join(directory, 'later.sqlite')
   const database = new DatabaseSync(path)
   database.exec('PRAGMA user_version = 2')
@@ -68,13 +68,13 @@ it('refuses a file of a later form', async () => {
   })
 })
 
-it('refuses a file that is no store', () => {
+it('rejects a file that is not a store', () => {
   const path = join(directory, 'text.sqlite')
   writeFileSync(path, 'a text that is long enough to be read as the header of a file, which it is not'.repeat(8))
   assert.throws(() => openSqliteStore({ path, disk }), { name: 'StoreBroken', message: /text\.sqlite.*not a database/ })
 })
 
-it('ends a lease also while the file cannot be written, and removes its keys with the next commit', async () => {
+it('ends a lease even while the file cannot be written, and removes its keys with the next commit', async () => {
   const path = join(directory, 'locked.sqlite')
   await using store = openSqliteStore({ path, disk })
   const lease = await store.lease(9000)
@@ -92,7 +92,7 @@ it('ends a lease also while the file cannot be written, and removes its keys wit
   )
 })
 
-it('lets only its owner read it, also where an earlier version has let everybody', async () => {
+it('makes its files readable only by their owner, even if an earlier version left them world-readable', async () => {
   const path = join(directory, 'private.sqlite')
   const files = ['', '-wal', '-shm'].map((end) => `${path}${end}`)
   const modes = () => files.map((file) => (statSync(file).mode & 0o777).toString(8))

@@ -1,18 +1,18 @@
-/** The promises of every metadata store, as tests that the test file of each implementation runs. */
+/** The guarantees of every metadata store, as tests that each implementation's test file runs. */
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import type { ChangeSet, Lease, MetadataStore, WatchEvent } from '../store/metadata-store.ts'
 
 export interface StoreFixture {
-  /** A new and empty store that remembers this many revisions. */
+  /** Opens a new, empty store that retains this many revisions. */
   open(options?: { historyRevisionsMax?: number }): Promise<MetadataStore>
   /** The same content, opened by another process after the first one crashed. */
   reopenAfterCrash(store: MetadataStore): Promise<MetadataStore>
-  /** Where it can happen: the next commit has its effect, and its answer does not arrive. */
+  /** If the store can lose responses: applies the next commit, but drops its response. */
   loseNextAnswer?(store: MetadataStore): Promise<void>
-  /** Where it can happen: the store takes the lease for dead, as if its holder had not been heard of. */
+  /** If the store's leases can expire: expires the lease, as if its holder had stopped renewing it. */
   endLease?(store: MetadataStore, lease: Lease): Promise<void>
-  /** How a test waits for what comes by itself. */
+  /** Waits briefly for asynchronous effects. */
   settle?(): Promise<void>
 }
 
@@ -34,19 +34,19 @@ async function take(store: MetadataStore, after: number, count: number): Promise
   return events
 }
 
-/** What does not come by itself in so many looks does not come. */
+/** The maximum number of polls before a wait fails. */
 const LOOKS_MAX = 1000
 
 async function until(isThere: () => boolean | Promise<boolean>, settle: StoreFixture['settle']): Promise<void> {
   for (let looks = 0; !(await isThere()); looks++) {
-    assert.ok(looks < LOOKS_MAX, 'it does not come')
+    assert.ok(looks < LOOKS_MAX, 'the condition was never met')
     await settle?.()
   }
 }
 
 export function storeContract(name: string, fixture: StoreFixture): void {
-  describe(`${name} keeps the contract of a metadata store`, () => {
-    it('reads what was committed, by prefix, in order of keys', async () => {
+  describe(`${name} satisfies the metadata store contract`, () => {
+    it('reads committed entries by prefix, in key order', async () => {
       await using store = await fixture.open()
       const first = await committed(store, put('b/2', 'two'))
       const second = await committed(store, {
@@ -73,7 +73,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.equal((await store.read('')).revision, first + 1)
     })
 
-    it('refuses a commit whose compare does not hold, and changes nothing', async () => {
+    it('rejects a commit whose compare fails, and changes nothing', async () => {
       await using store = await fixture.open()
       const revision = await committed(store, put('a', '1'))
       const stale = {
@@ -88,7 +88,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.deepEqual(await store.read(''), { revision, entries: [{ key: 'a', value: '1', revision }] })
     })
 
-    it('takes revision 0 for absent, also after a removal', async () => {
+    it('treats revision 0 as absent, even after a deletion', async () => {
       await using store = await fixture.open()
       const create = { ...put('a', '1'), ifRevision: [{ key: 'a', revision: 0 }] }
       await committed(store, create)
@@ -96,7 +96,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       await committed(store, create)
     })
 
-    it('tells a watch every revision, whole and in order, whether before or after it began', async () => {
+    it('delivers every revision to a watch, complete and in order, whether committed before or after the watch began', async () => {
       await using store = await fixture.open()
       const start = (await store.read('')).revision
       await committed(store, put('a', '1'))
@@ -117,7 +117,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       ])
     })
 
-    it('goes on with a watch from any revision that it remembers', async () => {
+    it('resumes a watch from any retained revision', async () => {
       await using store = await fixture.open()
       const first = await committed(store, put('a', '1'))
       await committed(store, put('a', '2'))
@@ -145,7 +145,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.deepEqual(await disposed, [])
     })
 
-    it('removes the keys of a lease when it is released, as a revision of its own', async () => {
+    it('deletes the keys of a released lease in a separate revision', async () => {
       await using store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, put('stays', '1'))
@@ -158,7 +158,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.deepEqual(event, { type: 'revision', revision: revision + 1, changes })
     })
 
-    it('frees a key from its lease when it is put without one', async () => {
+    it('detaches a key from its lease when it is put without one', async () => {
       await using store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, { ...put('a', '1'), lease })
@@ -167,14 +167,14 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.equal((await store.read('a')).entries.length, 1)
     })
 
-    it('refuses commits with a lease that has ended', async () => {
+    it('rejects commits with a lease that has ended', async () => {
       await using store = await fixture.open()
       const lease = await store.lease(1000)
       await lease.release()
       assert.deepEqual(await store.commit({ ...put('a', '1'), lease }), { type: 'conflict' })
     })
 
-    it('refuses commits that only remove, with a lease that has ended', async () => {
+    it('rejects delete-only commits with a lease that has ended', async () => {
       await using store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, put('a', '1'))
@@ -183,7 +183,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.equal((await store.read('a')).entries.length, 1)
     })
 
-    it('says of a lease whether it lives, also without waiting for its signal', async () => {
+    it('reports whether a lease is live without waiting for its signal', async () => {
       await using store = await fixture.open()
       const lease = await store.lease(1000)
       assert.equal(lease.isLive(), true)
@@ -191,7 +191,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.equal(lease.isLive(), false)
     })
 
-    it('gives every lease an epoch above all that it gave before', async () => {
+    it('gives every lease a higher epoch than all earlier ones', async () => {
       await using store = await fixture.open()
       await using first = await store.lease(1000)
       await using second = await store.lease(1000)
@@ -200,7 +200,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.ok(first.epoch < second.epoch && second.epoch < third.epoch)
     })
 
-    it('reads more entries than fit a page, all of one revision', async () => {
+    it('reads more than a page of entries at one revision', async () => {
       await using store = await fixture.open()
       const keys = Array.from({ length: 1100 }, (_, i) => `many/${String(i).padStart(4, '0')}`)
       for (let i = 0; i < keys.length; i += 100) {
@@ -220,7 +220,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       await writing
     })
 
-    it('takes 128 operations, and for a bug one more, a key twice, a key of its own, and a megabyte', async () => {
+    it('accepts 128 operations, and asserts on one more, a duplicate key, a reserved key, or a megabyte', async () => {
       await using store = await fixture.open()
       const puts = Array.from({ length: 128 }, (_, i) => ({ key: `k${i}`, value: '' }))
       await committed(store, { ifRevision: [], puts, deletes: [] })
@@ -246,7 +246,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.equal(event?.type === 'revision' && event.changes[0]?.value, value)
     })
 
-    it('lets go of history without a complaint, and of nothing else', async () => {
+    it('compacts its history without errors, and retains all entries', async () => {
       await using store = await fixture.open()
       const first = await committed(store, put('a', '1'))
       const last = await committed(store, put('b', '1'))
@@ -258,8 +258,8 @@ export function storeContract(name: string, fixture: StoreFixture): void {
     })
 
     const { loseNextAnswer, endLease, settle } = fixture
-    const lossy = loseNextAnswer === undefined ? { skip: 'its answers cannot be lost' } : {}
-    it('calls a commit whose answer is lost unknown, and shows what became of it when read', lossy, async () => {
+    const lossy = loseNextAnswer === undefined ? { skip: 'its responses cannot be lost' } : {}
+    it('reports a commit whose response is lost as unknown, and a read reveals the outcome', lossy, async () => {
       await using store = await fixture.open()
       const before = await committed(store, put('a', '1'))
       await loseNextAnswer?.(store)
@@ -270,7 +270,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
     })
 
     const mortal = endLease === undefined ? { skip: 'its leases last as long as the store' } : {}
-    it('aborts a lease that ended elsewhere, and its keys are gone by then', mortal, async () => {
+    it('aborts a lease that expired in the store, and its keys are gone by then', mortal, async () => {
       await using store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, { ...put('goes', '1'), lease })
@@ -281,7 +281,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.deepEqual(await store.commit({ ...put('a', '1'), lease }), { type: 'conflict' })
     })
 
-    it('keeps what was committed over a crash, and drops the leases of the dead', async () => {
+    it('retains commits across a crash, and drops the leases of the crashed process', async () => {
       const store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, put('stays', '1'))
@@ -296,7 +296,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.ok((await reopened.lease(1000)).epoch > lease.epoch, 'a lease epoch is never given twice')
     })
 
-    it('ends its leases when it is disposed, and disposes twice', async () => {
+    it('ends its leases when it is disposed, and can be disposed twice', async () => {
       const store = await fixture.open()
       const lease = await store.lease(1000)
       await store[Symbol.asyncDispose]()

@@ -43,7 +43,7 @@ function record(text: string): KeyedRecord {
   return { key: key === '' ? null : key!, value: value === '' || value === undefined ? null : value }
 }
 
-/** A log whose batches are `k=v k=v`, each in a segment of its own, behind which another begins. */
+/** A log whose batches are `k=v k=v`, each in its own sealed segment. */
 async function logOf(fixture: LogFixture, batches: readonly string[], fields: KeyedBatch = {}): Promise<Log> {
   const log = await fixture.finished(fixture.open())
   for (const records of batches) {
@@ -54,7 +54,7 @@ async function logOf(fixture: LogFixture, batches: readonly string[], fields: Ke
   return log
 }
 
-test('the newest record of each key stays, with its offset, in order', async () => {
+test('retains the latest record of each key, with its offset, in order', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1 b=1', 'a=2 c=1', 'b=2 d=1'])
   const outcome = await compacted(log, fixture)
@@ -65,7 +65,7 @@ test('the newest record of each key stays, with its offset, in order', async () 
   log.verify()
 })
 
-/** Calls back right before a cleaned segment takes its place. */
+/** Calls back right before a cleaned segment is swapped in. */
 class TellingThreads extends EventLoopThreads {
   onCleaned = (): void => {}
 
@@ -82,11 +82,11 @@ class TellingThreads extends EventLoopThreads {
   }
 }
 
-test('a read behind a large gap returns the next batches, also while the segments before it are replaced', async () => {
+test('a read after a large gap returns the next batches, even while the earlier segments are being replaced', async () => {
   const fixture = compactionFixture()
   const { disk, time } = fixture
   const log = await logOf(fixture, ['a=1', 'a=2'])
-  // As a replica takes it over from a leader that has compacted it.
+  // As a replica fetches it from a leader that has compacted it.
   const offset = 1_000_000
   log.appendAsFollower(keyedBatch([record('b=1')], { baseOffset: offset }), 0)
   await fixture.finished(log.whenSynced())
@@ -102,7 +102,7 @@ test('a read behind a large gap returns the next batches, also while the segment
   assert.deepEqual(await fixture.finished(Promise.all(reads)), [1])
 })
 
-test('the active segment is not touched, and its records do not outdate older ones', async () => {
+test('the active segment is not touched, and its records do not supersede older ones', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1', 'a=2'])
   put(log, keyedBatch([record('a=3')]))
@@ -120,7 +120,7 @@ test('a batch that keeps all of its records keeps its bytes', async () => {
 })
 
 for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] satisfies Codec[]) {
-  test(`a batch of ${codec} that loses records stays one of ${codec}, with its offsets, times and producer`, async () => {
+  test(`a ${codec} batch that loses records remains ${codec}, with its offsets, timestamps and producer`, async () => {
     const fixture = compactionFixture()
     const log = await fixture.finished(fixture.open())
     const records = ['a=old', 'b=stays', 'c=old'].map((text, index) => ({
@@ -144,7 +144,7 @@ for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] satisfies Codec[])
   })
 }
 
-test('records without a key go, and are counted', async () => {
+test('records without a key are removed and counted', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['=lost a=1', 'b=1'])
   const outcome = await compacted(log, fixture)
@@ -152,7 +152,7 @@ test('records without a key go, and are counted', async () => {
   assert.equal(outcome.kind === 'compacted' && outcome.stats.recordsWithoutKey, 1)
 })
 
-test('a tombstone removes what is older at once, gets a delete horizon, and goes once that has passed', async () => {
+test('a tombstone removes older records immediately, gets a delete horizon, and is removed after it', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1 b=1', 'a= c=1', 'd=1'])
   await compacted(log, fixture)
@@ -186,7 +186,7 @@ test('with LogAppendTime a delete horizon changes no timestamp', async () => {
   )
 })
 
-test('timestamps in nanoseconds are kept to the last digit, with and without a delete horizon', async () => {
+test('nanosecond timestamps are preserved exactly, with and without a delete horizon', async () => {
   const nanoseconds = 1_700_000_000_123_456_789n
   for (const [text, left] of [
     ['a=1 b=1', [1n]],
@@ -205,13 +205,13 @@ test('timestamps in nanoseconds are kept to the last digit, with and without a d
     const [kept] = await storedBatches(log, fixture)
     const cursor = new RecordCursor(kept!, BATCH_OVERHEAD, kept!.length)
     const times: bigint[] = []
-    // Behind the length and the attributes, a byte each.
+    // After the length and the attributes, which take one byte each.
     while (cursor.next()) times.push(kept!.readBigInt64BE(27) + readVarlong64(kept!, cursor.startAt + 2) - nanoseconds)
     assert.deepEqual([times, kept!.readBigInt64BE(35) - nanoseconds], [left, left.at(-1)])
   }
 })
 
-test('a producer’s last batch stays without its records, so that its next sequence is known', async () => {
+test('a producer’s last batch is retained without its records, so that its next sequence is known', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   const producer = { producerId: 9, producerEpoch: 0 }
@@ -237,7 +237,7 @@ async function reopened(log: Log, fixture: LogFixture): Promise<Log> {
   return fixture.open()
 }
 
-test('a segment whose records all go keeps its last batch: the next one begins where it ends', async () => {
+test('a segment whose records are all removed retains its last batch, so that it ends where the next begins', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1', 'a=2 b=1', 'a=3 b=2'])
   await compacted(log, fixture, { limits: { segmentBytes: 1 } })
@@ -246,7 +246,7 @@ test('a segment whose records all go keeps its last batch: the next one begins w
   assert.deepEqual(await contents(again, fixture), ['3 a=3', '4 b=2'])
 })
 
-test('what does not fit into the map is left for the next pass, which goes on there', async () => {
+test('keys that do not fit into the map are left for the next pass, which resumes there', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1 b=1 c=1', 'd=1 a=2 e=1', 'c=2 f=1'])
   const limits = { mapBytesMax: 24 * 4, mapLoadFactor: 0.5 }
@@ -255,7 +255,7 @@ test('what does not fit into the map is left for the next pass, which goes on th
   assert.deepEqual((await contents(log, fixture)).length, 8, 'a and b are known up to offset 1 only')
   let firstDirtyOffset = 2
   for (let passes = 0; firstDirtyOffset < 8; passes++) {
-    assert.ok(passes < 4, 'each pass gets on')
+    assert.ok(passes < 4, 'each pass makes progress')
     const next = await compacted(log, fixture, { limits, firstDirtyOffset })
     assert.equal(next.kind, 'compacted')
     firstDirtyOffset = next.kind === 'compacted' ? next.nextDirtyOffset : 8
@@ -263,7 +263,7 @@ test('what does not fit into the map is left for the next pass, which goes on th
   assert.deepEqual(await contents(log, fixture), ['1 b=1', '3 d=1', '4 a=2', '5 e=1', '6 c=2', '7 f=1'])
 })
 
-test('batches larger than what one step reads are compacted as well', async () => {
+test('batches larger than one read step are compacted too', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   for (const round of [1, 2]) {
@@ -283,7 +283,7 @@ test('batches larger than what one step reads are compacted as well', async () =
   assert.deepEqual(keys, ['1 b1', '2 a=', '3 b2'])
 })
 
-test('a batch whose checksum is wrong ends the compaction, and the log stays as it was', async () => {
+test('a batch with a wrong checksum fails the compaction, and leaves the log unchanged', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1 b=1', 'a=2'])
   const file = fixture.disk.open(`${DIRECTORY}/00000000000000000000.log`)
@@ -300,7 +300,7 @@ function marker(commit: boolean): Buffer {
   return buildEndTransactionBatch({ ...PRODUCER, commit, coordinatorEpoch: 0, timestampMs: NOW_MS })
 }
 
-/** a=1 of nobody; then a transaction with a=2 and x=1 that ends so. */
+/** a=1 without a producer, then a transaction with a=2 and x=1 that has the given outcome. */
 async function transactionLog(fixture: LogFixture, options: { commit: boolean }): Promise<Log> {
   const log = await fixture.finished(fixture.open())
   put(log, keyedBatch([record('a=1')]))
@@ -319,21 +319,21 @@ async function transactionLog(fixture: LogFixture, options: { commit: boolean })
   return log
 }
 
-test('a committed transaction is compacted as all else, and its marker stays while it has batches', async () => {
+test('a committed transaction is compacted like other records, and its marker is retained while it has batches', async () => {
   const fixture = compactionFixture()
   const log = await transactionLog(fixture, { commit: true })
   await compacted(log, fixture)
   assert.deepEqual(await batchLines(log, fixture), ['1-2: 2', '3-3: 1', '4-4: 1'])
 })
 
-test('records of an aborted transaction go at once and outdate nothing; the marker stays until its horizon', async () => {
+test('aborted records are removed immediately and supersede nothing; the marker is retained until its horizon', async () => {
   const fixture = compactionFixture()
   const log = await transactionLog(fixture, { commit: false })
   await compacted(log, fixture)
   assert.deepEqual(await batchLines(log, fixture), ['0-0: 1', '1-2: 0', '3-3: 1', '4-4: 1'])
   const path = `${DIRECTORY}/00000000000000000000.txnindex`
   assert.equal(parseAbortedTransactions(fixture.disk.readFile(path), path).length, 1)
-  // Its producer has been forgotten since: nothing of the transaction is needed any more.
+  // The producer has since expired, so nothing of the transaction is needed any more.
   log.producers.clear()
   await compacted(log, fixture, { firstDirtyOffset: 5 })
   await compacted(log, fixture, { firstDirtyOffset: 5, nowMs: NOW_MS + 500 })
@@ -341,7 +341,7 @@ test('records of an aborted transaction go at once and outdate nothing; the mark
   assert.deepEqual(await batchLines(log, fixture), ['0-0: 1', '3-3: 1 horizon', '4-4: 1'])
   await compacted(log, fixture, { firstDirtyOffset: 5, nowMs: NOW_MS + 2000 })
   assert.deepEqual(await batchLines(log, fixture), ['0-0: 1', '4-4: 1'])
-  assert.ok(!fixture.disk.exists(path), 'the index of aborted transactions has gone with its last entry')
+  assert.ok(!fixture.disk.exists(path), 'the transaction index is deleted with its last entry')
 })
 
 test('an aborted transaction whose marker is gone does not remove records of the producer’s next transactions', async () => {
@@ -359,7 +359,7 @@ test('an aborted transaction whose marker is gone does not remove records of the
   assert.deepEqual(await batchLines(log, fixture), ['4-4: 1', '5-5: 1'])
 })
 
-test('an open transaction and all behind it are left alone', async () => {
+test('an open transaction and everything after it are not compacted', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   for (const text of ['a=1', 'a=2']) {
@@ -407,13 +407,13 @@ test('a reader of a replaced segment continues in the new one', async () => {
   assert.deepEqual(await contents(log, fixture), ['1 b=1', '2 a=2', '3 c=1'])
 })
 
-test('a compaction comes to its end although retention removes segments at any time of it', async () => {
+test('a compaction completes even if retention deletes segments at any point during it', async () => {
   const kinds: string[] = []
   for (let waitMs = 0; waitMs < 60; waitMs += 2) {
     const fixture = compactionFixture()
     const value = 'x'.repeat(500)
     const log = await logOf(fixture, [`a=${value}`, `b=${value}`, `a=2${value}`, `c=${value}`, `c=3${value}`])
-    // Steps come with time; each segment stays one.
+    // Steps take simulated time, and segments are not merged.
     const running = compacted(log, fixture, { bytesPerSecondMax: 100_000, limits: { segmentBytes: 1 } })
     await fixture.time.run(waitMs)
     log.changes.advanceLogStartOffset(1)
@@ -425,10 +425,13 @@ test('a compaction comes to its end although retention removes segments at any t
     assert.ok(!fixture.disk.list(DIRECTORY).some(({ name }) => name.endsWith('.cleaned')))
   }
   const overtaken = kinds.filter((kind) => kind === 'overtaken').length
-  assert.ok(overtaken <= 6, `${overtaken} of ${kinds.length} were overtaken: only while that segment is written anew`)
+  assert.ok(
+    overtaken <= 6,
+    `${overtaken} of ${kinds.length} were overtaken: expected only while that segment is rewritten`,
+  )
 })
 
-test('a compaction that is stopped leaves no files, and the log as it was', async () => {
+test('a stopped compaction leaves no files, and leaves the log unchanged', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1', 'a=2'])
   const stop = new AbortController()
@@ -440,7 +443,7 @@ test('a compaction that is stopped leaves no files, and the log as it was', asyn
   assert.ok(!fixture.disk.list(DIRECTORY).some(({ name }) => name.endsWith('.cleaned')))
 })
 
-test('a compaction that reads a segment while the log is cut inside it is overtaken, and the next one runs', async () => {
+test('a compaction is aborted if the segment that it is reading is truncated, and the next one runs', async () => {
   for (const waitMs of [0, 3, 12, 30]) {
     const fixture = compactionFixture()
     const { disk, time } = fixture
@@ -465,13 +468,13 @@ test('a compaction that reads a segment while the log is cut inside it is overta
     await time.run(waitMs)
     await fixture.finished(log.changes.truncateTo(25))
     await time.run(1000)
-    assert.equal((await fixture.finished(running)).kind, 'overtaken', `cut after ${waitMs} ms`)
+    assert.equal((await fixture.finished(running)).kind, 'overtaken', `truncated after ${waitMs} ms`)
     log.roll()
     assert.equal((await compacted(log, fixture)).kind, 'compacted')
   }
 })
 
-/** Calls back when a job has ended, before it is told that it has. */
+/** Calls back when a job has ended, before its caller is notified. */
 class EndingThreads extends EventLoopThreads {
   onEnded = (): void => {}
 
@@ -486,7 +489,7 @@ class EndingThreads extends EventLoopThreads {
   }
 }
 
-test('a compaction is overtaken by a cut that begins right behind its last step: nothing counts as clean then', async () => {
+test('a compaction is aborted by a truncation right after its last step, and nothing is marked clean', async () => {
   const fixture = compactionFixture()
   const { disk, time } = fixture
   const log = await logOf(fixture, ['a=1', 'a=2', 'a=3'])

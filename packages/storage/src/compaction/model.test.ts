@@ -1,6 +1,6 @@
 /**
- * A log is compacted while it is written to and read, through crashes and clean stops, and compared with a model that
- * knows every record that was ever appended. By seeds: `COMPACTION_SEED` replays one, `COMPACTION_SEEDS` asks for more.
+ * Compacts a log while it is written and read, across crashes and clean shutdowns, and compares it with a model of every record ever
+ * appended. Seeded: `COMPACTION_SEED` replays one seed, and `COMPACTION_SEEDS` runs more.
  */
 import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
@@ -40,7 +40,7 @@ const BATCH_RECORDS_MAX = 4
 const DELETE_RETENTION_MS = 400
 const PASSES_MAX = 3
 const JOURNAL_FILE_BYTES_MAX = 6 * 4096
-/** After a crash everything ends in this time, except what waits for a sync. */
+/** After a crash everything completes within this time, except operations that wait for an fsync. */
 const AFTERMATH_MS = 1000
 const CODECS: readonly Codec[] = ['none', 'none', 'gzip', 'snappy', 'lz4', 'zstd']
 
@@ -49,13 +49,13 @@ interface ModelRecord {
   readonly key: string
   readonly value: string | null
   readonly timestampMs: number
-  /** When a compaction that may have stamped it began; only tombstones are. */
+  /** The start time of a compaction that may have set the record's delete horizon. Only tombstones have one. */
   stampedMs: number
-  /** What had outdated it was cut off: a compaction may have removed it before. */
+  /** The record that superseded this one was truncated, but a compaction may already have removed this one. */
   wasOutdated: boolean
 }
 
-/** What is known through all lives. */
+/** The state that persists across restarts. */
 class Model {
   readonly random: Random
   records: ModelRecord[] = []
@@ -65,7 +65,7 @@ class Model {
   recoveryPoint = 0
   cleanShutdown = false
   firstDirtyOffset = 0
-  /** A truncation is under way, and may have removed what lies behind this offset. */
+  /** A truncation is in progress, and may have removed the records after this offset. */
   cutAfter = Number.POSITIVE_INFINITY
   compactions = 0
   recordsGone = 0
@@ -78,10 +78,10 @@ class Model {
     this.hasJournal = random.below(3) > 0
   }
 
-  /** What was not synced may be gone. */
+  /** Records that were not fsynced may be gone. */
   settleAt(logEndOffset: number): void {
     assert.ok(logEndOffset >= this.syncedOffset, `everything synced is there: ${logEndOffset} < ${this.syncedOffset}`)
-    assert.ok(logEndOffset <= this.logEndOffset, 'nothing is made up')
+    assert.ok(logEndOffset <= this.logEndOffset, 'no record is invented')
     this.cutTo(logEndOffset)
   }
 
@@ -91,7 +91,7 @@ class Model {
     for (const record of this.records) record.wasOutdated ||= cut.has(record.key)
     for (const [producerId, batch] of this.lastBatch) {
       if (batchLastOffset(batch, 0) < logEndOffset) continue
-      // Which of its batches is the last one now is not kept: it begins anew, as after a restart of the producer.
+      // The model does not track which batch is now the producer's last, so the producer starts over, as after a restart.
       this.lastBatch.delete(producerId)
       this.nextSequence.delete(producerId)
     }
@@ -103,16 +103,16 @@ class Model {
   }
 }
 
-/** One life of the log. */
+/** One run of the log, from open to crash or close. */
 class Life {
   readonly #log: Log
   readonly #model: Model
   readonly #fixture: LogFixture
   readonly #stop = new AbortController()
   #compaction: Promise<void> | null = null
-  /** Removals of segments. Other steps go on meanwhile. */
+  /** Segment deletions in progress. Other steps continue meanwhile. */
   #removal: Promise<void> = Promise.resolve()
-  /** What the compaction's checks have found. */
+  /** The failures found by the compaction's checks. */
   #wrong: unknown = null
 
   constructor(log: Log, model: Model, fixture: LogFixture) {
@@ -143,8 +143,8 @@ class Life {
     const offset = logStartOffset + random.below(logEndOffset - logStartOffset)
     model.recoveryPoint = Math.min(model.recoveryPoint, offset)
     model.firstDirtyOffset = Math.min(model.firstDirtyOffset, offset)
-    // A crash leaves the log cut or not; it then ends where the last batch does that compaction has left before the
-    // cut.
+    // After a crash the log may or may not be truncated. If it is, it ends with the last batch that compaction left before the truncation
+    // offset.
     model.syncedOffset = logStartOffset
     const truncation = this.#log.changes.truncateTo(offset)
     truncation.catch(() => {})
@@ -159,7 +159,7 @@ class Life {
     this.#stop.abort()
   }
 
-  /** Resolves when nothing runs any more. */
+  /** Resolves when nothing is running. */
   async end(): Promise<void> {
     await this.#fixture.finished(Promise.all([this.#compaction, this.#removal]))
   }
@@ -241,7 +241,7 @@ class Life {
       })
   }
 
-  /** One right after the other, as where the keys do not fit into memory. */
+  /** Passes run back to back, as they do when the keys do not fit into memory. */
   async #runPasses(count: number): Promise<void> {
     for (let pass = 0; pass < count; pass++) {
       if (pass > 0) this.#crashSoon()
@@ -249,7 +249,7 @@ class Life {
     }
   }
 
-  /** Often where the last pass has just ended: what it has done to names may not be durable yet. */
+  /** Often crash right after the last pass, whose renames may not be durable yet. */
   #crashSoon(): void {
     const { random } = this.#model
     const { disk } = this.#fixture
@@ -279,7 +279,7 @@ class Life {
       deletionsDueMs: nowMs,
       onDeletionsRemoved: async () => {},
       signal: this.#stop.signal,
-      // Steps come with time, so that writes and reads come between them.
+      // Steps take simulated time, so that writes and reads interleave with them.
       bytesPerSecondMax: 10_000 + random.below(100_000),
     })
     if (outcome.kind !== 'compacted') return false
@@ -289,7 +289,7 @@ class Life {
     return true
   }
 
-  /** A reader that is under way while whatever else happens happens. */
+  /** A reader that runs concurrently with all other steps. */
   async #readWhile(forMs: number): Promise<void> {
     const { random, logStartOffset, logEndOffset } = this.#model
     if (random.below(2) === 0) forgetTails(this.#fixture)
@@ -300,15 +300,15 @@ class Life {
     checkRead(await this.#fixture.finished(reading), this.#model, { from, nowMs: this.#fixture.time.wallMs() })
   }
 
-  /** No key twice in what is compacted, and no tombstone that was due. */
+  /** The compacted section has no duplicate keys, and no expired tombstones. */
   #checkCompacted(endOffset: number, nowMs: number): void {
     const seen = new Set<string>()
     for (const batch of storedIn(this.#fixture.disk).toReversed()) {
       const isPast = hasDeleteHorizon(batchAttributes(batch, 0)) && batchBaseTimestamp(batch, 0) <= nowMs
-      // Of a batch that was known in part the next compaction decides.
+      // A batch that was only partly mapped is left to the next compaction.
       const isDue = isPast && batchLastOffset(batch, 0) < endOffset
       for (const { offset, key, value } of readRecords(batch).toReversed()) {
-        // What is deleted is nobody's business any more.
+        // Deleted records are no longer checked.
         if (offset >= endOffset || offset < this.#log.logStartOffset) continue
         assert.ok(!(isDue && value === null), `the tombstone at ${offset} was due`)
         assert.ok(!seen.has(String(key)), `offset ${offset} is not its key's newest below ${endOffset}`)
@@ -318,7 +318,7 @@ class Life {
   }
 }
 
-/** The batches of all segments' files, whatever is in memory. */
+/** The batches in all segment files, regardless of what is in memory. */
 function storedIn(disk: Disk): Buffer[] {
   const names = disk.list(DIRECTORY).filter(({ name }) => name.endsWith('.log'))
   return names.flatMap(({ name }) => [...batchesIn(disk.readFile(`${DIRECTORY}/${name}`))])
@@ -329,7 +329,7 @@ interface ReadRange {
   readonly nowMs: number
 }
 
-/** What a reader sees: records that were appended, in order, and every one that has no reason to be gone. */
+/** Checks what a reader sees: only records that were appended, in order, including all that must not have been removed. */
 function checkRead(batches: readonly Buffer[], model: Model, { from, nowMs }: ReadRange): void {
   const found = new Set<number>()
   let end = -1
@@ -359,7 +359,7 @@ function mayBeGone(record: ModelRecord, { records }: Model, nowMs: number): bool
   return value === null && nowMs >= stampedMs + DELETE_RETENTION_MS
 }
 
-/** The log as the last life left it. */
+/** Checks the log as the previous run left it. */
 async function opened(model: Model, fixture: LogFixture, journal: Journal): Promise<Log> {
   const { cleanShutdown, recoveryPoint, logStartOffset } = model
   const log = await fixture.finished(fixture.open({ cleanShutdown, recoveryPoint, logStartOffset, journal }))
@@ -424,7 +424,7 @@ async function run(seed: number): Promise<Model> {
   return model
 }
 
-test('a log that is compacted while it is written, read and crashed keeps what it must', async () => {
+test('a log that is compacted during writes, reads and crashes retains all required records', async () => {
   let compactions = 0
   let recordsGone = 0
   const isWhole = await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
@@ -433,6 +433,6 @@ test('a log that is compacted while it is written, read and crashed keeps what i
     recordsGone += model.recordsGone
   })
   if (!isWhole) return
-  assert.ok(compactions >= SEEDS, `${compactions} compactions came to their end`)
+  assert.ok(compactions >= SEEDS, `${compactions} compactions completed`)
   assert.ok(recordsGone > SEEDS, 'readers have found gaps')
 })

@@ -6,7 +6,7 @@ function key(index: number): Buffer {
   return Buffer.from(`key ${index}`)
 }
 
-test('each key has its newest offset, unknown ones none, however full the map is', () => {
+test('returns the latest offset of each key, and none for unknown keys, at any load', () => {
   const map = new OffsetMap({ bytesMax: 1 << 20, loadFactor: 1, keysMax: 5000 })
   for (let round = 0; round < 2; round++) {
     for (let i = 0; i < 5000; i++) assert.ok(map.put(key(i), round * 5000 + i))
@@ -16,7 +16,7 @@ test('each key has its newest offset, unknown ones none, however full the map is
   for (let i = 5000; i < 5100; i++) assert.equal(map.get(key(i)), -1)
 })
 
-test('a full map takes known keys and refuses new ones', () => {
+test('a full map updates known keys and rejects new ones', () => {
   const map = new OffsetMap({ bytesMax: 10 * SLOT_BYTES, loadFactor: 0.5, keysMax: 1000 })
   assert.equal(map.capacity, 5)
   for (let i = 0; i < 5; i++) assert.ok(map.put(key(i), i))
@@ -25,7 +25,7 @@ test('a full map takes known keys and refuses new ones', () => {
   assert.deepEqual([map.get(key(0)), map.get(key(5)), map.count], [6, -1, 5])
 })
 
-test('offset 0 and offsets beyond 32 bits are kept', () => {
+test('stores offset 0 and offsets beyond 32 bits', () => {
   const map = new OffsetMap({ bytesMax: 1000, loadFactor: 0.9, keysMax: 10 })
   map.put(key(0), 0)
   map.put(key(1), 0xffff_ffff)
@@ -35,7 +35,7 @@ test('offset 0 and offsets beyond 32 bits are kept', () => {
   assert.equal(map.get(Buffer.alloc(0)), 17, 'the empty key is a key')
 })
 
-test('a map takes at least one key, so that every pass gets on', () => {
+test('a map holds at least one key, so that every pass makes progress', () => {
   const map = new OffsetMap({ bytesMax: 1, loadFactor: 0.01, keysMax: 0 })
   assert.equal(map.capacity, 1)
   assert.ok(map.put(key(1), 1))

@@ -1,6 +1,6 @@
 /**
- * What readers of a compacted log are promised, whatever mix of tail memory and files serves them: a reader that begins
- * at the log's start and comes to its end within `delete.retention.ms` knows the last state of each key.
+ * The guarantee for readers of a compacted log, whether they are served from the tail or from files: a reader that starts at the log start
+ * offset and reaches the end within `delete.retention.ms` sees the latest state of each key.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -27,12 +27,12 @@ function linesOf(batches: Iterable<Buffer>): string[] {
   return [...batches].flatMap((batch) => readRecords(batch).map(({ key, value }) => `${key}=${value ?? ''}`))
 }
 
-/** What a reader gets from where the records are now: what is in memory is not forgotten before. */
+/** Reads the records from wherever they are now, without evicting the tail first. */
 async function linesRead(log: Log, fixture: LogFixture): Promise<string[]> {
   return linesOf(await fixture.finished(readBatches(log)))
 }
 
-test('a deleted key does not come back to a reader whose first records are still in memory', async () => {
+test('a deleted key does not reappear for a reader whose first records are still in memory', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   put(log, 'user', 'alive')
@@ -52,7 +52,7 @@ test('a deleted key does not come back to a reader whose first records are still
   assert.ok(!seen.includes('user=alive'), `read: ${seen.join(', ')}`)
 })
 
-test('a tombstone stays for its time also where the keys before it did not fit into one pass', async () => {
+test('a tombstone is retained for delete.retention.ms even if the earlier keys did not fit into one pass', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   put(log, 'user', 'alive')
@@ -62,13 +62,13 @@ test('a tombstone stays for its time also where the keys before it did not fit i
   log.roll()
   put(log, 'other', '1')
   await fixture.finished(log.whenSynced())
-  // Room for three keys: the tombstone is in a segment that the first pass reads, and behind what it knows.
+  // The map fits three keys: the tombstone is in a segment that the first pass reads, but after the last mapped offset.
   const first = await compacted(log, fixture, { limits: { mapBytesMax: 4 * SLOT_BYTES } })
   assert.deepEqual([first.kind, first.kind === 'compacted' && first.nextDirtyOffset], ['compacted', 3])
   await fixture.time.run(deleteRetentionMs)
   assert.deepEqual((await linesRead(log, fixture))[0], 'user=alive')
   await compacted(log, fixture, { firstDirtyOffset: 3 })
-  assert.ok((await linesRead(log, fixture)).includes('user='), 'who has just read the key learns that it is deleted')
+  assert.ok((await linesRead(log, fixture)).includes('user='), 'a reader that has just read the key sees its tombstone')
   await fixture.time.run(deleteRetentionMs)
   await compacted(log, fixture, { firstDirtyOffset: 5 })
   assert.deepEqual(await linesRead(log, fixture), ['a=1', 'b=1', 'c=1', 'other=1'])
@@ -107,14 +107,14 @@ test('a reader gets the one version that compaction has left of a key, and new r
   const bytes = fixture.tail.liveBytes
   await compacted(log, fixture)
   assert.deepEqual(await linesRead(log, fixture), ['a=300', 'b=1'])
-  assert.ok(fixture.tail.liveBytes < bytes, 'memory that nobody can ask for any more is given back at once')
+  assert.ok(fixture.tail.liveBytes < bytes, 'memory that can no longer be read is released immediately')
   const newest = log.read({ offset: 301, maxOffset: 302, maxBytes: 1, minOneBatch: true })
   assert.ok(!(newest instanceof Promise), 'what was not compacted is read from memory')
   newest.release()
   log.verify()
 })
 
-test('the bytes of a lease do not change while its records are compacted, and count until it is released', async () => {
+test('the bytes of a lease do not change while its records are compacted, and are accounted until it is released', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   put(log, 'a', '1')
@@ -134,7 +134,7 @@ test('the bytes of a lease do not change while its records are compacted, and co
   assert.equal(fixture.tail.liveBytes, 0)
 })
 
-test('a log that is cut below what was compacted serves its next records from memory before they are written', async () => {
+test('a log truncated below its compacted offset serves its next records from memory before they are written', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   for (const value of ['1', '2', '3']) {
@@ -151,10 +151,10 @@ test('a log that is cut below what was compacted serves its next records from me
   lease.release()
 })
 
-/** A batch of the test has some 75 bytes. */
+/** A test batch is about 75 bytes. */
 const READ_BYTES = 400
 
-/** Reads a log from its start to its end, a few batches at a time, and begins again. */
+/** Repeatedly reads a log from start to end, a few batches at a time. */
 class Reader {
   readonly #log: Log
   readonly #fixture: LogFixture
@@ -198,7 +198,7 @@ const WRITES = 20
 const KEYS = 8
 const READERS = 2
 
-/** Answers how often a reader came to the end in time. */
+/** Returns how often a reader reached the end in time. */
 async function readWhileCompacted(random: Random): Promise<number> {
   const fixture = compactionFixture({ random })
   const log = await fixture.finished(fixture.open())

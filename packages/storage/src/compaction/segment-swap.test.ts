@@ -1,6 +1,4 @@
-/**
- * Stops the machine at every single operation of a compaction and of its swap, and asserts what the next start finds.
- */
+/** Crashes the machine at every operation of a compaction and its swap, and checks what recovery finds. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
@@ -11,9 +9,9 @@ import { formatAbortedTransactions } from '../segment/transaction-index.ts'
 import { compacted, compactionFixture, contents, keyedBatch, storedBatches } from '../testing/compaction-fixture.ts'
 import { DIRECTORY, type LogFixture, NOW_MS } from '../testing/log-fixture.ts'
 
-/** How often each point is tried, each time with other luck. `SWAP_CHOICES` asks for more. */
+/** How often each crash point is tried, each time with different random choices. `SWAP_CHOICES` raises it. */
 const CHOICES_PER_POINT = Number(process.env['SWAP_CHOICES'] ?? 2)
-/** Three sources become one segment, and two another. */
+/** Three sources become one segment, and two more become another. */
 const GROUPED = { segmentBytes: 700, indexIntervalBytes: 100 }
 const BATCHES = ['a b', 'a c', 'c d', 'd a', 'e a']
 
@@ -40,7 +38,7 @@ async function write(log: Log, fixture: LogFixture): Promise<Written> {
   return { lines, newest, endOffset: log.logEndOffset }
 }
 
-/** Of a producer that wrote nothing else: its entry goes with the compaction, and its file must not come back. */
+/** This producer wrote nothing else, so compaction removes its index entry, and the index file must not reappear. */
 function addAborted(fixture: LogFixture): void {
   const file = fixture.disk.open(`${DIRECTORY}/00000000000000000002.txnindex`, { create: true })
   file.write(formatAbortedTransactions([{ producerId: 1, firstOffset: 2, lastOffset: 3, lastStableOffset: 4 }]), 0)
@@ -48,17 +46,17 @@ function addAborted(fixture: LogFixture): void {
   fixture.disk.syncAll()
 }
 
-/** Every record is one that was written, in order, and the newest of each key is there. */
+/** Every record was written, the records are in order, and the latest of each key is present. */
 async function check(log: Log, fixture: LogFixture, written: Written): Promise<number> {
   log.verify()
   assert.equal(log.logEndOffset, written.endOffset)
   const found = await contents(log, fixture)
   const places = found.map((line) => written.lines.indexOf(line))
-  assert.ok(!places.includes(-1), 'nothing is made up')
+  assert.ok(!places.includes(-1), 'no record is invented')
   assert.deepEqual(
     places,
     places.toSorted((left, right) => left - right),
-    'the order is kept',
+    'the order is preserved',
   )
   for (const line of written.newest.values()) assert.ok(found.includes(line), `${line} is there`)
   const batches = await storedBatches(log, fixture)
@@ -70,7 +68,7 @@ async function check(log: Log, fixture: LogFixture, written: Written): Promise<n
   return found.length
 }
 
-/** How many operations there are to crash at. */
+/** The number of operations to crash at. */
 async function operations(): Promise<number> {
   const fixture = compactionFixture({ settings: { indexIntervalBytes: 100 } })
   const log = await fixture.finished(fixture.open())
@@ -99,7 +97,7 @@ async function crashAt(
     () => true,
   )
   fixture.disk.crash()
-  // Trusted as far as it can be: below the recovery point indexes are believed as they are.
+  // Use the highest possible recovery point, because indexes below it are trusted without checks.
   const again = { recoveryPoint: (point + choice) % 2 === 0 ? written.endOffset : 0 }
   if (choice % 2 === 1) {
     fixture.disk.crashAtOperation(fixture.disk.operations + 1 + ((point + choice) % 20))
@@ -115,7 +113,7 @@ async function crashAt(
   return { crashed, records }
 }
 
-test('a crash at any operation of a compaction leaves the log as it was, or compacted, or partly so', async () => {
+test('a crash at any operation of a compaction leaves the log unchanged, compacted, or partly compacted', async () => {
   const sizes = new Set<number>()
   const points = await operations()
   for (let point = 1; point <= points; point++) {
@@ -123,11 +121,11 @@ test('a crash at any operation of a compaction leaves the log as it was, or comp
       const { crashed, records } = await crashAt(point, choice).catch((cause: unknown) => {
         throw new Error(`point ${point}, choice ${choice}`, { cause })
       })
-      assert.ok(crashed, `operation ${point} of ${points} is one of the compaction`)
+      assert.ok(crashed, `operation ${point} of ${points} belongs to the compaction`)
       sizes.add(records)
     }
   }
-  assert.ok(sizes.size >= 3, 'some had replaced a part of the segments')
+  assert.ok(sizes.size >= 3, 'some runs replaced only part of the segments')
 })
 
 test('a power failure during the recovery from a kill loses no segment', async () => {
@@ -152,7 +150,7 @@ test('a power failure during the recovery from a kill loses no segment', async (
   }
 })
 
-test('files of a compaction that a failure interrupted do not disturb the next one', async () => {
+test('files left by a failed compaction do not affect the next one', async () => {
   const points = (await operations()) + 2
   for (let point = 1; point <= points; point++) {
     for (let choice = 0; choice < CHOICES_PER_POINT; choice++) {

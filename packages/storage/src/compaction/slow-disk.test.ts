@@ -1,4 +1,4 @@
-/** A log serves while a slow disk makes its compacted segments durable. */
+/** A log remains available while a slow disk makes its compacted segments durable. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { buildEndTransactionBatch } from '@ottla/protocol/records'
@@ -10,7 +10,7 @@ function put(log: Log, batch: Buffer): void {
   log.append(batch, 0, { leaderEpoch: 0, appendTimeMs: 0 })
 }
 
-/** Three segments: an aborted transaction, its end, and a newer record of its key. */
+/** Three segments: an aborted transaction, its marker, and a newer record of its key. */
 async function logWithAborted(fixture: LogFixture): Promise<Log> {
   const log = await fixture.finished(fixture.open())
   const producer = { producerId: 1, producerEpoch: 0 }
@@ -24,7 +24,7 @@ async function logWithAborted(fixture: LogFixture): Promise<Log> {
   return log
 }
 
-/** Calls back each time when everything waits for a sync in the directory of the log, and then lets these syncs end. */
+/** Calls back whenever everything is waiting for an fsync in the log's directory, and then completes these fsyncs. */
 async function atEachSync(fixture: LogFixture, running: Promise<unknown>, act: () => Promise<void>): Promise<number> {
   let isOver = false
   const over = running.finally(() => {
@@ -47,7 +47,7 @@ test('records are appended and read while a slow disk makes a replaced segment d
   const log = await logWithAborted(fixture)
   const aborted = (await log.abortedTransactions(0, 4))!
   assert.equal(aborted.length, 1)
-  // Another part of the broker that has not asked for aborted transactions yet.
+  // Another component that has not yet requested aborted transactions.
   await fixture.finished(log[Symbol.asyncDispose]())
   const reopened = await fixture.finished(fixture.open({ cleanShutdown: true, recoveryPoint: 4 }))
   const running = compacted(reopened, fixture)
@@ -65,7 +65,7 @@ test('records are appended and read while a slow disk makes a replaced segment d
   reopened.verify()
 })
 
-test('a log is neither cut nor shortened before a replaced segment is durable', async () => {
+test('a log is not truncated at either end before a replaced segment is durable', async () => {
   for (const change of ['truncate', 'remove'] as const) {
     const fixture = compactionFixture()
     const log = await logWithAborted(fixture)

@@ -1,4 +1,4 @@
-/** Compaction of logs with transactions: what a reader of committed records knows at the end, whatever came between. */
+/** Compaction of logs with transactions: the final state that a `read_committed` consumer sees, whatever happened in between. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
@@ -56,7 +56,7 @@ function apply(values: Record<string, string>, { key, value }: { key: string; va
   else values[key] = value
 }
 
-/** As consumers do it that want committed records alone: each fetch names the aborted transactions of its range. */
+/** Reads like a `read_committed` consumer: each fetch lists the aborted transactions in its range. */
 async function found(log: Log, fixture: LogFixture, maxBytes: number) {
   const stable = log.lastStableOffset(log.logEndOffset, { isExact: true })
   const values: Record<string, string> = {}
@@ -64,7 +64,7 @@ async function found(log: Log, fixture: LogFixture, maxBytes: number) {
     const read = { offset, maxOffset: stable, maxBytes, minOneBatch: true }
     const lease = await fixture.finished(Promise.resolve(log.read(read)))
     const batches = lease.parts.flatMap((part) => [...batchesIn(part)])
-    assert.ok(batches.length > 0, `There are batches behind ${offset}`)
+    assert.ok(batches.length > 0, `There are batches after ${offset}`)
     const end = batchLastOffset(batches.at(-1)!, 0) + 1
     const known = await fixture.finished(Promise.resolve(log.abortedTransactions(offset, end)))
     const aborted = known!.toSorted((one, other) => one.firstOffset - other.firstOffset)
@@ -130,7 +130,7 @@ function nextEntry(random: Random, value: string): Entry {
   return { producerId, kind, key: KEYS[random.below(KEYS.length)]!, value: random.below(6) === 0 ? null : value }
 }
 
-test('a reader of committed records knows the last committed value of each key, whatever was compacted or lost', async () => {
+test('a read_committed consumer sees the last committed value of each key, whatever was compacted or lost', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     const random = seededRandom(`compacted transactions ${seed}`)
     const fixture = compactionFixture({ random, settings: { segmentBytes: 500 } })
@@ -138,7 +138,7 @@ test('a reader of committed records knows the last committed value of each key, 
     let log = await fixture.finished(fixture.open())
     let entries: Entry[] = []
     let firstDirtyOffset = 0
-    /** Compaction relies on what is committed, and that is never cut. */
+    /** Compaction relies on committed records, which are never truncated. */
     let committedOffset = 0
     for (let act = 0; act < ACTS; act++) {
       const choice = random.below(30)

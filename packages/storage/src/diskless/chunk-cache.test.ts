@@ -9,7 +9,7 @@ import { CACHE_PREFIX, ChunkCache } from './chunk-cache.ts'
 
 const DIRECTORY = '/data'
 const BYTES_MAX = 1000
-/** The cache leaves so much to the logs in any case. */
+/** The cache always leaves this much space for the logs. */
 const FREE_BYTES_MIN = 2 ** 28
 
 function fixture(seed: number | string = 1) {
@@ -26,7 +26,7 @@ function fixture(seed: number | string = 1) {
   return { disk, logger, open, sizes, bytes }
 }
 
-test('a chunk is read as it was written, or not at all, and the newest ones are there', async () => {
+test('a chunk is read as it was written or not at all, and the newest chunks are cached', async () => {
   await eachSeed({ file: import.meta.url, count: 10 }, async (seed) => {
     const random = seededRandom(seed)
     const { open, bytes } = fixture(seed)
@@ -47,7 +47,7 @@ test('a chunk is read as it was written, or not at all, and the newest ones are 
   })
 })
 
-test('what an earlier process has left is removed, and too large chunks are not kept', async () => {
+test('files left by an earlier process are removed, and oversized chunks are not cached', async () => {
   const { open, sizes } = fixture()
   using first = open()
   first.keep('a', Buffer.alloc(100))
@@ -58,7 +58,7 @@ test('what an earlier process has left is removed, and too large chunks are not 
   assert.equal(await second.read('a', Buffer.alloc(1), 0), false)
 })
 
-test('the cache leaves half of the free space to the logs, and is gone after the end', async () => {
+test('the cache leaves half of the free space to the logs, and is removed on close', async () => {
   const { open, disk, sizes, bytes } = fixture()
   disk.capacityBytes = FREE_BYTES_MIN + 1000
   using cache = open()
@@ -69,7 +69,7 @@ test('the cache leaves half of the free space to the logs, and is gone after the
   assert.deepEqual(sizes(), [])
 })
 
-test('when other files need the space, the oldest chunks go, also if nobody reads or writes', async () => {
+test('the oldest chunks are evicted when other files need the space, even while the cache is idle', async () => {
   const { open, disk, bytes, logger } = fixture()
   using cache = open()
   for (let number = 0; number < 20; number++) cache.keep(`${number}`, Buffer.alloc(50))
@@ -87,7 +87,7 @@ test('when other files need the space, the oldest chunks go, also if nobody read
   assert.deepEqual([cache.has('a'), cache.has('b'), logger.lines.length], [false, true, 0])
 })
 
-test('what is being read when its file goes is read to its end', async () => {
+test('a read in flight completes when its file is evicted', async () => {
   const { open, disk } = fixture()
   using cache = open()
   cache.keep('a', Buffer.alloc(100, 'a'))
@@ -106,7 +106,7 @@ test('a broker starts without the cache if its directory cannot be read', () => 
   assert.deepEqual([cache.has('a'), logger.lines.length], [false, 1])
 })
 
-test('a disk that fails is told once, and nothing is read from it any more', async () => {
+test('a disk failure is logged once, and disables reads from the cache', async () => {
   const { open, disk, logger } = fixture()
   using cache = open()
   cache.keep('a', Buffer.alloc(100))

@@ -41,7 +41,7 @@ test('only references to objects that were deleted lose their records, and keep 
   }
 })
 
-test('a list that cannot be read gives up nothing, and is written anew', async () => {
+test('an unreadable ledger discards no records, and is rewritten', async () => {
   const store = new MemoryObjectStore()
   const deleted = new DeletedObjects({ store, clusterId: () => 'c' })
   await store.put(deletedKey('c', 1), bytesSource(Buffer.from('{')))
@@ -51,7 +51,7 @@ test('a list that cannot be read gives up nothing, and is written anew', async (
   assert.equal((await deleted.emptied([reference]))[0]!.length, 61)
 })
 
-test('the list keeps the newest writers', async () => {
+test('the ledger retains the newest writers', async () => {
   const deleted = new DeletedObjects({ store: new MemoryObjectStore(), clusterId: () => 'c' })
   const writers = Array.from({ length: 1001 }, (_, at) => String(at).padStart(21, 'A').padEnd(22, 'A'))
   await add(deleted, new Map(writers.map((writer) => [writer, 1])))
@@ -62,7 +62,7 @@ test('the list keeps the newest writers', async () => {
   )
 })
 
-test('a full ledger has the form and the size that earlier releases read', async () => {
+test('a full ledger has a format and size that earlier releases can read', async () => {
   const store = new MemoryObjectStore()
   const objects = new DeletedObjects({ store, clusterId: () => 'c' })
   const writers = Array.from({ length: 1000 }, (_, at) => String(at).padStart(22, 'A'))

@@ -10,7 +10,7 @@ import { type ReadObject, ReferencedBatches } from './referenced-batches.ts'
 
 const GET_MS = 50
 
-/** Each batch has an object of its own. Its producer has set the flag of references, which must not confuse a merge. */
+/** Each batch has its own object. Its producer has set the reference flag, which must not confuse a merge. */
 function fixture(count: number, valueBytes = 10) {
   const time = new FakeTime()
   const content = testBatch({ count: 1, valueBytes })
@@ -56,7 +56,7 @@ test('a merge reads a limited number of small objects, in parallel and before it
   assert.equal(w.store.reads, 1024)
 })
 
-test('what the broker has cached does not count towards the limit', async () => {
+test('cached batches do not count towards the limit', async () => {
   const w = fixture(1500)
   assert.deepEqual([(await w.run(0, true)).batches.length, w.store.reads], [1500, 0])
 })

@@ -10,7 +10,7 @@ import { ObjectWriter, type ObjectWriterOptions } from './object-writer.ts'
 
 const INTERVAL_MS = 250
 
-/** A store whose uploads end when the test says so. */
+/** A store whose uploads the test completes manually. */
 function fixture(options: Partial<ObjectWriterOptions> = {}) {
   const time = new FakeTime({ isAlone: true })
   const store = new MemoryObjectStore({ clock: time })
@@ -57,7 +57,7 @@ function fixture(options: Partial<ObjectWriterOptions> = {}) {
 }
 
 describe('ObjectWriter', () => {
-  test('the batches of an interval go into one object, those of a partition beside each other', async () => {
+  test('the batches of one interval go into one object, grouped by partition', async () => {
     const { time, store, uploads, writer, answers, add, read } = fixture()
     for (const [text, partition] of [
       ['a1', 0],
@@ -96,7 +96,7 @@ describe('ObjectWriter', () => {
     assert.equal(uploads.length, 1, 'nothing is left for another object')
   })
 
-  test('a partition gets its answers in order, also when a later object is stored first; others need not wait', async () => {
+  test('a partition’s batches complete in order, even if a later object is stored first; other partitions need not wait', async () => {
     const { time, uploads, writer, answers, add } = fixture()
     add('a1', 0)
     await time.run(INTERVAL_MS)
@@ -130,7 +130,7 @@ describe('ObjectWriter', () => {
     assert.equal(await read('a2'), 'a2')
   })
 
-  test('while the store is slow, there are larger objects instead of more', async () => {
+  test('while the store is slow, objects grow in size rather than in number', async () => {
     const { time, store, uploads, answers, add } = fixture({ uploadsMax: 1 })
     add('first')
     await time.run(INTERVAL_MS)
@@ -147,7 +147,7 @@ describe('ObjectWriter', () => {
     assert.equal((await store.list('')).length, 2)
   })
 
-  test('an upload that hangs holds up its partition until it is sent again', async () => {
+  test('a hung upload blocks its partition until it is hedged', async () => {
     const { time, uploads, answers, add } = fixture()
     add('a1')
     await time.run(INTERVAL_MS)
@@ -161,7 +161,7 @@ describe('ObjectWriter', () => {
     assert.deepEqual(answers, ['a1', 'a2'])
   })
 
-  test('what is not answered is bounded, but a single batch has room whatever its size', async () => {
+  test('pending bytes are bounded, but a single batch of any size is accepted', async () => {
     const { time, uploads, writer, add } = fixture({ bytesMax: 100 })
     assert.equal(add('a'.repeat(300)), true)
     assert.equal(add('b'), false)
@@ -172,7 +172,7 @@ describe('ObjectWriter', () => {
     assert.equal(add('b'), true)
   })
 
-  test('producers pause while much waits, and go on when it is stored', async () => {
+  test('producers pause while too much is pending, and resume when it is stored', async () => {
     const { time, uploads, writer, add } = fixture({ bytesMax: 100 })
     add('a'.repeat(99))
     assert.equal(writer.whenRoom, null)
@@ -188,7 +188,7 @@ describe('ObjectWriter', () => {
     assert.deepEqual([isRoom, writer.whenRoom], [true, null])
   })
 
-  test('the end stores what was collected, and waits for all answers', async () => {
+  test('closing uploads the collected batches, and waits for all of them', async () => {
     const { time, uploads, writer, answers, add } = fixture({ uploadsMax: 1 })
     add('a1')
     await time.run(INTERVAL_MS)
@@ -207,7 +207,7 @@ describe('ObjectWriter', () => {
     await fixture().writer[Symbol.asyncDispose]()
   })
 
-  test('whatever the store does, each batch has one answer, in order, and stands where that says', async () => {
+  test('whatever the store does, each batch completes once, in order, and is at the reported location', async () => {
     await eachSeed({ file: import.meta.url, count: 50 }, async (seed) => {
       const random = seededRandom(seed)
       const w = fixture({ uploadsMax: 1 + random.below(4), bytesMax: 3_000 })

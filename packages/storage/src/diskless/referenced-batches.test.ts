@@ -37,14 +37,14 @@ function log(count: number) {
   return { reads, originals, batches, content, object, objects }
 }
 
-test('a reference is a valid batch with the header of its batch, and says where that is', () => {
+test('a reference is a valid batch with the original header and the location of the records', () => {
   const { batches, originals, object } = log(2)
   const reference = batches[1]!
   assert.deepEqual([reference.length, batchSize(reference, 0)], [REFERENCE_BYTES, REFERENCE_BYTES])
   assert.ok(isReference(reference, 0) && !isReference(batches[0]!, 0) && checkCrc(reference, 0))
   const place = { object, position: originals[0]!.length, size: originals[1]!.length }
   assert.deepEqual(placeOf(reference, 0), place)
-  // Offset and leader epoch, and all behind the attributes.
+  // The offset, the leader epoch, and everything after the attributes.
   assert.deepEqual(reference.subarray(0, 8), originals[1]!.subarray(0, 8))
   assert.deepEqual(reference.subarray(23, 61), originals[1]!.subarray(23, 61))
   const damaged = Buffer.from(reference)
@@ -60,7 +60,7 @@ test('readers get the original batches with their offsets and epochs, whatever p
   const all = Buffer.alloc(read.size)
   assert.equal(await read.read(all, 0), read.size)
   assert.deepEqual(all, whole)
-  // Batches that follow each other in an object are read at once: there are two behind each batch that the log has itself.
+  // Adjacent batches in an object are read together. Two of them follow each batch that is stored in the log itself.
   assert.equal(reads.length, 7)
   assert.ok([...batchesIn(all)].every((batch) => checkCrc(batch, 0)))
   const random = seededRandom('parts')
@@ -72,7 +72,7 @@ test('readers get the original batches with their offsets and epochs, whatever p
   }
 })
 
-test('where it is asked for, no part of a damaged batch is read, and the others are', async () => {
+test('with checks enabled, no part of a corrupt batch is returned, and other batches are', async () => {
   const { originals, batches, objects, content } = log(20)
   const read = new ReferencedBatches(batches, { objects, clusterId: 'cluster', isChecked: true })
   const whole = Buffer.concat(originals)
@@ -93,7 +93,7 @@ test('where it is asked for, no part of a damaged batch is read, and the others 
   assert.ok(refused > 10 && refused < 490)
 })
 
-test('other bytes in the object are not taken for the batch', async () => {
+test('different bytes in the object are not mistaken for the batch', async () => {
   const { batches, content, objects } = log(3)
   content.fill(1)
   const read = new ReferencedBatches(batches, { objects, clusterId: 'cluster' })

@@ -6,7 +6,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { DelayedRemovals } from './delayed-removals.ts'
 
-/** Removals end when the test says so. */
+/** The test completes removals manually. */
 class SlowDisk extends MemoryDisk {
   readonly removing: { path: string; done: Deferred<void> }[] = []
 
@@ -32,7 +32,7 @@ function namesOf(disk: MemoryDisk): string {
     .join('')
 }
 
-test('what is removed later is asked for and removed when its delay is over', async () => {
+test('paths are requested and removed when their delay has elapsed', async () => {
   const disk = new MemoryDisk()
   const { time, removals } = setUp(disk)
   removals.after(100, () => ['/3', '/4'])
@@ -47,7 +47,7 @@ test('what is removed later is asked for and removed when its delay is over', as
   assert.equal(removals.count, 0)
 })
 
-test('a few are removed at a time', async () => {
+test('only a few files are removed at a time', async () => {
   const disk = new SlowDisk()
   const { time, removals } = setUp(disk)
   removals.remove(['/0', '/1', '/2', '/3', '/4', '/5'])
@@ -63,7 +63,7 @@ test('a few are removed at a time', async () => {
   assert.equal(namesOf(disk), '6789')
 })
 
-test('a stop waits for no delay, and leaves nothing', async () => {
+test('shutdown skips the delay, and removes everything', async () => {
   const disk = new MemoryDisk()
   const { time, removals } = setUp(disk)
   removals.after(Number.MAX_SAFE_INTEGER, () => ['/3'])
@@ -73,7 +73,7 @@ test('a stop waits for no delay, and leaves nothing', async () => {
   assert.deepEqual([time.pendingTimers, removals.count], [0, 0])
 })
 
-test('a stop does not wait for long removals, and tells which directories have files left', async () => {
+test('shutdown does not wait for slow removals, and reports which directories have files left', async () => {
   const disk = new SlowDisk()
   const { time, removals } = setUp(disk)
   removals.after(1000, () => ['/0', '/1', '/2', '/3', '/4', '/5'])

@@ -23,7 +23,7 @@ test('an epoch ends where the next begins, the latest where the log ends', () =>
   assert.equal(epochsOf().epochs.endOffsetFor(0, 99), null)
 })
 
-test('a new epoch displaces what begins at or behind its start; an old one changes nothing', () => {
+test('a new epoch replaces those that begin at or after its start offset; an old one changes nothing', () => {
   const { epochs } = epochsOf([1, 0], [2, 10], [3, 10])
   assert.deepEqual(pairs(epochs), [
     [1, 0],
@@ -38,14 +38,14 @@ test('a new epoch displaces what begins at or behind its start; an old one chang
   assert.deepEqual([epochs.epochAt(9), epochs.epochAt(10)], [1, 3])
 })
 
-test('truncation forgets what lies outside, and the epoch at the start begins there', () => {
+test('truncation removes the epochs outside the log, and moves the first epoch to the log start offset', () => {
   const { epochs } = epochsOf([1, 0], [2, 10], [3, 20])
   epochs.truncateFromEnd(20)
   epochs.truncateFromStart(15)
   assert.deepEqual(pairs(epochs), [[2, 15]])
 })
 
-test('the file is Kafka’s, and survives a crash once it is saved and its name synced', async () => {
+test('the file uses Kafka’s format, and survives a crash once it is saved and its directory is fsynced', async () => {
   const { epochs, fixture } = epochsOf([1, 0], [2, 10])
   fixture.disk.syncAll()
   assert.equal(await epochs.save(), true)
@@ -59,7 +59,7 @@ test('the file is Kafka’s, and survives a crash once it is saved and its name 
   ])
 })
 
-test('a damaged file counts as missing, so that the epochs are read from the batches', () => {
+test('a corrupt file is treated as missing, so that the epochs are read from the batches', () => {
   const { fixture } = epochsOf()
   for (const text of ['1\n0\n', '0\n2\n1 0\n', '0\n1\n1\n', '0\n1\nx 0\n', '', '0\n2\n3 0\n1 5\n']) {
     fixture.disk.replaceFile(`${DIRECTORY}/leader-epoch-checkpoint`, Buffer.from(text))

@@ -11,7 +11,7 @@ const FIRST = `${DIRECTORY}/00000000000000000000.log`
 const MEBIBYTE = 1024 * 1024
 const SMALL_BYTES = testBatch().length
 
-/** A log of one batch of `count` records each, closed in order. */
+/** A cleanly closed log whose batches have `count` records each. */
 async function stoppedLog(batches: readonly { count?: number; valueBytes?: number }[]): Promise<LogFixture> {
   const fixture = new LogFixture({ settings: { segmentBytes: 100 * MEBIBYTE, indexIntervalBytes: 0 } })
   const log = await fixture.finished(fixture.open())
@@ -43,7 +43,7 @@ test('every batch of a segment larger than a page is shown once, in order', asyn
   assert.deepEqual(values(await dumped(fixture, FIRST, { offset: 3, limit: 2 }), 'baseOffset'), [3, 4])
 })
 
-test('an offset inside a batch begins with its record, and a limit counts records where they are shown', async () => {
+test('a dump from an offset inside a batch starts at that record, and the limit counts records if they are shown', async () => {
   const fixture = await stoppedLog([{ count: 1 }])
   const log = await fixture.finished(fixture.open())
   fixture.append(log, { count: 4 })
@@ -55,7 +55,7 @@ test('an offset inside a batch begins with its record, and a limit counts record
   assert.deepEqual(shown, [['batch', undefined], ...records(3, 4), ['batch', undefined], ...records(5, 6)])
 })
 
-test('the batches behind a hole are shown, and the hole is reported with its position', async () => {
+test('the batches after a hole are shown, and the hole is reported with its position', async () => {
   const fixture = await stoppedLog([{}, {}, {}])
   const bytes = fixture.disk.readFile(FIRST)
   fixture.disk.replaceFile(FIRST, bytes.fill(0, SMALL_BYTES, 2 * SMALL_BYTES))
@@ -68,7 +68,7 @@ test('the batches behind a hole are shown, and the hole is reported with its pos
   assert.deepEqual([lines.length, values(lines, 'baseOffset')[2]], [3, 2])
 })
 
-test('records that cannot be read are a problem of their batch alone', async () => {
+test('unreadable records affect only their own batch', async () => {
   const fixture = await stoppedLog([{}, {}])
   const bytes = fixture.disk.readFile(FIRST)
   bytes.writeUInt8(0xff, 61)
@@ -77,7 +77,7 @@ test('records that cannot be read are a problem of their batch alone', async () 
   assert.deepEqual(kinds, ['batch', 'problem', 'problem', 'batch', 'record'])
 })
 
-test('a transaction’s marker is shown as what it is', async () => {
+test('a transaction marker is shown as a marker', async () => {
   const fixture = await stoppedLog([])
   const marker = { producerId: 7, producerEpoch: 1, commit: false, coordinatorEpoch: 5, timestampMs: 1 }
   fixture.disk.replaceFile(FIRST, buildEndTransactionBatch(marker))
@@ -87,7 +87,7 @@ test('a transaction’s marker is shown as what it is', async () => {
   assert.deepEqual(record.fields, { offset: 0, endTxnMarker: 'ABORT', coordinatorEpoch: 5 })
 })
 
-test('indexes, snapshots and checkpoints of a log are shown, all of them by its directory', async () => {
+test('dumping a log’s directory shows all its indexes, snapshots and checkpoints', async () => {
   const fixture = await stoppedLog([{}, {}, {}])
   fixture.disk.replaceFile(
     FIRST.replace('log', 'txnindex'),
@@ -120,18 +120,23 @@ test('indexes, snapshots and checkpoints of a log are shown, all of them by its 
 })
 
 for (const [what, name, bytes, problem] of [
-  ['an index that does not rise', '00000000000000000000.index', indexOf([5, 50], [4, 60]), /offset of an entry is not/],
+  [
+    'an index that does not increase',
+    '00000000000000000000.index',
+    indexOf([5, 50], [4, 60]),
+    /offset of an entry is not/,
+  ],
   ['a torn index', '00000000000000000000.index', indexOf([5, 50]).subarray(0, 7), /ends inside an entry/],
   ['an unknown version', '00000000000000000000.txnindex', Buffer.alloc(34, 1), /version is 257/],
   ['a torn snapshot', '00000000000000000003.snapshot', Buffer.alloc(9), /checksum of the snapshot/],
   [
-    'a checkpoint that promises more',
+    'a checkpoint with too few entries',
     'leader-epoch-checkpoint',
     Buffer.from('0\n2\n0 0\n'),
     /1 entries, but its header/,
   ],
   [
-    'a checkpoint with other fields',
+    'a checkpoint with unexpected fields',
     'leader-epoch-checkpoint',
     Buffer.from('0\n1\n0\n'),
     /"0" is not epoch, startOffset/,
@@ -164,7 +169,7 @@ function indexOf(...entries: readonly (readonly [offset: number, position: numbe
   return bytes
 }
 
-test('a reference of a diskless topic is shown as what it is, and not as records', async () => {
+test('a diskless reference is shown as a reference, not as records', async () => {
   const fixture = await stoppedLog([])
   const log = await fixture.finished(fixture.open())
   const batch = testBatch({ count: 2 })

@@ -36,14 +36,14 @@ async function dumped({ disk }: JournalFixture, path: string): Promise<unknown[]
   )
 }
 
-test('a torn segment that the journal repairs is no damage', async () => {
+test('a torn segment that the journal repairs is not reported as damage', async () => {
   const fixture = await crashed()
   assert.deepEqual(await damageIn(fixture), [])
   fixture.disk.open(SEGMENT).write(Buffer.alloc(100, 7), testBatch().length)
   assert.deepEqual(await damageIn(fixture), [])
 })
 
-test('a corrupt group is damage, and so are the records that it takes', async () => {
+test('a corrupt group is reported as damage, and so are the records lost with it', async () => {
   const [middle, last] = [await crashed(), await crashed()]
   corruptGroup(middle, 1)
   corruptGroup(last, 2)

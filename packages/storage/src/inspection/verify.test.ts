@@ -28,17 +28,17 @@ function damage({ disk }: LogFixture, path: string, change: (bytes: Buffer) => u
   disk.replaceFile(path, Buffer.isBuffer(changed) ? changed : bytes)
 }
 
-test('a log after an orderly close has no findings', async () => {
+test('a cleanly closed log has no findings', async () => {
   const { found, verified } = await findings(await stoppedLog())
   assert.deepEqual(found, [])
   assert.deepEqual([verified.partitions, verified.segments, verified.batches], [1, 2, 10])
 })
 
-test('a directory without logs is refused: nothing in it was checked', async () => {
+test('a directory without logs is rejected, because nothing in it was checked', async () => {
   const fixture = await stoppedLog()
   fixture.disk.makeDirectory('/home/data')
   await assert.rejects(findings(fixture, '/home'), /"\/home": it holds no logs/)
-  // A broker without topics has this file alone.
+  // A broker without topics has only this file.
   fixture.disk.replaceFile('/home/data/meta.properties', Buffer.from('version=1\n'))
   assert.deepEqual((await findings(fixture, '/home/data')).verified.segments, 0)
 })
@@ -67,7 +67,7 @@ for (const [what, path, change, expected] of [
     [FIRST.replace('log', 'index'), 0, 'rebuilt'],
   ],
   [
-    'a time index with another timestamp',
+    'a time index with a wrong timestamp',
     FIRST.replace('log', 'timeindex'),
     (bytes: Buffer) => bytes.writeInt32BE(5, 4),
     [FIRST.replace('log', 'timeindex'), 0, 'rebuilt'],
@@ -79,7 +79,7 @@ for (const [what, path, change, expected] of [
     [`${DIRECTORY}/leader-epoch-checkpoint`, null, 'rebuilt'],
   ],
 ] as const) {
-  test(`${what} is told with file and position`, async () => {
+  test(`${what} is reported with file and position`, async () => {
     const fixture = await stoppedLog()
     damage(fixture, path, change)
     const { found } = await findings(fixture)
@@ -104,7 +104,7 @@ test('a missing index is reported, a missing segment is a note, and a checkpoint
   assert.match(found[1]!.problem, /says 11 of t-0, whose log ends at 10/)
 })
 
-test('aborted transactions that are not of the segment, and a recovery point far behind, are notes', async () => {
+test('aborted transactions outside the segment, and a lagging recovery point, are reported as notes', async () => {
   const fixture = await stoppedLog()
   const path = FIRST.replace('log', 'txnindex')
   const entry = { producerId: 1, firstOffset: 0, lastOffset: 4, lastStableOffset: 0 }

@@ -54,7 +54,7 @@ test('a group grows with its batches, and the next one is small again', async ()
   assert.deepEqual((await read({ 1: content })).keys, ['t-0/id', 't-1/id', 't-2/id'])
 })
 
-test('a torn group at the end of a file is no entry and no damage, wherever it is torn', async () => {
+test('a torn group at the end of a file is ignored and not reported as damage, wherever it is torn', async () => {
   const whole = fileOf([5000, 5000])
   for (let end = 2 * BLOCK_BYTES; end < whole.length; end += 512) {
     for (const torn of [whole.subarray(0, end), Buffer.from(whole).fill(0, end)]) {
@@ -84,7 +84,7 @@ test('a group that is missing at the end of a file is noticed in the next file',
   assert.deepEqual(await damageOf(3, 9), [], 'the file between them was removed')
 })
 
-test('a record that looks like a group is none', async () => {
+test('a record that looks like a group is not mistaken for one', async () => {
   const forged = fileOf([10], { key: Buffer.alloc(8, 1) })
   const headerBytes = fileOf([Buffer.from('here')]).indexOf('here')
   const content = fileOf([Buffer.concat([Buffer.alloc(BLOCK_BYTES - headerBytes), forged])])

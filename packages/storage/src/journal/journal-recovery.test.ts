@@ -23,7 +23,7 @@ async function endOf(fixture: JournalFixture, name: string): Promise<number> {
   return (await fixture.open(name)).logEndOffset
 }
 
-test('a journal that cannot be read is kept, and its logs are offline until it can', async () => {
+test('an unreadable journal is retained, and its logs are offline until it is readable', async () => {
   const { fixture, logs } = await journaled(2)
   fixture.losePower(logs)
   fixture.isUnreadable = (path) => path.includes('journal')
@@ -56,7 +56,7 @@ test('a corrupt group is reported, its file is kept, and a log with a gap is mar
   assert.deepEqual([await endOf(fixture, 't-0'), fixture.disk.exists(`/data/t-0/${RECORDS_LOST_NAME}`)], [2, true])
 })
 
-test('a log that has failed gets back what its segment has lost, before it is opened again', async () => {
+test('a failed log recovers the batches that its segment has lost before it is reopened', async () => {
   const { fixture, logs } = await journaled(2)
   logs[0]!.takeOffline(new Error('failed'))
   await fixture.until(logs[0]![Symbol.asyncDispose]())
@@ -64,7 +64,7 @@ test('a log that has failed gets back what its segment has lost, before it is op
   assert.deepEqual([await endOf(fixture, 't-0'), fixture.journal.offlineCount], [4, 0])
 })
 
-test('a log that cannot be replayed stays offline, and does not bring back what others truncate meanwhile', async () => {
+test('a log that cannot be replayed stays offline, and does not restore what other logs truncate meanwhile', async () => {
   const { fixture, logs } = await journaled(2)
   fixture.losePower(logs)
   fixture.disk.failNext({ operation: 'open', path: FIRST, code: 'EACCES' })
@@ -76,7 +76,7 @@ test('a log that cannot be replayed stays offline, and does not bring back what 
   assert.deepEqual([await endOf(fixture, 't-0'), await endOf(fixture, 't-1'), fixture.files], [4, 2, []])
 })
 
-test('truncated batches do not come back, and later ones do', async () => {
+test('replay restores later batches, but not truncated ones', async () => {
   const { fixture, logs } = await journaled(2)
   for (const log of logs) await fixture.until(log.changes.truncateTo(2))
   for (let i = 0; i < 3; i++) await fixture.append(logs.slice(1))
@@ -95,7 +95,7 @@ test('a new log of the same name gets no batch of the deleted one', async () => 
   assert.equal(await endOf(fixture, 't-0'), 1)
 })
 
-test('a segment that was replaced by another history keeps what it has', async () => {
+test('a segment that was replaced by a divergent copy is not overwritten', async () => {
   const { fixture, logs } = await journaled(3)
   fixture.losePower(logs)
   const retried = testBatch()
@@ -157,7 +157,7 @@ test('a journal that is larger than the memory for a replay is replayed complete
   for (const index of logs.keys()) assert.equal(await endOf(fixture, `t-${index}`), 17)
 })
 
-/** Written by a42e959d: `plain-0` has 7 of its 8 batches in the journal alone, and `truncated-0` was truncated from 5 batches to 2. */
+/** Written by a42e959d: 7 of the 8 batches of `plain-0` are only in the journal, and `truncated-0` was truncated from 5 batches to 2. */
 function leftByEarlierRelease(): JournalFixture {
   const fixture = new JournalFixture()
   const stored = readFileSync(new URL('../testing/journal-without-incarnations.json.gz', import.meta.url))

@@ -194,7 +194,7 @@ test('the journal releases its space without the logs that a full disk has taken
   assert.deepEqual([fixture.journal.bytes, fixture.journal.offlineCount], [0, 0])
 })
 
-test('a log that fsyncs its own file without a pause does not delay the checkpoint', async () => {
+test('a log that continuously fsyncs its own file does not delay the checkpoint', async () => {
   const { fixture, logs } = await started(1, { fileMsMax: 500 })
   await fixture.append(logs)
   fixture.syncMs = () => 10
@@ -230,7 +230,7 @@ test('a log whose incarnation file was removed gets a new one after the next che
   assert.equal((await fixture.open('t-0')).logEndOffset, 5)
 })
 
-test('most small groups leave the size of the file as it is, and a large group writes no zeros', async () => {
+test('most small groups do not change the file size, and a large group writes no zeros', async () => {
   const { fixture, logs } = await started(1)
   const size = (): number => fixture.disk.stat(fixture.files[0]!)!.size
   await fixture.append(logs, testBatch({ valueBytes: 32_690 }))
@@ -243,7 +243,7 @@ test('most small groups leave the size of the file as it is, and a large group w
   assert.equal(sizes.size, 2)
 })
 
-test('a disk that has space for a group but not for zeros takes the group', async () => {
+test('a group is written if the disk has space for it but not for the zeros', async () => {
   const { fixture, logs } = await started(1)
   fixture.disk.capacityBytes = 64 * 1024
   await fixture.append(logs)

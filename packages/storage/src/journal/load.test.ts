@@ -1,6 +1,6 @@
 /**
  * A steady load on a slow disk, in simulated time. Below the journal's capacity, no acknowledgement takes longer than two fsyncs, whatever
- * happens beside the load. Above it, producers wait, and the journal stays bounded.
+ * else happens concurrently. Above it, producers wait, and the journal stays bounded.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,10 +13,10 @@ const SYNC_MS = 10
 const STEPS = 300
 const BATCH = testBatch({ valueBytes: 950 })
 const LARGE_BATCH = testBatch({ valueBytes: 5_000 })
-/** A checkpoint of 400 logs takes half a second, so the journal takes about 4 MB/s. */
+/** A checkpoint of 400 logs takes half a second, so the journal sustains about 4 MB/s. */
 const LIMITS = { rangeBytesMax: 4_096, fileBytesMax: 64 * 1024, capacityBytes: 4 * 1024 * 1024 }
 
-/** Each returns for how long it may delay the load. */
+/** Each disturbance returns how long it may delay the load. */
 const EVENTS: readonly ((fixture: JournalFixture, parts: { logs: Log[]; idle: Log[] }) => number)[] = [
   // A reader leases the newest batches and never releases them.
   (_, { logs }) => {
@@ -29,14 +29,14 @@ const EVENTS: readonly ((fixture: JournalFixture, parts: { logs: Log[]; idle: Lo
     for (const log of idle) void fixture.send(log)
     return 0
   },
-  // The files of a log are removed while the broker runs, and it begins again in an empty directory.
+  // A log's files are removed while the broker runs, and the log restarts in an empty directory.
   ({ disk }, { logs }) => {
     const log = logs.pop()!
     log.takeOffline(new Error('removed'))
     void disk.removeTree(log.directory).then(() => disk.makeDirectory(log.directory))
     return 0
   },
-  // One log changes to large batches, and fsyncs its own file without a pause.
+  // One log switches to large batches, and continuously fsyncs its own file.
   (fixture, { logs }) => {
     const log = logs.pop()!
     const endMs = fixture.time.monotonicMs() + STEPS * SYNC_MS

@@ -1,6 +1,6 @@
 /**
  * Several logs share a journal. Each appends, truncates, compacts, fails and is deleted at its own pace, while the disk fails and the
- * process ends at any operation. What was acknowledged is there afterwards, and what was removed is not.
+ * process crashes at any operation. Acknowledged batches must survive, and removed batches must not reappear.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -27,7 +27,7 @@ interface Written {
   mayGo: boolean
 }
 
-/** What survives the processes. */
+/** The state that persists across processes. */
 class LogModel {
   readonly name: string
   readonly records = new Map<number, Written>()

@@ -21,19 +21,19 @@ function statesAfter(...batches: Buffer[]): ProducerStates {
 const check = (states: ProducerStates, each: Buffer, nowMs = NOW_MS) => states.check(each, 0, nowMs)
 const OUT_OF_ORDER = { kind: 'error', error: 'OUT_OF_ORDER_SEQUENCE_NUMBER' }
 
-test('an unknown producer may begin with any sequence, and a batch without producer is always taken', () => {
+test('an unknown producer may start with any sequence, and a batch without a producer id is always accepted', () => {
   assert.equal(check(statesAfter(), batch(41)).kind, 'append')
   assert.equal(check(statesAfter(testBatch()), testBatch()).kind, 'append')
 })
 
-test('only the sequence that follows is taken', () => {
+test('only the next sequence is accepted', () => {
   const states = statesAfter(batch(0, { count: 3 }))
   assert.equal(check(states, batch(3)).kind, 'append')
   assert.deepEqual(check(states, batch(4)), OUT_OF_ORDER)
-  assert.deepEqual(check(states, batch(0, { count: 2 })), OUT_OF_ORDER, 'a part of a batch is no duplicate')
+  assert.deepEqual(check(states, batch(0, { count: 2 })), OUT_OF_ORDER, 'part of a batch is not a duplicate')
 })
 
-test('each of the last five batches is known again, the sixth is out of order', () => {
+test('each of the last five batches is detected as a duplicate, and the sixth is out of order', () => {
   const states = statesAfter(...[0, 1, 2, 3, 4, 5].map((n) => batch(n, { baseOffset: n + 10 })))
   for (const n of [1, 2, 3, 4, 5]) {
     const verdict = { kind: 'duplicate', baseOffset: n + 10, lastOffset: n + 10, appendTimeMs: NOW_MS }
@@ -57,7 +57,7 @@ test('an older epoch is fenced, a newer one begins at 0', () => {
   assert.equal(check(states, batch(0, { producerEpoch: 3 })).kind, 'append')
 })
 
-test('a producer is forgotten when its time is over, never with a transaction open', () => {
+test('a producer expires after producer.id.expiration.ms, but never with an open transaction', () => {
   const states = statesAfter(batch(0))
   assert.deepEqual(check(states, batch(9), NOW_MS + DAY_MS - 1), OUT_OF_ORDER)
   assert.equal(check(states, batch(9), NOW_MS + DAY_MS).kind, 'append')
@@ -68,7 +68,7 @@ test('a producer is forgotten when its time is over, never with a transaction op
   assert.equal(open.count, 1)
 })
 
-test('a producer whose records are of long ago is remembered from its last append on', () => {
+test('a producer with old timestamps expires based on its last append', () => {
   const yearsAgo = { timestampsMs: [NOW_MS - 1000 * DAY_MS] }
   const states = statesAfter(batch(0, yearsAgo))
   assert.equal(check(states, batch(0, yearsAgo), NOW_MS + DAY_MS - 1).kind, 'duplicate')
@@ -76,7 +76,7 @@ test('a producer whose records are of long ago is remembered from its last appen
   assert.equal(check(states, batch(9, yearsAgo), NOW_MS + DAY_MS).kind, 'append')
 })
 
-test('a producer whose records are of the future is forgotten too, also after a restart', () => {
+test('a producer with future timestamps also expires, even after a restart', () => {
   const states = statesAfter(batch(0, { timestampsMs: [NOW_MS + 1000 * DAY_MS] }))
   const restored = new ProducerStates(DAY_MS)
   restored.loadSnapshot(states.toSnapshot())
@@ -89,7 +89,7 @@ test('a producer whose records are of the future is forgotten too, also after a 
   }
 })
 
-test('of very many producers those are forgotten that have been silent for ten minutes', () => {
+test('with very many producers, those that have been idle for ten minutes expire', () => {
   const states = statesAfter(batch(0, { producerId: 0, transactional: true }))
   const [first, minuteMs] = [batch(0), 60_000]
   const append = (producerId: number, nowMs: number) => {
@@ -107,7 +107,7 @@ test('of very many producers those are forgotten that have been silent for ten m
   )
 })
 
-test('a snapshot holds a producer as Kafka lays it out, byte for byte', () => {
+test('a snapshot matches Kafka’s layout byte for byte', () => {
   const states = statesAfter(batch(1, { count: 3, baseOffset: 5, transactional: true }))
   const bytes = states.toSnapshot()
   assert.equal(bytes.subarray(0, 2).toString('hex'), '0001')
@@ -129,11 +129,11 @@ test('a snapshot holds a producer as Kafka lays it out, byte for byte', () => {
   assert.deepEqual(restored.toSnapshot(), bytes)
 })
 
-test('a snapshot remembers every batch that may still be in flight, the newest last', () => {
+test('a snapshot contains every batch that may still be in flight, newest last', () => {
   const seven = Array.from({ length: 7 }, (_, i) => batch(i, { baseOffset: 4 + i }))
   const bytes = statesAfter(...seven).toSnapshot()
   assert.equal(bytes.readInt32BE(6), 5, 'as many as a client may have in flight')
-  assert.equal(bytes.readInt32BE(bytes.length - 46 + 10), 6, 'Kafka believes the last entry of a producer')
+  assert.equal(bytes.readInt32BE(bytes.length - 46 + 10), 6, 'Kafka uses the last entry of a producer')
   const restored = new ProducerStates(DAY_MS)
   assert.equal(restored.loadSnapshot(bytes), true)
   for (let i = 2; i < 7; i++) {
@@ -146,7 +146,7 @@ test('a snapshot remembers every batch that may still be in flight, the newest l
   restored.verify(11)
 })
 
-test('a snapshot that is short, long or changed in any byte is refused and changes nothing', () => {
+test('a snapshot that is too short, too long or changed in any byte is rejected and changes nothing', () => {
   const bytes = statesAfter(batch(0)).toSnapshot()
   const states = statesAfter(batch(5))
   const damaged = [bytes.subarray(0, 9), bytes.subarray(0, -1), Buffer.concat([bytes, Buffer.alloc(46)])]
@@ -159,7 +159,7 @@ test('a snapshot that is short, long or changed in any byte is refused and chang
   assert.equal(check(states, batch(6)).kind, 'append')
 })
 
-test('the marker of a transaction ends it and leaves the sequences as they are', () => {
+test('a transaction marker ends the transaction and leaves the sequences unchanged', () => {
   const states = statesAfter(batch(0, { transactional: true }))
   const marker = {
     producerId: 7,

@@ -1,4 +1,4 @@
-/** Stops the machine at every kind of moment and asserts what a log promises about what is there afterwards. */
+/** Crashes the machine at every kind of operation, and checks the log's durability guarantees afterwards. */
 import assert from 'node:assert/strict'
 import { basename, dirname } from 'node:path'
 import { test } from 'node:test'
@@ -15,36 +15,36 @@ import type { LogSummary } from './log-summary.ts'
 const SEEDS = 500
 const STEPS_MAX = 60
 const PRODUCERS = 3
-/** So small that it turns to a new file often. */
+/** Small enough that the journal often rolls to a new file. */
 const JOURNAL_FILE_BYTES_MAX = 3 * 4096
-/** So small that some rounds of syncing have more. */
+/** Small enough that some sync rounds exceed it. */
 const JOURNAL_RANGE_BYTES_MAX = 250
 
 const NEIGHBOUR = `${dirname(DIRECTORY)}/u-0`
 const NEIGHBOUR_SEGMENT = `${NEIGHBOUR}/00000000000000000000.log`
 const NEIGHBOUR_BATCH = testBatch()
 
-/** What the test knows: the model of one log, through any number of lives. */
+/** The model of one log, across any number of restarts. */
 class Model {
   readonly random: Random
   /** The batches of the current history, by base offset, as they were appended. */
   batches: Buffer[] = []
   logEndOffset = 0
   logStartOffset = 0
-  /** The start in the checkpoint: retention moves the log's start without it. */
+  /** The checkpointed start offset. Retention advances the log start offset without updating it. */
   savedStartOffset = 0
   syncedOffset = 0
   recoveryPoint = 0
   leaderEpoch = 0
-  /** Set while an operation runs of which the outcome is unknown after a crash. */
+  /** Set during an operation whose outcome is unknown after a crash. */
   truncatingTo: number | null = null
   readonly nextSequence = new Map<number, number>()
   cleanShutdown = false
-  /** With it the next process may open the log without reading its files. */
+  /** Lets the next process open the log without reading its files. */
   summary: LogSummary | null = null
-  /** The next process is of a version that leaves the files of a journal as they are. */
+  /** Whether the next process is a version that ignores journal files. */
   knowsNoJournal = false
-  /** Since the last power failure no process has opened the log: records may be in the journal alone. */
+  /** Whether no process has opened the log since the last power failure, so that records may be only in the journal. */
   needsJournal = false
 
   constructor(seed: number) {
@@ -69,7 +69,7 @@ function nextBatch(model: Model): TestBatch {
 }
 
 function append(log: Log, model: Model): void {
-  // Another leader begins, which has the same records.
+  // A new leader with the same records takes over.
   if (model.random.below(10) === 0) model.leaderEpoch++
   const batch = testBatch(nextBatch(model))
   model.batches.push(batch)
@@ -94,14 +94,14 @@ async function truncate(log: Log, model: Model, fixture: LogFixture): Promise<vo
   await fixture.finished(log.changes.truncateTo(offset))
   model.truncatingTo = null
   if (offset < model.logEndOffset) settleOn(model, kept, end)
-  // What the next append relies on may be synced before it.
+  // The state that the next append depends on may be fsynced before it.
   if (model.random.below(2) === 0) await retain(log, model, fixture)
   if (model.random.below(2) === 0) await sync(log, model, fixture)
-  // The next batches may have the same epoch, as in a copy of another cluster's log.
+  // The next batches may have the same epoch, as in a mirror of another cluster's log.
   if (model.random.below(2) === 0) model.leaderEpoch++
 }
 
-/** Makes these batches the whole history, and what the producers send next its consequence. */
+/** Makes these batches the whole history, and derives the producers' next sequences from them. */
 function settleOn(model: Model, batches: Buffer[], logEndOffset: number): void {
   model.batches = batches
   model.logEndOffset = logEndOffset
@@ -117,7 +117,7 @@ function endOf(batches: Buffer[]): number {
   return batches.length > 0 ? batchLastOffset(batches.at(-1)!, 0) + 1 : 0
 }
 
-/** As after a while without use: files are closed and what is in memory is given back. */
+/** Simulates an idle period: files are closed and memory is released. */
 function rest(fixture: LogFixture): void {
   for (let i = 0; i < 2; i++) {
     fixture.openSegments.unloadIdle()
@@ -131,7 +131,7 @@ async function step(log: Log, model: Model, fixture: LogFixture): Promise<void> 
   else if (kind < 15) await sync(log, model, fixture)
   else if (kind < 16) log.roll()
   else if (kind < 17) {
-    // Otherwise the next journal brings the removed batches back: it cannot know of it.
+    // Otherwise the next journal, which cannot know about the truncation, would restore the removed batches.
     if (!model.knowsNoJournal) await truncate(log, model, fixture)
   } else if (kind < 18) fixture.time.turn()
   else if (kind < 19) await fixture.finished(readBatches(log))
@@ -155,7 +155,7 @@ async function retain(log: Log, model: Model, fixture: LogFixture): Promise<void
   }
 }
 
-/** Lives until the disk crashes, or until it has done its steps and closes in order. */
+/** Runs until the disk crashes, or until it has done its steps and closes cleanly. */
 async function live(model: Model, fixture: LogFixture): Promise<void> {
   const disk = new ProcessDisk(fixture.disk)
   const syncs = new SyncQueue(disk)
@@ -205,7 +205,7 @@ function useNeighbour(journal: Journal): void {
   })
 }
 
-/** Some processes use no journal, and then only restore what the last one has left. */
+/** Some processes use no journal, and only replay what the previous one has left. */
 function openJournal(
   model: Model,
   { disk, time: timers, logger }: LogFixture,
@@ -226,10 +226,11 @@ function openJournal(
   })
 }
 
-/** Everything synced is there, nothing is invented, nothing is missing in between. */
+/** Checks that everything fsynced is present, nothing is invented, and there are no gaps. */
 async function compare(log: Log, model: Model, fixture: LogFixture): Promise<void> {
   log.verify()
-  if (model.truncatingTo === null) assert.ok(log.logStartOffset >= model.logStartOffset, 'no removed segment is back')
+  if (model.truncatingTo === null)
+    assert.ok(log.logStartOffset >= model.logStartOffset, 'no deleted segment has reappeared')
   const found = await fixture.finished(readBatches(log))
   const expected = model.batches.filter((batch) => batchLastOffset(batch, 0) >= log.logStartOffset)
   assert.ok(log.logEndOffset >= Math.min(model.syncedOffset, model.truncatingTo ?? Number.MAX_SAFE_INTEGER))
@@ -276,8 +277,8 @@ async function crashOnce(seed: number): Promise<void> {
   for (let lives = 0; lives < 3; lives++) {
     fixture.disk.crashAtOperation(fixture.disk.operations + 1 + ((seed * (lives + 1)) % 150))
     await live(model, fixture)
-    // A power failure may come after a killed process, whose writes the next process has only read. It may also undo a
-    // truncation that was not finished: then the followed leader has the log truncated again.
+    // A power failure may follow a killed process, whose writes the next process has only read. It may also undo an unfinished truncation,
+    // which the follower then repeats.
     const isKilled = model.random.below(3) === 0 && model.truncatingTo === null
     if (isKilled) fixture.disk.killProcess()
     else fixture.disk.crash()
@@ -288,6 +289,6 @@ async function crashOnce(seed: number): Promise<void> {
   assert.ok(fixture.disk.operations > 0)
 }
 
-test('what was synced survives a crash at any operation, and nothing else is made up', async () => {
+test('fsynced batches survive a crash at any operation, and nothing is invented', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, crashOnce)
 })

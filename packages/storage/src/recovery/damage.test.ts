@@ -1,6 +1,4 @@
-/**
- * Files of a log that are damaged: what is found, what is rebuilt, and that nothing acknowledged is dropped silently.
- */
+/** Corrupt log files: what is detected, what is rebuilt, and that nothing acknowledged is dropped silently. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileName } from '../files/file-names.ts'
@@ -13,7 +11,7 @@ import { DIRECTORY, LogFixture, readBatches, testBatch } from '../testing/log-fi
 const FIRST = `${DIRECTORY}/00000000000000000000.log`
 const BATCH_BYTES = testBatch().length
 
-/** A log of ten batches of one record each, in segments of two where asked for. */
+/** A log of ten single-record batches, optionally two per segment. */
 class DamagedLog {
   readonly fixture: LogFixture
   endOffset = 10
@@ -69,7 +67,7 @@ function flip(bytes: Buffer, at: number): void {
 
 const upTo = (end: number) => Array.from({ length: end }, (_, offset) => offset)
 
-test('a torn end that was never synced is cut without keeping a copy', async () => {
+test('a torn end that was never fsynced is truncated without keeping a copy', async () => {
   const one = await DamagedLog.make()
   one.damage(FIRST, (bytes) => bytes.subarray(0, bytes.length - 1))
   const log = await one.open({ recoveryPoint: 5 })
@@ -77,7 +75,7 @@ test('a torn end that was never synced is cut without keeping a copy', async () 
   assert.match(one.logged('warn').join(), /Truncated an incomplete write/)
 })
 
-test('zeros at the end, as a file system leaves them, are cut', async () => {
+test('trailing zeros, as a file system leaves them, are truncated', async () => {
   const one = await DamagedLog.make()
   one.damage(FIRST, (bytes) => Buffer.concat([bytes, Buffer.alloc(4096)]))
   const log = await one.open({ recoveryPoint: 10 })
@@ -89,7 +87,7 @@ for (const [what, change] of [
   ['a flipped bit in a length', (bytes: Buffer) => flip(bytes, 4 * BATCH_BYTES + 9)],
   ['zeros in the middle', (bytes: Buffer) => bytes.fill(0, 4 * BATCH_BYTES, 5 * BATCH_BYTES)],
 ] as const) {
-  test(`${what} behind the recovery point: whole batches follow, which are kept aside and told of`, async () => {
+  test(`${what} after the recovery point: the valid batches that follow are preserved and logged`, async () => {
     const one = await DamagedLog.make()
     one.damage(FIRST, change)
     const before = one.fixture.disk.readFile(FIRST)
@@ -103,11 +101,11 @@ for (const [what, change] of [
     assert.equal(keptIn, `${DIRECTORY}/${one.kept[0]}`)
     await one.fixture.finished(log[Symbol.asyncDispose]())
     const again = await one.open({ cleanShutdown: true })
-    assert.deepEqual([again.logEndOffset, one.kept.length], [4, 1], 'it stays until somebody removes it')
+    assert.deepEqual([again.logEndOffset, one.kept.length], [4, 1], 'it remains until an operator removes it')
   })
 }
 
-test('a cut below the recovery point keeps a copy of the bytes and is logged', async () => {
+test('a truncation below the recovery point keeps a copy of the bytes and is logged', async () => {
   const one = await DamagedLog.make()
   one.damage(FIRST, (bytes) => bytes.subarray(0, bytes.length - 1))
   const log = await one.open({ recoveryPoint: 10 })
@@ -116,7 +114,7 @@ test('a cut below the recovery point keeps a copy of the bytes and is logged', a
   assert.equal(one.logged('error').length, 1)
 })
 
-test('a wrong checksum below the recovery point truncates a replicated log, and costs the only copy no other batch', async () => {
+test('a wrong checksum below the recovery point truncates a replicated log, but a sole replica loses no other batch', async () => {
   const PRODUCER_ID_AT = 50
   for (const isReplicated of [true, false]) {
     const one = await DamagedLog.make()
@@ -128,7 +126,7 @@ test('a wrong checksum below the recovery point truncates a replicated log, and 
   }
 })
 
-test('a damaged base offset does not make a log longer, also in the last batch of a segment', async () => {
+test('a corrupt base offset does not make a log longer, even in the last batch of a segment', async () => {
   for (const segmentBytes of [1_000_000, 4 * BATCH_BYTES]) {
     const one = await DamagedLog.make({ segmentBytes })
     one.damage(FIRST, (bytes) => bytes.writeBigInt64BE(35n, 3 * BATCH_BYTES))
@@ -137,7 +135,7 @@ test('a damaged base offset does not make a log longer, also in the last batch o
   }
 })
 
-test('a damaged base offset does not make a log longer if its batch fills a read', async () => {
+test('a corrupt base offset does not make a log longer if its batch fills a read', async () => {
   const fixture = new LogFixture()
   const written = await fixture.finished(fixture.open())
   for (const valueBytes of [10, SCAN_BYTES_MAX, 10]) fixture.append(written, { valueBytes })
@@ -149,7 +147,7 @@ test('a damaged base offset does not make a log longer if its batch fills a read
   assert.equal(log.logEndOffset, 1)
 })
 
-test('a base offset that spans two sectors exposes a damaged predecessor, but its torn write does not cost one', async () => {
+test('a base offset that spans two sectors exposes a corrupt predecessor, but its torn write does not discard a valid one', async () => {
   const boundary = 1024
   const valueBytes = 500 + boundary - 7 - BATCH_BYTES - testBatch({ valueBytes: 500 }).length
   const cases = [
@@ -174,7 +172,7 @@ test('a base offset that spans two sectors exposes a damaged predecessor, but it
   }
 })
 
-test('the segments behind damage are kept with it, as they are', async () => {
+test('the segments after a corruption are preserved with it, unchanged', async () => {
   const one = await DamagedLog.make({ segmentBytes: 2 * BATCH_BYTES })
   const path = `${DIRECTORY}/00000000000000000004.log`
   const later = one.fixture.disk.readFile(`${DIRECTORY}/00000000000000000006.log`)
@@ -185,7 +183,7 @@ test('the segments behind damage are kept with it, as they are', async () => {
   assert.deepEqual(one.keptBytes(one.kept[0]!), later)
 })
 
-test('a crash at any operation while a damaged part is copied loses nothing of it', async () => {
+test('a crash at any operation while a corrupt part is copied loses none of it', async () => {
   for (let operation = 1; operation <= 25; operation++) {
     const one = await DamagedLog.make({ segmentBytes: 5 * BATCH_BYTES })
     one.damage(FIRST, (bytes) => flip(bytes, 2 * BATCH_BYTES + 70))
@@ -207,7 +205,7 @@ test('a crash at any operation while a damaged part is copied loses nothing of i
   }
 })
 
-test('a log that ends below its recovery point after an orderly close is logged', async () => {
+test('a log that ends below its recovery point after a clean close is logged', async () => {
   const one = await DamagedLog.make()
   one.damage(FIRST, (bytes) => bytes.subarray(0, 8 * BATCH_BYTES))
   const log = await one.open({ cleanShutdown: true, recoveryPoint: 10 })
@@ -215,7 +213,7 @@ test('a log that ends below its recovery point after an orderly close is logged'
   assert.match(one.logged('warn').join(), /lost fsynced records at its end/)
 })
 
-/** As Kafka's compaction leaves a log: its segments end before the next one begins. The last batch may be torn. */
+/** A log as Kafka's compaction leaves it, with gaps between segments. The last batch may be torn. */
 async function openCompacted(options: Partial<LogOptions> & { readonly isTorn: boolean }): Promise<number[]> {
   const fixture = new LogFixture()
   fixture.disk.makeDirectory(DIRECTORY)
@@ -233,19 +231,19 @@ async function openCompacted(options: Partial<LogOptions> & { readonly isTorn: b
   return (await fixture.finished(readBatches(log))).map((batch) => Number(batch.readBigInt64BE(0)))
 }
 
-test('damage at the end of a log that Kafka has compacted costs the end alone', async () => {
+test('corruption at the end of a log that Kafka has compacted loses only the end', async () => {
   for (const cleanShutdown of [true, false]) {
     const found = await openCompacted({ cleanShutdown, recoveryPoint: 14, isTorn: true })
     assert.deepEqual(found, [0, 1, 5, 6, 10, 11, 12])
   }
 })
 
-test('a log that Kafka has compacted since it wrote its recovery point is whole after Kafka was killed', async () => {
+test('a log that Kafka has compacted since it wrote its recovery point is intact after Kafka was killed', async () => {
   const found = await openCompacted({ recoveryPoint: 1, compactedOffset: 10, isTorn: false })
   assert.deepEqual(found, [0, 1, 5, 6, 10, 11, 12, 13])
 })
 
-test('a start reports a segment missing in the middle of a log, clean or not, and serves the others', async () => {
+test('startup reports a segment missing in the middle of a log, after any shutdown, and serves the others', async () => {
   const gone = '00000000000000000004'
   for (const cleanShutdown of [true, false]) {
     for (const traces of [['index', 'timeindex', 'snapshot'], ['snapshot'], ['index']]) {
@@ -266,7 +264,7 @@ test('a start reports a segment missing in the middle of a log, clean or not, an
   }
 })
 
-test('files left by an orderly stop or an interrupted removal do not count as a lost segment', async () => {
+test('files left by a clean shutdown or an interrupted deletion are not treated as a lost segment', async () => {
   const one = await DamagedLog.make({ segmentBytes: 5 * BATCH_BYTES })
   const { disk } = one.fixture
   const snapshot = disk.readFile(`${DIRECTORY}/00000000000000000010.snapshot`)
@@ -276,7 +274,7 @@ test('files left by an orderly stop or an interrupted removal do not count as a 
   assert.deepEqual([await one.offsets(log), one.logged('error')], [upTo(10), []])
 })
 
-test('a sealed segment whose last batch is torn does not count as lost', async () => {
+test('a sealed segment whose last batch is torn is not treated as lost', async () => {
   const one = await DamagedLog.make({ segmentBytes: 5 * BATCH_BYTES })
   const { disk } = one.fixture
   disk.replaceFile(`${DIRECTORY}/00000000000000000003.snapshot`, Buffer.alloc(0))
@@ -285,7 +283,7 @@ test('a sealed segment whose last batch is torn does not count as lost', async (
   assert.deepEqual([await one.offsets(log), one.logged('error')], [upTo(4), []])
 })
 
-test('a recovery point far behind costs a scan and nothing else', async () => {
+test('a lagging recovery point causes only a longer scan', async () => {
   const one = await DamagedLog.make()
   const log = await one.open({ recoveryPoint: 0 })
   assert.deepEqual([await one.offsets(log), one.kept, one.fixture.logger.lines], [upTo(10), [], []])
@@ -310,7 +308,7 @@ for (const [what, change] of [
   })
 }
 
-test('an index of another state of its segment, as from a backup, is rebuilt: no record is passed over or cut by it', async () => {
+test('a stale index, as from a backup, is rebuilt, and causes no record to be skipped or truncated', async () => {
   const one = await DamagedLog.make({ segmentBytes: 8 * BATCH_BYTES })
   one.damage(FIRST.replace('log', 'index'), () => {
     const bytes = Buffer.alloc(16)
@@ -323,7 +321,7 @@ test('an index of another state of its segment, as from a backup, is rebuilt: no
   assert.deepEqual([log.logEndOffset, await one.offsets(log)], [4, upTo(4)])
 })
 
-test('leader epochs that are lost or garbage are taken from the batches', async () => {
+test('missing or corrupt leader epochs are rebuilt from the batches', async () => {
   for (const text of [null, 'garbage', '0\n2\n3 0\n1 5\n']) {
     const one = await DamagedLog.make({ segmentBytes: 3 * BATCH_BYTES })
     const path = `${DIRECTORY}/leader-epoch-checkpoint`
@@ -337,7 +335,7 @@ test('leader epochs that are lost or garbage are taken from the batches', async 
   }
 })
 
-test('if all snapshots are lost, the producers are read from the batches', async () => {
+test('if all snapshots are lost, the producer state is rebuilt from the batches', async () => {
   for (const cleanShutdown of [true, false]) {
     const one = await DamagedLog.make({ segmentBytes: 3 * BATCH_BYTES })
     const { disk } = one.fixture
@@ -350,7 +348,7 @@ test('if all snapshots are lost, the producers are read from the batches', async
   }
 })
 
-test('a read at a damaged header fails with file and position, and the batches before it are served', async () => {
+test('a read at a corrupt header fails with file and position, and the batches before it are served', async () => {
   const at = 2 * BATCH_BYTES
   for (const change of [
     (bytes: Buffer) => bytes.fill(0, at, at + BATCH_BYTES),

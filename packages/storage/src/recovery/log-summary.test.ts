@@ -1,6 +1,4 @@
-/**
- * Logs that were closed whole and are opened again without looking at their files: what was stored of their producers.
- */
+/** The producer state of logs that were closed cleanly and are reopened without reading their files. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileName } from '../files/file-names.ts'
@@ -10,7 +8,7 @@ import { DIRECTORY, LogFixture, NOW_MS, testBatch } from '../testing/log-fixture
 const PRODUCER = { producerId: 7, producerEpoch: 0 }
 const WRITTEN = 3
 
-/** It was closed with a producer that had written so many batches of one record, and what it was is remembered. */
+/** Reopens, from its summary, a log that was closed after one producer had written this many single-record batches. */
 async function resumed(fixture: LogFixture): Promise<Log> {
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < WRITTEN; i++) fixture.append(log, { ...PRODUCER, baseSequence: i })
@@ -22,7 +20,7 @@ const replicate = (log: Log, fields: Parameters<typeof testBatch>[0]): void => {
   log.appendAsFollower(testBatch({ baseOffset: log.logEndOffset, ...fields }), 0)
 }
 
-/** What the producer is told of its batch with this sequence. */
+/** The result of the sequence check for the producer's batch with this sequence. */
 const told = (log: Log, baseSequence: number): string => {
   return log.checkSequence(testBatch({ ...PRODUCER, baseSequence }), 0, NOW_MS).kind
 }
@@ -37,7 +35,7 @@ test('a follower continues with batches of a producer whose state is in a snapsh
   log.verify()
 })
 
-test('batches without a producer, on a leader or a follower, leave what was stored of others', async () => {
+test('batches without a producer id, on a leader or a follower, preserve the stored producer state', async () => {
   for (const append of [replicate, (log: Log) => void new LogFixture().append(log)]) {
     const fixture = new LogFixture()
     const log = await resumed(fixture)
@@ -50,7 +48,7 @@ test('batches without a producer, on a leader or a follower, leave what was stor
   }
 })
 
-test('a log that is cut before its snapshot has the producers as of the cut', async () => {
+test('a log truncated before its snapshot has the producer state as of the truncation offset', async () => {
   const fixture = new LogFixture()
   const log = await resumed(fixture)
   await fixture.finished(log.changes.truncateTo(WRITTEN - 1))

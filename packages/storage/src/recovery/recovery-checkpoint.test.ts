@@ -1,6 +1,4 @@
-/**
- * Logs that a start after a crash does not read from the beginning of their active segment, and when it does after all.
- */
+/** When crash recovery starts at a recovery checkpoint, and when it scans the whole active segment instead. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
@@ -16,7 +14,7 @@ const PRODUCER = { producerId: 7, producerEpoch: 0 }
 const BATCHES = 60
 const PATH = `${DIRECTORY}/${MARK_NAME}`
 
-/** A batch of one record for each offset, with times that rise, of one producer. */
+/** One single-record batch per offset, from one producer, with increasing timestamps. */
 async function fill(fixture: LogFixture, log: Log, fields: TestBatch = {}): Promise<void> {
   for (let i = 0; i < BATCHES; i++) {
     const offset = log.logEndOffset
@@ -36,9 +34,7 @@ function markIn({ disk, openSegments, syncs }: LogFixture): RecoveryMark | null 
   return readMark(new LogFiles({ disk, directory: DIRECTORY, openSegments, syncs }))
 }
 
-/**
- * Opens it as after kill -9, and compares all that can be asked with what `fill` has written. Answers the bytes read.
- */
+/** Opens the log as after kill -9, and compares its observable state with what `fill` has written. Returns the bytes read. */
 async function recover(fixture: LogFixture, { recoveryPoint = 10, end = BATCHES } = {}): Promise<number> {
   let checked = 0
   const onChecked = (bytes: number) => {
@@ -61,7 +57,7 @@ async function recover(fixture: LogFixture, { recoveryPoint = 10, end = BATCHES 
   return checked
 }
 
-test('after kill -9 a log is checked from its mark on: what lies before it is not read', async () => {
+test('after kill -9 a log is scanned only from its recovery checkpoint on', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await filled(fixture)
   const mark = markIn(fixture)!
@@ -70,7 +66,7 @@ test('after kill -9 a log is checked from its mark on: what lies before it is no
   assert.equal(await recover(fixture), log.bytes - mark.position, 'and again, without anything written in between')
 })
 
-test('after a power failure too: what the mark relies on was synced before it', async () => {
+test('a recovery checkpoint also holds after a power failure, because its dependencies were fsynced first', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ settings: SETTINGS, random: seededRandom(seed) })
     const log = await filled(fixture)
@@ -79,7 +75,7 @@ test('after a power failure too: what the mark relies on was synced before it', 
   }
 })
 
-test('a log that was closed in order and then killed is checked from where it was closed', async () => {
+test('a log that was closed cleanly and later killed is scanned from where it was closed', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const marks = { ...MARKS, bytesMax: Number.POSITIVE_INFINITY, intervalMs: Number.POSITIVE_INFINITY }
   const log = await fixture.finished(fixture.open({ marks }))
@@ -107,14 +103,14 @@ test('a log with many producers writes their state only after enough records', a
   assert.equal(markIn(fixture)?.offset, 51)
 })
 
-test('a log that was cut has no mark beyond its end, whatever is written there next', async () => {
+test('a truncated log has no recovery checkpoint beyond its end, whatever is written there next', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await filled(fixture)
   await fixture.finished(log.changes.truncateTo(5))
   assert.equal(markIn(fixture), null)
   for (let i = 0; i < 30; i++) fixture.append(log)
   await fixture.finished(log.whenSynced())
-  assert.equal(markIn(fixture)?.offset, 35, 'and the next as soon as enough was written')
+  assert.equal(markIn(fixture)?.offset, 35, 'the next checkpoint follows once enough was written')
   await fixture.finished(log.changes.truncateFullyAndStartAt(0))
   await fill(fixture, log)
   assert.ok(markIn(fixture) !== null)
@@ -122,7 +118,7 @@ test('a log that was cut has no mark beyond its end, whatever is written there n
   assert.equal(markIn(fixture), null)
 })
 
-test('after a crash at any operation of a truncation, no mark lies behind a hole in the log', async () => {
+test('after a crash at any operation of a truncation, no recovery checkpoint lies after a hole in the log', async () => {
   for (let seed = 0; seed < 60; seed++) {
     const fixture = new LogFixture({ settings: { ...SETTINGS, segmentBytes: 1800 }, random: seededRandom(seed) })
     const log = await filled(fixture)
@@ -140,7 +136,7 @@ test('after a crash at any operation of a truncation, no mark lies behind a hole
   }
 })
 
-test('a mark is ignored if the log, its indexes or its producers do not match it, or if no checkpoint has the log', async () => {
+test('a recovery checkpoint is ignored if the log, its indexes or its producers do not match it, or if the log has no recovery point', async () => {
   const spoilers: readonly ((fixture: LogFixture) => void)[] = [
     ({ disk }) => disk.replaceFile(PATH, disk.readFile(PATH).fill(' ', 40, 41)),
     ({ disk }) => disk.remove(`${DIRECTORY}/${'0'.repeat(20)}.index`),
@@ -152,15 +148,15 @@ test('a mark is ignored if the log, its indexes or its producers do not match it
     const fixture = new LogFixture({ settings: SETTINGS })
     const log = await filled(fixture)
     spoil(fixture)
-    assert.equal(await recover(fixture), log.bytes, `spoiled in way ${index}`)
+    assert.equal(await recover(fixture), log.bytes, `corrupted in way ${index}`)
   }
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await filled(fixture)
   assert.equal(await recover(fixture, { recoveryPoint: 0 }), log.bytes)
-  assert.equal(markIn(fixture), null, 'and it is gone: the indexes are written anew')
+  assert.equal(markIn(fixture), null, 'the checkpoint is removed, because the indexes are rebuilt')
 })
 
-test('a mark is ignored if another leader has replaced the batches by others of the same size', async () => {
+test('a recovery checkpoint is ignored if another leader has replaced the batches with others of the same size', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await filled(fixture)
   const stale = fixture.disk.readFile(PATH)
@@ -170,7 +166,7 @@ test('a mark is ignored if another leader has replaced the batches by others of 
   assert.equal(await recover(fixture), log.bytes)
 })
 
-test('leader epochs whose file had got its name when the process was killed outlive a power failure', async () => {
+test('leader epochs whose file had just been renamed when the process was killed survive a power failure', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ settings: SETTINGS, random: seededRandom(seed) })
     const log = await filled(fixture)
@@ -190,7 +186,7 @@ test('leader epochs whose file had got its name when the process was killed outl
   }
 })
 
-test('a mark does not hide what is missing after a crash in a truncation that a removal of segments has overtaken', async () => {
+test('a recovery checkpoint does not hide a gap after a crash in a truncation that raced with a segment deletion', async () => {
   for (let seed = 0; seed < 80; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed) })
     const marks = { bytesMin: 1, bytesMax: 1, intervalMs: 0, bytesPerProducer: 0 }

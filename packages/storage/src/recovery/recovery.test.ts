@@ -15,8 +15,8 @@ test('the index of a segment that ends at the recovery point is rebuilt, because
   await fixture.finished(log.whenSynced())
   const recoveryPoint = log.syncedOffset
   log.roll()
-  // The machine stops before the index that was just written is synced, and brings back what an earlier life of this
-  // segment, of which batches were lost, had written there.
+  // The machine crashes before the new index is fsynced, which restores the index of an earlier version of this segment whose batches were
+  // lost.
   const stale = Buffer.alloc(8)
   stale.writeInt32BE(15, 0)
   stale.writeInt32BE(777, 4)
@@ -28,7 +28,7 @@ test('the index of a segment that ends at the recovery point is rebuilt, because
   }
 })
 
-test('after kill -9 a log whose recovery point lies in its active segment costs one sync besides that of the log directory, and keeps its epochs', async () => {
+test('after kill -9 a log whose recovery point is in its active segment needs one fsync besides the log directory’s, and keeps its epochs', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log, { leaderEpoch: 1 })
@@ -47,7 +47,7 @@ test('after kill -9 a log whose recovery point lies in its active segment costs 
   assert.deepEqual([recovered.logEndOffset, recovered.leaderEpochs.epochAt(1)], [2, 2], 'it was durable')
 })
 
-test('a small log that knows no producers is closed without a snapshot, and knows none when it is opened', async () => {
+test('a small log without producers is closed without a snapshot, and has no producers when it is reopened', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)
@@ -57,7 +57,7 @@ test('a small log that knows no producers is closed without a snapshot, and know
   assert.deepEqual([again.logEndOffset, again.producers.count, fixture.logger.lines], [1, 0, []])
 })
 
-test('an epoch that began in an earlier segment is saved by the recovery that has found it: the next one looks there no more', async () => {
+test('recovery saves an epoch that began in an earlier segment, because the next recovery will not scan that segment', async () => {
   const fixture = new LogFixture()
   const batches = [1, 2, 2, 2].map((leaderEpoch, baseOffset) => testBatch({ leaderEpoch, baseOffset }))
   fixture.disk.makeDirectory(DIRECTORY)
@@ -70,10 +70,10 @@ test('an epoch that began in an earlier segment is saved by the recovery that ha
   }
 })
 
-test('records in a segment that had just begun when the process was killed survive a power failure', async () => {
+test('records in a segment that had just been rolled when the process was killed survive a power failure', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed) })
-    // Once the process is dead its time stands still.
+    // Once the process is dead, its timers stop.
     const timers = new FakeTime({ wallMs: NOW_MS })
     const log = await fixture.open({ timers })
     fixture.writeOwner()
@@ -92,7 +92,7 @@ test('records in a segment that had just begun when the process was killed survi
   }
 })
 
-test('a segment that a killed process was removing does not come back with a power failure, once the log was opened without it', async () => {
+test('a segment that a killed process was deleting does not reappear after a power failure, once the log was opened without it', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed) })
     const timers = new FakeTime({ wallMs: NOW_MS })
@@ -117,7 +117,7 @@ test('a segment that a killed process was removing does not come back with a pow
   }
 })
 
-test('records that a killed process was truncating do not come back with a power failure, once the log was opened without them', async () => {
+test('records that a killed process was truncating do not reappear after a power failure, once the log was opened without them', async () => {
   for (let seed = 0; seed < 10; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed) })
     const disk = new ProcessDisk(fixture.disk)
@@ -135,7 +135,7 @@ test('records that a killed process was truncating do not come back with a power
   }
 })
 
-test('a failed sync is known to the next process, also if this one is killed while another sync of the same round hangs', async () => {
+test('the next process knows of a failed fsync, even if this one is killed while another fsync of the same round hangs', async () => {
   const fixture = new LogFixture()
   const process = new ProcessDisk(fixture.disk)
   const log = await fixture.finished(fixture.open({ disk: process, syncs: new SyncQueue(process) }))
@@ -154,7 +154,7 @@ test('a failed sync is known to the next process, also if this one is killed whi
   assert.equal((await fixture.finished(fixture.open())).logEndOffset, 1)
 })
 
-test('after a power failure no part of an index that was made anew passes for the whole', async () => {
+test('after a power failure, a partially rebuilt index is not mistaken for a complete one', async () => {
   for (let seed = 0; seed < 40; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed), settings: { indexIntervalBytes: 100 } })
     const log = await fixture.finished(fixture.open())
@@ -164,7 +164,7 @@ test('after a power failure no part of an index that was made anew passes for th
     await fixture.finished(log[Symbol.asyncDispose]())
     for (const suffix of ['.index', '.timeindex']) fixture.disk.remove(`${DIRECTORY}/${fileName(0, suffix)}`)
     fixture.disk.syncAll()
-    // The lookup makes them anew.
+    // The lookup rebuilds the indexes.
     const again = await fixture.finished(fixture.open({ cleanShutdown: true, recoveryPoint: 6 }))
     assert.equal((await fixture.finished(again.offsetForTimestamp(NOW_MS + 3)))?.offset, 3)
     fixture.disk.crash()
@@ -173,14 +173,14 @@ test('after a power failure no part of an index that was made anew passes for th
   }
 })
 
-test('an empty first segment beside the files of another log does not move the start of that log to 0', async () => {
+test('an empty first segment next to the files of another log does not move that log’s start offset to 0', async () => {
   for (const cleanShutdown of [true, false]) {
     const fixture = new LogFixture()
     fixture.disk.makeDirectory(DIRECTORY)
     fixture.disk.replaceFile(`${DIRECTORY}/${fileName(0, '.log')}`, Buffer.alloc(0))
     fixture.disk.replaceFile(`${DIRECTORY}/${fileName(27, '.log')}`, testBatch({ baseOffset: 27 }))
     const { logStartOffset, logEndOffset } = await fixture.finished(fixture.open({ cleanShutdown }))
-    // After a crash the first segment may have lost its records: then the second one is behind a gap.
+    // After a crash the first segment may have lost its records, which leaves a gap before the second.
     assert.deepEqual([logStartOffset, logEndOffset], cleanShutdown ? [27, 28] : [0, 0])
   }
 })

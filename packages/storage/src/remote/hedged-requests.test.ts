@@ -5,7 +5,7 @@ import { type ObjectFailure, ObjectStoreError } from '@ottla/base/objects'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { RepeatedRequests } from './hedged-requests.ts'
 
-/** Requests end when the test says so. */
+/** The test completes requests manually. */
 function fixture() {
   const time = new FakeTime({ isAlone: true })
   const sent: (Deferred<string> & { signal: AbortSignal })[] = []
@@ -30,7 +30,7 @@ function fixture() {
 }
 
 describe('RepeatedRequests', () => {
-  test('a request that hangs is sent again, and ended when the next one is answered', async () => {
+  test('a hung request is hedged, and aborted when the hedge succeeds', async () => {
     const { time, sent, run, outcomes } = fixture()
     run()
     await time.run(900)
@@ -44,7 +44,7 @@ describe('RepeatedRequests', () => {
     assert.equal(time.pendingTimers, 0)
   })
 
-  test('a request succeeds soon after an outage that has swallowed several hedged requests', async () => {
+  test('a request succeeds soon after an outage that has dropped several hedged requests', async () => {
     const { time, sent, run, outcomes } = fixture()
     run()
     await time.run(6_000)
@@ -68,7 +68,7 @@ describe('RepeatedRequests', () => {
     assert.ok(sent.every(({ signal }) => signal.aborted))
   })
 
-  test('an error that tells something about the object is an answer', async () => {
+  test('an error that is specific to the object is final', async () => {
     const { time, run, fail, outcomes } = fixture()
     run()
     await time.run(1_500)
@@ -77,7 +77,7 @@ describe('RepeatedRequests', () => {
     assert.equal(time.pendingTimers, 0)
   })
 
-  test('an error of the only request is told at once', async () => {
+  test('an error of the only request is returned immediately', async () => {
     const { time, run, fail, outcomes } = fixture()
     run()
     await fail(0, 'unavailable')
@@ -85,7 +85,7 @@ describe('RepeatedRequests', () => {
     assert.equal(time.pendingTimers, 0)
   })
 
-  test('where all requests take long, they have more time', async () => {
+  test('the hedging delay grows when all requests are slow', async () => {
     const { time, sent, run } = fixture()
     for (let count = 0; count < 5; count++) {
       run()

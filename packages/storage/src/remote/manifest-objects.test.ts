@@ -27,7 +27,7 @@ function fixture(chapterSegments: number) {
   return { store, random, objects, names }
 }
 
-test('whatever is copied, deleted and cut off, the manifest is read as it was written', async () => {
+test('the manifest round-trips after any uploads, deletions and truncations', async () => {
   for (let round = 0; round < 60; round++) {
     const { objects, random } = fixture(1 + (round % 4))
     let segments: readonly RemoteSegment[] = []
@@ -59,7 +59,7 @@ test('whatever is copied, deleted and cut off, the manifest is read as it was wr
   }
 })
 
-test('what each copy writes is a small part of the whole list', async () => {
+test('each upload rewrites only a small part of the segment list', async () => {
   const { objects, store } = fixture(10)
   let stored = await objects.write(
     { write: '', leaderEpoch: 1, startOffset: 0, chapters: [], segments: [] },
@@ -76,7 +76,7 @@ test('what each copy writes is a small part of the whole list', async () => {
   assert.ok(size < whole.length / 8, `${size} of ${whole.length} bytes`)
 })
 
-test('a long manifest of an earlier version gets its chapters with the next writes', async () => {
+test('a long manifest of an earlier version is split into pages by the next writes', async () => {
   const { objects, store, names } = fixture(10)
   const segments = Array.from({ length: 100 }, (_, at) => segmentAt(at, 1))
   const content = await formatManifest(
@@ -94,14 +94,14 @@ test('a long manifest of an earlier version gets its chapters with the next writ
   assert.deepEqual(counts, [4, 8, 9, 9])
 })
 
-test('no chapters are written while brokers may not know them', async () => {
+test('no pages are written while brokers may not support them', async () => {
   const { objects, names } = fixture(Infinity)
   const segments = Array.from({ length: 2000 }, (_, at) => segmentAt(at, 1))
   await objects.write({ write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments }, { onlyIfAbsent: true })
   assert.deepEqual(await names(), [])
 })
 
-test('a reader whose chapters are deleted meanwhile reads again, and a chapter that is lost is told', async () => {
+test('a reader retries if its pages are deleted concurrently, and a lost page is reported', async () => {
   const { objects, store, names } = fixture(2)
   const segments = Array.from({ length: 9 }, (_, at) => segmentAt(at, 1))
   const first = await objects.write(

@@ -4,7 +4,7 @@ import { formatManifest, ManifestError, parseChapter, parseManifest } from './ma
 
 const TURN = async (): Promise<void> => {}
 
-test('what the first version with tiered storage has written is read, and written the same way without chapters', async () => {
+test('a manifest of the first version with tiered storage is read, and written identically without pages', async () => {
   const text = `{"version":1,"write":"x","leaderEpoch":4,"segments":2}
 ["00000000000000000000-3-AA.segment",0,0,10,[[2,0],[3,5]],7,8,[100,8,12,0,40]]
 ["00000000000000000010-4-BB.segment",8,10,20,[[4,10]],-1,9,[100,8,12,24,0]]
@@ -34,12 +34,12 @@ for (const [lines, told] of [
   [[HEAD, '["a",0,0,0,[],0,0,[1,1,1,1,1]]'], /segment 0/],
   [[HEAD, '["a",0,0,9,[],0,0,[1,1,1,1,1]]', '["b",5,5,9,[],0,0,[1,1,1,1,1]]'], /segment 1/],
 ] as const) {
-  test(`no segment is taken from ${lines.at(-1)!.slice(0, 60)}`, async () => {
+  test(`rejects a manifest that ends with ${lines.at(-1)!.slice(0, 60)}`, async () => {
     const parsing = parseManifest(Buffer.from(`${lines.join('\n')}\n`), 'key', TURN)
     await assert.rejects(parsing, (error) => error instanceof ManifestError && told.test(error.message))
   })
 }
 
-test('a chapter of another version is not taken for an empty one', async () => {
+test('a page of another version is not mistaken for an empty one', async () => {
   await assert.rejects(parseChapter(Buffer.from('{"version":2,"segments":0}\n'), 'key', TURN), /not a manifest page/)
 })

@@ -5,7 +5,7 @@ import { type ObjectPart, type ObjectRange, ObjectStoreError } from '@ottla/base
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { CHUNK_BYTES, ObjectChunks } from './object-chunks.ts'
 
-/** A store whose answers the test holds. */
+/** A store whose responses the test controls. */
 function fixture({ chunksMax = 8, readsMax = 3, waitingMax = 2 } = {}) {
   const asked: { readonly position: number; readonly answer: Deferred<ObjectPart> }[] = []
   const contents: Buffer[] = []
@@ -46,7 +46,7 @@ test('readers of one chunk share its request, and later ones find it in memory',
   assert.deepEqual(positions(), [0])
 })
 
-test('a read over the end of a chunk has the bytes of both', async () => {
+test('a read across a chunk boundary returns the bytes of both chunks', async () => {
   const { read, answer } = fixture()
   const reading = read(CHUNK_BYTES - 5)
   await answer(0)
@@ -54,7 +54,7 @@ test('a read over the end of a chunk has the bytes of both', async () => {
   assert.deepEqual(await reading, [1, 2])
 })
 
-test('who reads in order finds the next chunks on their way', async () => {
+test('the next chunks are read ahead for a sequential reader', async () => {
   const { read, answer, positions, time } = fixture()
   const first = read(0)
   await answer(0)
@@ -66,7 +66,7 @@ test('who reads in order finds the next chunks on their way', async () => {
   await second
 })
 
-test('few requests run at a time, few wait, and the rest is refused', async () => {
+test('concurrent and queued requests are bounded, and the rest are rejected', async () => {
   const { read, answer, positions } = fixture({ readsMax: 1, waitingMax: 1 })
   const [first, second] = [read(0), read(10 * CHUNK_BYTES)]
   await assert.rejects(read(15 * CHUNK_BYTES), (error) => {
@@ -79,7 +79,7 @@ test('few requests run at a time, few wait, and the rest is refused', async () =
   assert.deepEqual(await second, [11])
 })
 
-test('a failed request is not remembered', async () => {
+test('a failed request is not cached', async () => {
   const { read, answer, asked, time } = fixture()
   const failing = read(0)
   await time.settle()
@@ -90,7 +90,7 @@ test('a failed request is not remembered', async () => {
   assert.deepEqual(await again, [1])
 })
 
-test('the chunks that were not used for longest make room', async () => {
+test('the least recently used chunks are evicted', async () => {
   const { read, answer, positions } = fixture({ chunksMax: 2 })
   for (const [index, chunk] of [0, 5, 10].entries()) {
     const reading = read(chunk * CHUNK_BYTES)
@@ -104,7 +104,7 @@ test('the chunks that were not used for longest make room', async () => {
   await again
 })
 
-test('the memory of a forgotten chunk is freed, but not before those that wait for it have read it', async () => {
+test('the memory of an evicted chunk is freed, but not before its waiting readers have read it', async () => {
   const { read, answer, contents, time } = fixture({ chunksMax: 2 })
   const reads = [0, 5, 10].map((number) => read(number * CHUNK_BYTES))
   for (const index of [0, 1, 2]) await answer(index)

@@ -11,7 +11,7 @@ function entry(startOffset: number, endOffset: number, epoch: number) {
   return { ...offsets, epochs: [{ epoch, startOffset }], maxTimestamp: -1, retentionTimeMs: 7, sizes: SIZES }
 }
 
-test('the name of a segment has its entry, and still has the form that earlier releases know', () => {
+test('a segment’s name encodes its manifest entry, in a format that earlier releases still accept', () => {
   const name = segmentName(entry(5, 6, 3), NAMING)
   assert.deepEqual(segmentInName(name), { name, ...entry(5, 6, 3) })
   assert.match(name, /^\d{20}-12-[\w-]+\.segment$/)
@@ -35,7 +35,7 @@ test('the largest numbers fit into a key', () => {
   assertKey(segmentName(largest, { ...NAMING, leaderEpoch: epoch }))
 })
 
-test('only segments of the history of the log are recovered, and none after a gap', () => {
+test('only segments that match the log’s history are recovered, and none after a gap', () => {
   const entries = [entry(0, 4, 1), entry(4, 9, 1), entry(3, 7, 2), entry(5, 6, 2), entry(7, 10, 2), entry(11, 12, 2)]
   const candidates = entries.map((one) => segmentInName(segmentName(one, NAMING))!)
   const epochs = [

@@ -21,7 +21,7 @@ function segment(startOffset: number, endOffset: number, epochs: readonly EpochS
   return { name, baseOffset: startOffset, startOffset, endOffset, epochs, ...times, sizes: SIZES }
 }
 
-test('an epoch that compaction has hidden from a replica is no divergence, wherever it lies in the list', () => {
+test('an epoch that compaction has hidden from a replica is not a divergence, wherever it is in the list', () => {
   for (let hidden = 1; hidden < 19; hidden++) {
     const history = Array.from({ length: 20 }, (_, offset) => Math.sign(offset - hidden) + 1)
     const segments = history.map((epoch, offset) => segment(offset, offset + 1, [{ epoch, startOffset: offset }]))
@@ -49,13 +49,13 @@ function epochsOf(history: History, from: number, to: number): EpochStart[] {
   return own.filter(({ epoch }, at) => at === 0 || epoch !== own[at - 1]!.epoch)
 }
 
-/** Where the histories of two leaders first differ. No epoch has two leaders, so the same epoch is the same record. */
+/** The offset at which two leaders' histories diverge. No epoch has two leaders, so the same epoch implies the same record. */
 function sharedLength(left: History, right: History): number {
   const at = left.findIndex((epoch, offset) => right[offset] !== epoch)
   return at < 0 ? left.length : at
 }
 
-test('a new leader takes over exactly the records that its own history has', () => {
+test('a new leader adopts exactly the records that are in its own history', () => {
   const random = seededRandom('lineages')
   for (let round = 0; round < 3000; round++) {
     const shared = historyFrom(random, [], random.below(20))
@@ -68,7 +68,7 @@ test('a new leader takes over exactly the records that its own history has', () 
       segments.push(segment(from, to, epochsOf(copied, from, to)))
       from = to
     }
-    // The log may know its epochs from any record on.
+    // The log's known epochs may start at any record.
     const known = random.below(shared.length + 1)
     const lineage = { epochs: epochsOf(own, Math.min(known, own.length), own.length), logEndOffset: own.length }
     const kept = segmentsBelow(segments, sharedEndOffset(segments, lineage))

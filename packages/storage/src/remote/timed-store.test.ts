@@ -6,7 +6,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { TimedStore } from './timed-store.ts'
 
-/** A store with one object, which never answers the first request of this kind. */
+/** A store with one object, which never responds to the first request of this kind. */
 async function storeThatDrops(operation: 'get' | 'list') {
   const time = new FakeTime()
   const objects = new MemoryObjectStore({ clock: time })
@@ -19,20 +19,20 @@ async function storeThatDrops(operation: 'get' | 'list') {
   return { time, store: new TimedStore(objects, { clock: time, timers: time }) }
 }
 
-test('an unanswered read of a whole object is hedged, however large its limit is', async () => {
+test('a hung read of a whole object is hedged, however large its limit is', async () => {
   const { time, store } = await storeThatDrops('get')
   const { content } = await time.until(store.get('manifest', { position: 0, bytesMax: 2 ** 29 }))
   assert.equal(content.toString(), 'content')
   assert.ok(time.monotonicMs() < 2_000)
 })
 
-test('an unanswered listing is hedged', async () => {
+test('a hung listing is hedged', async () => {
   const { time, store } = await storeThatDrops('list')
   assert.equal((await time.until(store.list(''))).length, 1)
   assert.ok(time.monotonicMs() < 2_000)
 })
 
-test('a listing is cancelled once its hedged request is answered', async () => {
+test('a listing is cancelled once its hedged request succeeds', async () => {
   const time = new FakeTime()
   const objects = new MemoryObjectStore({ clock: time })
   const signals: (AbortSignal | undefined)[] = []

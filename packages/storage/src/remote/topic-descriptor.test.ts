@@ -1,10 +1,10 @@
-/** The listing of folders, also on a store that keeps its objects in a tree. */
+/** Listing folders, including on a store that keeps its objects in a tree. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ObjectStore } from '@ottla/base/objects'
 import { foldersIn } from './topic-descriptor.ts'
 
-test('each folder is listed once, also if the store skips a folder whose name is the bound of a listing', async () => {
+test('each folder is listed once, even if the store skips a folder whose name is the bound of a listing', async () => {
   const keys = ['1/a', '1/b', '10/a', '100/a', '2/a', '2/~', '2/~a', '2/ä', '20/a', 'topic.json']
   const entries = keys.map((key) => ({ key: `t/${key}`, size: 1, modifiedMs: 0 }))
   const list: ObjectStore['list'] = async (_, { after = '' } = {}) =>

@@ -6,7 +6,7 @@ import { Segment } from './segment.ts'
 
 const MEGABYTE = 1_000_000
 
-/** The first offset and the size of what one read brings. */
+/** The first offset and the size of one read's result. */
 async function readAt(fixture: LogFixture, log: Log, offset: number): Promise<[number, number]> {
   const request = { offset, maxOffset: log.logEndOffset, maxBytes: MEGABYTE, minOneBatch: true }
   const lease = await fixture.finished(Promise.resolve(log.read(request)))
@@ -21,7 +21,7 @@ function forgetTails({ tail }: LogFixture): void {
   tail.giveBackIdle()
 }
 
-test('a reader that goes on reads each large batch from the file once', async () => {
+test('a sequential reader reads each large batch from the file once', async () => {
   const fixture = new LogFixture()
   const open = fixture.disk.open.bind(fixture.disk)
   let reads = 0
@@ -43,7 +43,7 @@ test('a reader that goes on reads each large batch from the file once', async ()
   await fixture.finished(log[Symbol.asyncDispose]())
 })
 
-test('after a truncation a reader does not go on where its last read ended', async () => {
+test('after a truncation, a reader does not resume at its cached position', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   for (let offset = 0; offset < 10; offset++) fixture.append(log)
@@ -59,7 +59,7 @@ test('after a truncation a reader does not go on where its last read ended', asy
   await fixture.finished(log[Symbol.asyncDispose]())
 })
 
-test('a segment that nobody reads any more keeps no memory for its readers', async () => {
+test('an idle segment retains no memory for its readers', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogFixture, NOW_MS } from '../testing/log-fixture.ts'
 
-test('records of 1970 are found by their time, and are that old, also after a start', async () => {
+test('records from 1970 are found by timestamp and keep their age, even after a restart', async () => {
   for (const times of [[0], [0, 0, 5]]) {
     const fixture = new LogFixture({ settings: { indexIntervalBytes: 0 } })
     const log = await fixture.finished(fixture.open())
@@ -17,7 +17,7 @@ test('records of 1970 are found by their time, and are that old, also after a st
   }
 })
 
-test('after a start a search by time loads the indexes of only one segment', async () => {
+test('after a restart, a timestamp lookup loads the indexes of only one segment', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   for (let offset = 0; offset < 20; offset++) {

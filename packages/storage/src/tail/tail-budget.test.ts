@@ -14,7 +14,7 @@ test('a log without appends holds no memory, and one with few holds one small ch
   assert.equal(fixture.tail.liveBytes, CHUNK_BYTES_MIN)
 })
 
-test('the tail that was used least recently gives way, and its records come from the file', async () => {
+test('the least recently used tail is evicted, and its records are read from the file', async () => {
   const fixture = new LogFixture({ tailBytesMax: 2 * CHUNK_BYTES_MIN })
   const [idle, busy] = [await fixture.open(), await fixture.open({ directory: OTHER })]
   fixture.append(idle)
@@ -29,7 +29,7 @@ test('the tail that was used least recently gives way, and its records come from
   assert.ok((await lease).bytes > 0)
 })
 
-test('what is read or not written yet stays in memory however full it is', async () => {
+test('chunks that are being read or are unwritten stay in memory, even over the limit', async () => {
   const fixture = new LogFixture({ tailBytesMax: CHUNK_BYTES_MIN })
   const log = await fixture.open()
   fixture.append(log, { valueBytes: 10_000 })
@@ -46,7 +46,7 @@ test('what is read or not written yet stays in memory however full it is', async
   assert.ok(log.read({ offset: 0, maxOffset: 1, maxBytes: 100, minOneBatch: true }) instanceof Promise)
 })
 
-test('a reader that stops in the middle of its reply holds this reply and nothing behind it', async () => {
+test('a reader that stalls during its response holds only that response', async () => {
   const fixture = new LogFixture({ tailBytesMax: 8 * CHUNK_BYTES_MAX })
   const log = await fixture.open()
   const stopped = { offset: 0, maxOffset: 1, maxBytes: 1, minOneBatch: true }
@@ -64,7 +64,7 @@ test('a reader that stops in the middle of its reply holds this reply and nothin
   log.verify()
 })
 
-test('readers that stop hold at most half of the memory, however many they are and however small their replies', async () => {
+test('stalled readers hold at most half of the memory, however many there are and however small their responses', async () => {
   const fixture = new LogFixture({ tailBytesMax: 8 * CHUNK_BYTES_MAX })
   const log = await fixture.open()
   const leases: { lease: ReadLease; held: Buffer }[] = []
@@ -85,7 +85,7 @@ test('readers that stop hold at most half of the memory, however many they are a
   assert.equal(fixture.tail.lentBytes, 0)
 })
 
-test('no more sealed segments stay open than the limit says', async () => {
+test('the number of open sealed segments stays within the limit', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 200 }, tailBytesMax: CHUNK_BYTES_MIN })
   const log = await fixture.open()
   for (let i = 0; i < 400; i++) fixture.append(log)
@@ -98,7 +98,7 @@ test('no more sealed segments stay open than the limit says', async () => {
   }
 })
 
-test('the memory of a log that is gone serves the next logs, and most of it is freed if none needs it', () => {
+test('the memory of a closed log is reused by later logs, and most of it is freed if none needs it', () => {
   const budget = new TailBudget(16 * CHUNK_BYTES_MAX)
   const takeAll = () => Array.from({ length: 16 }, () => budget.take(CHUNK_BYTES_MAX))
   const first = takeAll()
@@ -112,7 +112,7 @@ test('the memory of a log that is gone serves the next logs, and most of it is f
   assert.equal(budget.pooledBytes, 2 * CHUNK_BYTES_MAX)
 })
 
-test('free memory that no log has needed for a while is freed, also if others use some of it all the time', () => {
+test('pooled memory that no log has needed for a while is freed, even if some of the pool is in constant use', () => {
   const budget = new TailBudget(16 * CHUNK_BYTES_MAX)
   const chunks = Array.from({ length: 16 }, () => budget.take(CHUNK_BYTES_MAX))
   for (const chunk of chunks) budget.give(chunk)
@@ -124,7 +124,7 @@ test('free memory that no log has needed for a while is freed, also if others us
   assert.equal(budget.pooledBytes, 3 * CHUNK_BYTES_MAX)
 })
 
-test('a small chunk takes the place of one free chunk, not of all', () => {
+test('a small chunk displaces one free chunk, not all of them', () => {
   const budget = new TailBudget(16 * CHUNK_BYTES_MAX)
   const chunks = Array.from({ length: 16 }, () => budget.take(CHUNK_BYTES_MAX))
   for (const chunk of chunks) budget.give(chunk)
@@ -132,7 +132,7 @@ test('a small chunk takes the place of one free chunk, not of all', () => {
   assert.equal(budget.pooledBytes, 15 * CHUNK_BYTES_MAX)
 })
 
-test('making room asks only tails that hold something, however many have given all they had', async () => {
+test('eviction visits only tails that hold chunks, however many are empty', async () => {
   const budget = new TailBudget(4 * CHUNK_BYTES_MIN)
   let asked = 0
   for (let i = 0; i < 1000; i++) {
@@ -144,7 +144,7 @@ test('making room asks only tails that hold something, however many have given a
   assert.ok(budget.liveBytes <= 4 * CHUNK_BYTES_MIN)
 })
 
-test('tails that can give nothing now are not all asked for each chunk', async () => {
+test('tails that cannot evict anything are not all visited for each chunk', async () => {
   const budget = new TailBudget(CHUNK_BYTES_MIN)
   let asked = 0
   for (let i = 0; i < 1000; i++) budget.touch(refusingTail(() => asked++))
@@ -152,7 +152,7 @@ test('tails that can give nothing now are not all asked for each chunk', async (
   assert.ok(asked <= 1000, `${asked} tails were asked for 10 chunks`)
 })
 
-test('a log that gave up its only chunk for its own next one gives that up too when others need it', async () => {
+test('a log that evicted its only chunk for its own next one also releases that one when other logs need it', async () => {
   const fixture = new LogFixture({ tailBytesMax: CHUNK_BYTES_MIN })
   const [first, second] = [await fixture.open(), await fixture.open({ directory: OTHER })]
   for (let i = 0; i < 2; i++) {
@@ -187,7 +187,7 @@ function refusingTail(onAsked: () => void): BudgetedTail {
   return { older: null, newer: null, recent: false, evictOldest }
 }
 
-test('the memory of chunks that the budget does not keep is free at once', () => {
+test('the memory of chunks that the budget does not pool is freed immediately', () => {
   const budget = new TailBudget(4 * CHUNK_BYTES_MAX)
   const [large, idle] = [budget.take(2 * CHUNK_BYTES_MAX), budget.take(CHUNK_BYTES_MAX)]
   budget.give(large)

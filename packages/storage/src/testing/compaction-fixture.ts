@@ -1,6 +1,4 @@
-/**
- * Owns what the tests of compaction share: batches with keys, what a log has, and compactions that run to their end.
- */
+/** Shared helpers for compaction tests: batches with keys, a log's contents, and compactions that run to completion. */
 import type { Random } from '@ottla/base'
 import { EventLoopThreads } from '@ottla/base/threads'
 import { BatchBuilder, type BatchFields, batchBaseOffset, type Codec, readRecords } from '@ottla/protocol/records'
@@ -12,7 +10,7 @@ import { LogFixture, NOW_MS, readBatches } from './log-fixture.ts'
 
 export interface KeyedRecord {
   readonly key: string | null
-  /** Null: a tombstone. */
+  /** Null for a tombstone. */
   readonly value: string | null
   readonly timestampMs?: number
 }
@@ -62,14 +60,14 @@ export function compacted(
 
 const TAIL_BYTES_MAX = 64 * 1024
 
-/** A log of which little is in memory. */
+/** A fixture with a small tail budget. */
 export function compactionFixture(
   options: { settings?: Partial<LogSettings>; random?: Random; syncMs?: () => number } = {},
 ): LogFixture {
   return new LogFixture({ ...options, tailBytesMax: TAIL_BYTES_MAX })
 }
 
-/** What is written is read from the files from now on. */
+/** Evicts the tails, so that written batches are read from the files. */
 export function forgetTails(fixture: LogFixture): void {
   fixture.tail.give(fixture.tail.take(TAIL_BYTES_MAX))
 }
@@ -79,7 +77,7 @@ export function storedBatches(log: Log, fixture: LogFixture, from?: number): Pro
   return fixture.finished(readBatches(log, from))
 }
 
-/** `offset key=value` of each record that the log has. */
+/** `offset key=value` for each record in the log. */
 export async function contents(log: Log, fixture: LogFixture): Promise<string[]> {
   const batches = await storedBatches(log, fixture)
   return batches.flatMap((batch) =>
@@ -87,7 +85,7 @@ export async function contents(log: Log, fixture: LogFixture): Promise<string[]>
   )
 }
 
-/** The base offset, record count and whether there is a delete horizon of each batch. */
+/** For each batch: its base offset, its record count, and whether it has a delete horizon. */
 export async function batchLines(log: Log, fixture: LogFixture): Promise<string[]> {
   const batches = await storedBatches(log, fixture)
   return batches.map((batch) => {

@@ -26,7 +26,7 @@ export class JournalFixture {
   syncMs: (path: string) => number = () => 0
   isUnreadable: (path: string) => boolean = () => false
   tailBytes = 16 * 1024 * 1024
-  /** Of the running process. */
+  /** The journal of the running process. */
   journal!: Journal
   shared!: ReturnType<JournalFixture['newProcess']>
 
@@ -66,14 +66,14 @@ export class JournalFixture {
     else this.disk.crash()
   }
 
-  /** A power failure that takes every byte of these logs that only the journal has durably. */
+  /** Simulates a power failure that loses every segment byte of these logs that is durable only in the journal. */
   losePower(logs: readonly Log[]): void {
     const sizes = logs.map((log) => [segmentOf(log), log.settledOffset * testBatch().length] as const)
     this.end('power failure')
     for (const [path, size] of sizes) this.disk.replaceFile(path, this.disk.readFile(path).subarray(0, size))
   }
 
-  /** The caller lets time pass. */
+  /** The caller must advance the simulated time. */
   opening(name: string, options: Partial<LogOptions> = {}): Promise<Log> {
     const state = { cleanShutdown: false, recoveryPoint: 0, logStartOffset: 0, settings: DEFAULT_LOG_SETTINGS }
     return Log.open({ ...this.shared, ...state, journal: this.journal, directory: `/data/${name}`, ...options })
@@ -90,7 +90,7 @@ export class JournalFixture {
     return logs
   }
 
-  /** Resolves when the batch is durable. The caller lets time pass. */
+  /** Resolves when the batch is durable. The caller must advance the simulated time. */
   send(log: Log, batch = testBatch()): Promise<void> {
     log.append(batch, 0, { leaderEpoch: 0, appendTimeMs: NOW_MS })
     return log.whenSynced()

@@ -1,4 +1,4 @@
-/** Owns what the log's tests share: a log on a disk in memory with time standing still, and batches to put into it. */
+/** Shared helpers for log tests: a log on an in-memory disk with simulated time, and batches to append to it. */
 import { type ByteBudget, type Random, seededRandom } from '@ottla/base'
 import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -6,7 +6,7 @@ import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { BatchBuilder, type BatchFields, batchesIn, type Codec, type NewRecordHeader } from '@ottla/protocol/records'
 import { DelayedRemovals } from '../files/delayed-removals.ts'
 import { beginPartitionMetadata, PARTITION_METADATA_NAME } from '../files/partition-metadata.ts'
-// Simulated time does not wait for what is loaded when it is needed.
+// Load eagerly, because simulated time does not wait for lazy imports.
 import '../journal/journal.ts'
 import { Log } from '../log.ts'
 import type { LogOptions } from '../log-options.ts'
@@ -23,7 +23,7 @@ export interface TestBatch extends BatchFields {
   readonly valueBytes?: number
   readonly timestampsMs?: readonly number[]
   readonly codec?: Codec
-  /** Of each record. */
+  /** The headers of each record. */
   readonly headers?: readonly (readonly NewRecordHeader[])[]
 }
 
@@ -57,7 +57,7 @@ export class LogFixture {
   readonly removals: DelayedRemovals
   syncs: SyncQueue
   settings: LogSettings
-  /** What the observer was told. */
+  /** The offsets reported to the observer. */
   syncedOffsets: number[] = []
   failures: Error[] = []
   readonly observer: LogObserver = {
@@ -105,7 +105,7 @@ export class LogFixture {
     return log
   }
 
-  /** Says which topic the log belongs to, durably. */
+  /** Durably writes the log's `partition.metadata`. */
   writeOwner(): void {
     beginPartitionMetadata(this.disk, DIRECTORY, 'vPeOCWypqUOSepEvx0cbog')
     this.disk.open(`${DIRECTORY}/${PARTITION_METADATA_NAME}`).syncNow()
@@ -116,7 +116,7 @@ export class LogFixture {
     return log.append(testBatch(fields), 0, { leaderEpoch: fields.leaderEpoch ?? 0, appendTimeMs: this.time.wallMs() })
   }
 
-  /** Lets time pass until the promise settles. Throws CrashError after a crash of the machine. */
+  /** Advances time until the promise settles. Throws CrashError after a machine crash. */
   finished<T>(promise: Promise<T>): Promise<T> {
     return this.time.until(promise, { check: () => void this.disk.exists('/') })
   }

@@ -1,7 +1,6 @@
 /**
- * The disk as one process sees it. After the end of the process, its remaining callbacks cannot change
- * the disk any more, so that only the next process uses it. The disk can also ignore syncs: a test then shows that it
- * would notice lost data.
+ * The disk as one process sees it. After the process has ended, its remaining callbacks can no longer change the disk, so that only the
+ * next process uses it. The disk can also ignore fsyncs, so that a test can prove that it would detect lost data.
  */
 import {
   type BlockingDisk,
@@ -45,7 +44,7 @@ export class ProcessDisk implements BlockingDisk {
     for (const lock of this.#locks) lock.release()
   }
 
-  /** The disk below. Throws if the process has ended. */
+  /** The underlying disk. Throws if the process has ended. */
   get alive(): BlockingDisk {
     if (this.#isOver) throw new DiskError('Cannot use the disk: the process has ended', 'EDEAD')
     return this.#disk
@@ -55,7 +54,7 @@ export class ProcessDisk implements BlockingDisk {
     return this.#lie === 'files'
   }
 
-  /** The number of open files: 0 after an orderly stop. */
+  /** The number of open files, which is 0 after a clean shutdown. */
   get openFiles(): number {
     return this.#openFiles.size
   }
@@ -66,7 +65,7 @@ export class ProcessDisk implements BlockingDisk {
     return file
   }
 
-  /** The event loop waits for a sync. */
+  /** Reports that the event loop blocks on an fsync. */
   blocks(path: string): void {
     this.#onBlockingSync(path)
   }

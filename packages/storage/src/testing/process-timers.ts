@@ -1,7 +1,6 @@
 /**
- * Timers and clocks as one process sees them. After the end of the process no callback is called any
- * more. While the process is stopped (SIGSTOP) callbacks wait, and all that are due run when it continues. The wall
- * clock is that of the machine, which may be wrong and may jump.
+ * Timers and clocks as one process sees them. No callback runs after the process has ended. While the process is stopped (SIGSTOP),
+ * callbacks wait, and all that are due run when it resumes. The wall clock is the machine's, which may be wrong and may jump.
  */
 import { type Clock, sleepWith, type Timer, type Timers } from '@ottla/base/time'
 

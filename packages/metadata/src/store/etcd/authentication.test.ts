@@ -12,7 +12,7 @@ const REFUSED = {
   details: 'etcdserver: authentication failed, invalid user ID or password',
 }
 
-/** A member that answers each attempt to sign in with an error. */
+/** A member that responds to each Authenticate request with an error. */
 function memberThatSays(answer: { code: number; details: string }) {
   const member = {
     signIns: 0,
@@ -24,14 +24,14 @@ function memberThatSays(answer: { code: number; details: string }) {
   return member
 }
 
-test('while accounts are off, etcd is asked once for a token, and none is sent', async () => {
+test('while authentication is disabled, a token is requested once, and none is sent', async () => {
   const member = memberThatSays(ACCOUNTS_OFF)
   const signIn = new SignIn(ACCOUNT, new FakeTime())
   for (let i = 0; i < 3; i++) assert.equal(await signIn.send(member, async (token) => token), null)
   assert.equal(member.signIns, 1)
 })
 
-test('a password that etcd refuses is shown less and less often', async () => {
+test('a rejected password is retried with increasing backoff', async () => {
   const time = new FakeTime()
   const member = memberThatSays(REFUSED)
   const signIn = new SignIn(ACCOUNT, time)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EtcdError, GRPC_CODE } from './etcd-errors.ts'
 
-test('a token from before a change of accounts is told from other refusals, by etcd’s own words', () => {
+test('a stale token is distinguished from other errors by etcd’s message', () => {
   const said = (details: string) => new EtcdError('here', { code: GRPC_CODE.unknown, details })
   for (const details of [
     'etcdserver: invalid auth token',
@@ -13,7 +13,7 @@ test('a token from before a change of accounts is told from other refusals, by e
   assert.deepEqual([said('etcdserver: permission denied').isTokenStale], [false])
 })
 
-test('a token that accounts have changed under is no reason to give etcd up, a lack of rights is', () => {
+test('a stale token is a transient error, but a missing permission is not', () => {
   const refused = (details: string) => new EtcdError('here', { code: GRPC_CODE.unauthenticated, details })
   assert.equal(refused('etcdserver: revision of auth store is old').isTransient, true)
   assert.equal(refused('etcdserver: invalid auth token').isTransient, true)

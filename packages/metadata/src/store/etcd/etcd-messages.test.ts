@@ -21,7 +21,7 @@ test('lease IDs keep all 64 bits', () => {
   )
 })
 
-test('revisions are exact up to 2^53, and refused above', () => {
+test('revisions are exact up to 2^53, and rejected above', () => {
   const revision = Number.MAX_SAFE_INTEGER
   assert.equal(varint(COMPACT.encode({ revision })), 'ffffffffffffff0f')
   assert.equal(COMPACT.decode(hex('0a0918ffffffffffffff0f')).header?.revision, revision)
@@ -56,5 +56,5 @@ for (const [what, bytes] of [
   ['a tag without a value', '18'],
   ['an unknown wire type', '0f'],
 ] as const) {
-  test(`${what} is refused`, () => assert.throws(() => RANGE.decode(hex(bytes))))
+  test(`${what} is rejected`, () => assert.throws(() => RANGE.decode(hex(bytes))))
 }

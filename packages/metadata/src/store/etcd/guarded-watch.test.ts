@@ -23,7 +23,7 @@ function read(messages: readonly Given[], reaches = true): Promise<WatchEvent[]>
   return Array.fromAsync(readWatch(sent(messages), { after: 5, nameOf, endpoint: 'http://h:1', reachesBack }))
 }
 
-test('messages are cut into revisions, each whole', async () => {
+test('messages are split into complete revisions', async () => {
   const messages = [created, { events: [event('a', 6), removed('b', 6), event('a', 8)] }, { events: [event('c', 9)] }]
   assert.deepEqual(await read(messages), [
     {
@@ -39,7 +39,7 @@ test('messages are cut into revisions, each whole', async () => {
   ])
 })
 
-test('fragments of a message are joined before anything is told', async () => {
+test('fragments of a message are joined before anything is delivered', async () => {
   const parts = [
     { fragment: true, events: [event('a', 6)] },
     { fragment: true, events: [event('b', 6)] },
@@ -52,16 +52,19 @@ test('fragments of a message are joined before anything is told', async () => {
   )
 })
 
-test('a revision of the store alone is told without changes, news of progress are not', async () => {
+test('a revision with only internal keys is delivered without changes, and progress notifications are not delivered', async () => {
   const events = await read([created, { header: { clusterId: 1n, revision: 50 } }, { events: [event('~mark', 7)] }])
   assert.deepEqual(events, [{ type: 'revision', revision: 7, changes: [] }])
 })
 
 const COMPACTED: readonly (readonly [what: string, messages: readonly Given[], reaches?: boolean])[] = [
-  ['etcd says so', [created, { canceled: true, compactRevision: 9 }]],
+  ['etcd reports compaction', [created, { canceled: true, compactRevision: 9 }]],
   ['the history does not reach back', [created, { events: [event('a', 6)] }], false],
-  ['a revision comes that was there before', [created, { events: [event('a', 5)] }]],
-  ['the rest of a revision comes later', [created, { events: [event('a', 5)] }, { events: [event('b', 5)] }]],
+  ['a revision is delivered twice', [created, { events: [event('a', 5)] }]],
+  [
+    'the rest of a revision arrives in a later message',
+    [created, { events: [event('a', 5)] }, { events: [event('b', 5)] }],
+  ],
 ]
 
 for (const [what, messages, reaches] of COMPACTED) {
@@ -70,6 +73,6 @@ for (const [what, messages, reaches] of COMPACTED) {
   })
 }
 
-test('a watch that etcd ends for another reason is told with that reason', async () => {
+test('a watch that etcd cancels for another reason fails with that reason', async () => {
   await assert.rejects(read([created, { canceled: true, cancelReason: 'no leader' }]), /http:\/\/h:1: .*no leader/)
 })

@@ -7,7 +7,7 @@ import { type LeaseNews, LeaseRounds } from './lease-rounds.ts'
 const TTL_MS = 1200
 const TICK_MS = 100
 
-/** The event loop's clock and the thread's are one here; the loop ticks while `isAwake`. */
+/** The event loop and the thread share one clock here. The loop ticks while `isAwake`. */
 function fixture(answers: () => Promise<number> = async () => TTL_MS) {
   const time = new FakeTime()
   const leases = new LeaseClock()
@@ -30,7 +30,7 @@ function fixture(answers: () => Promise<number> = async () => TTL_MS) {
   return { time, leases, news, asked, rounds, pass }
 }
 
-test('a lease lives on while the event loop ticks, its time counted from a tick before the request', async () => {
+test('a lease is renewed while the event loop ticks, with its TTL starting at the tick before the request', async () => {
   const { time, leases, asked, pass, rounds } = fixture()
   await pass(10 * TTL_MS, true)
   const lastAskedMs = asked.at(-1)!
@@ -39,7 +39,7 @@ test('a lease lives on while the event loop ticks, its time counted from a tick 
   rounds.drop(0)
 })
 
-test('an event loop that stands still for a third of the time is not kept alive', async () => {
+test('a lease is not renewed once the event loop has been blocked for a third of its TTL', async () => {
   const { time, leases, asked, pass, rounds } = fixture()
   await pass(TTL_MS, true)
   const stoodStillMs = time.monotonicMs()
@@ -49,14 +49,14 @@ test('an event loop that stands still for a third of the time is not kept alive'
   rounds.drop(0)
 })
 
-test('a lease that etcd does not know any more ends at once', async () => {
+test('a lease that etcd no longer knows ends immediately', async () => {
   const { leases, news, pass } = fixture(async () => 0)
   await pass(TTL_MS / 2, true)
   assert.equal(leases.endMs(0), 0)
   assert.deepEqual(news, [{ type: 'ended', slot: 0 }])
 })
 
-test('an etcd that does not answer is told of, and the lease not extended', async () => {
+test('an unresponsive etcd is reported, and the lease is not extended', async () => {
   const { leases, news, pass, rounds } = fixture(async () => {
     throw new Error('nobody there')
   })
@@ -66,7 +66,7 @@ test('an etcd that does not answer is told of, and the lease not extended', asyn
   rounds.drop(0)
 })
 
-test('an answer that comes after the lease was given back changes nothing', async () => {
+test('a response that arrives after the lease was released changes nothing', async () => {
   const late = Promise.withResolvers<number>()
   const { leases, pass, rounds } = fixture(() => late.promise)
   await pass(TTL_MS / 2, true)

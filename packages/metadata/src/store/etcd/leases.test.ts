@@ -9,7 +9,7 @@ import { Leases } from './leases.ts'
 
 const TTL_MS = 9000
 
-/** The thread is played by the test. */
+/** The test plays the role of the thread. */
 function fixture() {
   const time = new FakeTime()
   const logger = new MemoryLogger()
@@ -38,7 +38,7 @@ function fixture() {
   return { time, logger, leases, commands, revoked, started, hold, shared }
 }
 
-test('a process that goes on after a pause finds its lease ended before any timer ran', () => {
+test('a process that resumes after a pause finds its lease expired before any timer runs', () => {
   const { time, hold } = fixture()
   const lease = hold(1)
   time.advance(TTL_MS / 2)
@@ -49,7 +49,7 @@ test('a process that goes on after a pause finds its lease ended before any time
   assert.equal(lease.lost.aborted, true)
 })
 
-test('a machine that was suspended finds its lease ended, though its monotonic clock stood still', () => {
+test('a machine that was suspended finds its lease expired, although its monotonic clock had stopped', () => {
   const { time, hold } = fixture()
   const lease = hold(1)
   time.jumpWall(TTL_MS / 2)
@@ -59,7 +59,7 @@ test('a machine that was suspended finds its lease ended, though its monotonic c
   assert.equal(lease.lost.aborted, true)
 })
 
-test('a wall clock that is set back, or slewed, takes nothing from a lease and gives it nothing', () => {
+test('a wall clock that is set back or slewed neither shortens nor extends a lease', () => {
   const { time, hold } = fixture()
   const lease = hold(1)
   time.jumpWall(-TTL_MS)
@@ -72,7 +72,7 @@ test('a wall clock that is set back, or slewed, takes nothing from a lease and g
   assert.equal(lease.isLive(), false)
 })
 
-test('a loop that wakes up loses what ended meanwhile before it ticks', () => {
+test('an event loop that resumes drops expired leases before it ticks', () => {
   const { time, hold, shared } = fixture()
   const lease = hold(1)
   const tickMs = shared().tickedAtMs()
@@ -83,7 +83,7 @@ test('a loop that wakes up loses what ended meanwhile before it ticks', () => {
   assert.deepEqual(seen, [tickMs])
 })
 
-test('a lease that the thread extends lives on', () => {
+test('a lease that the thread extends stays live', () => {
   const { time, hold, shared } = fixture()
   const lease = hold(1)
   for (let round = 0; round < 10; round++) {
@@ -105,7 +105,7 @@ test('the first lease uses the thread that was started before it', () => {
   )
 })
 
-test('a lease that the thread finds ended is lost when the thread says so', () => {
+test('a lease is lost when the thread reports that it has ended', () => {
   const { hold, started, shared } = fixture()
   const lease = hold(1)
   shared().end(0)
@@ -113,7 +113,7 @@ test('a lease that the thread finds ended is lost when the thread says so', () =
   assert.equal(lease.lost.aborted, true)
 })
 
-test('that a lease cannot be kept alive is told once', () => {
+test('a renewal failure is logged once', () => {
   const { logger, hold, started } = fixture()
   hold(1)
   for (let i = 0; i < 3; i++) started[0]!.onMessage({ type: 'failing', slot: 0, reason: 'nobody there' })
@@ -128,7 +128,7 @@ test('that a lease cannot be kept alive is told once', () => {
   )
 })
 
-test('a thread that fails is told of, its leases end in their time, and the next lease gets another', () => {
+test('a thread failure is logged, its leases expire normally, and the next lease starts a new thread', () => {
   const { time, logger, hold, started } = fixture()
   const first = hold(1)
   started[0]!.onFailure(new Error('out of order'))
@@ -139,7 +139,7 @@ test('a thread that fails is told of, its leases end in their time, and the next
   assert.equal(started.length, 2)
 })
 
-test('giving a lease back tells etcd once, also for one that was lost, and frees its place', async () => {
+test('releasing a lease revokes it once, even if it was lost, and frees its slot', async () => {
   const { time, hold, revoked, commands, leases } = fixture()
   const lost = hold(1)
   time.advance(2 * TTL_MS)

@@ -8,7 +8,7 @@ import { Level, Revisions } from './revisions.ts'
 
 const { signal } = new AbortController()
 
-test('who waits for a level is told once it is reached, or that it was not in time', async () => {
+test('a waiter is notified when the level is reached, or when the wait times out', async () => {
   const time = new FakeTime()
   const level = new Level(5, time)
   assert.equal(await level.until(5, { timeoutMs: 100, signal }), true)
@@ -20,7 +20,7 @@ test('who waits for a level is told once it is reached, or that it was not in ti
   assert.equal(await far, false)
 })
 
-test('who waits no more leaves nothing behind, however long the level stays', async () => {
+test('a finished wait leaks nothing, however long the level stays unchanged', async () => {
   const time = new FakeTime()
   const level = new Level(5, time)
   const stop = new AbortController()
@@ -48,7 +48,7 @@ function answers() {
 const passing = (error: unknown) => error instanceof EtcdError && error.isTransient
 const wentBack = (error: unknown) => error instanceof StoreBroken && /went back in time/.test(error.message)
 
-test('an older answer is none, and does not prove that etcd went back', () => {
+test('a stale response is discarded, and does not prove that etcd has regressed', () => {
   const { time, revisions, show } = answers()
   revisions.saw({ key: 'a', revision: 9 })
   for (let round = 0; round < 3; round++) {
@@ -64,7 +64,7 @@ test('an older answer is none, and does not prove that etcd went back', () => {
   assert.equal(revisions.heard.value, 10)
 })
 
-test('older answers alone, for longer than an election, prove that etcd went back', () => {
+test('only stale responses, for longer than an election, prove that etcd has regressed', () => {
   const { time, show } = answers()
   for (let ms = 0; ms < 10_000; ms += 1_000) {
     assert.throws(() => show(9), passing)
@@ -73,14 +73,14 @@ test('older answers alone, for longer than an election, prove that etcd went bac
   assert.throws(() => show(9), wentBack)
 })
 
-test('two older answers before and after a pause of this process prove nothing', () => {
+test('two stale responses, before and after a process pause, prove nothing', () => {
   const { time, show } = answers()
   assert.throws(() => show(9), passing)
   time.advance(60_000)
   assert.throws(() => show(9), passing)
 })
 
-test('an etcd that went back and has come further since is found out by what it holds', () => {
+test('an etcd that has regressed and since passed the old revision is detected by its content', () => {
   const { revisions, show } = answers()
   revisions.saw({ key: 'a', revision: 9 })
   revisions.saw({ key: 'b', revision: 8 })

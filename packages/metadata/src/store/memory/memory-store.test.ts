@@ -37,7 +37,7 @@ it('an unknown outcome may have had an effect, or none, and is injected once', a
   assert.equal((await store.commit(change)).type, 'committed')
 })
 
-it('a lost lease aborts its signal and takes its keys along', async () => {
+it('a lost lease aborts its signal and deletes its keys', async () => {
   await using store = new MemoryStore()
   const lease = await store.lease(1000)
   await store.commit({ ...change, lease })

@@ -14,13 +14,13 @@ interface Sides {
   readonly owned: MemoryStore
   readonly server: StoreServer
   readonly time: FakeTime
-  /** What the process asks is not heard. */
+  /** Whether the process's requests are dropped. */
   isSilent: boolean
 }
 
 const sides = new Map<MetadataStore, Sides>()
 
-/** A store whose questions and replies are copied as between two processes. */
+/** A store whose requests and responses are copied as they would be between two processes. */
 function share(owned: MemoryStore, content = memoryContent()): SharedStore {
   const time = new FakeTime()
   const copied = <Message>(take: (message: Message) => void) => {
@@ -53,7 +53,7 @@ storeContract('the store of another process', {
 
 const leased = { ifRevision: [], puts: [{ key: 'a', value: '1' }], deletes: [] }
 
-it('keeps the lease of a process that runs, for as long as it runs', async () => {
+it('keeps the lease of a process for as long as it runs', async () => {
   await using store = share(new MemoryStore())
   const { time } = sides.get(store)!
   const lease = await store.lease(9000)
@@ -62,7 +62,7 @@ it('keeps the lease of a process that runs, for as long as it runs', async () =>
   assert.equal((await store.commit({ ...leased, lease })).type, 'committed')
 })
 
-it('ends the lease of a process that is silent: first for that process, then for all', async () => {
+it('expires the lease of an unresponsive process: first in that process, then in the store', async () => {
   const owned = new MemoryStore()
   const store = share(owned)
   const side = sides.get(store)!
@@ -76,7 +76,7 @@ it('ends the lease of a process that is silent: first for that process, then for
   assert.equal((await owned.read('')).entries.length, 0)
 })
 
-it('does not end a lease because the owner of the store stood still', async () => {
+it('does not expire a lease because the store’s owner was paused', async () => {
   await using store = share(new MemoryStore())
   const { time } = sides.get(store)!
   const lease = await store.lease(9000)
@@ -101,7 +101,7 @@ it('ends the watches and leases of a process that has died, and no others', asyn
   )
 })
 
-it('tells errors of the store by their kind', async () => {
+it('preserves the type of the store’s errors', async () => {
   const owned = new MemoryStore()
   await using store = share(owned)
   owned.read = async () => {

@@ -44,12 +44,12 @@ storeContract('the SQLite store in a thread', {
   settle: async () => {},
 })
 
-it('says why the file cannot be opened', async () => {
+it('reports why the file cannot be opened', async () => {
   writeFileSync(join(root, 'metadata.sqlite'), 'no database, but long enough to have the header of one'.repeat(10))
   await assert.rejects(open({ directory: root }), { name: 'StoreBroken', message: /metadata\.sqlite.*not a database/ })
 })
 
-it('fails all calls when its thread has ended, and does not know what became of a commit', async () => {
+it('fails all calls when its thread has exited, and reports the outcome of a commit as unknown', async () => {
   await using store = await open()
   const lease = await store.lease(9000)
   const committed = store.commit(put)
