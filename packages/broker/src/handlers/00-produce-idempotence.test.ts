@@ -7,7 +7,7 @@ import type { RawClient } from '../testing/raw-client.ts'
 
 const SEQUENCE_MAX = 0x7fff_ffff
 
-/** A producer that sends batches with any epoch and sequence, and hears `NONE 3` or the like. */
+/** A producer that sends batches with any epoch and sequence, and returns results such as `NONE 3`. */
 async function open(options: { configs?: Settings; settings?: Settings } = {}) {
   const fixture = await BrokerFixture.start({ settings: options.settings ?? {} })
   const client = await fixture.connect()
@@ -26,12 +26,12 @@ function sender(client: RawClient, producerId: number) {
   }
 }
 
-test('a batch that is sent again gets its first offset again and is not stored twice, within five batches', async () => {
+test('a duplicate of one of the last five batches returns its original offset and is not stored again', async () => {
   await using opened = await open()
   const { send, client } = opened
   for (let sequence = 0; sequence < 6; sequence++) assert.equal(await send(sequence), `NONE ${sequence}`)
   for (let sequence = 1; sequence < 6; sequence++) assert.equal(await send(sequence), `NONE ${sequence}`)
-  assert.equal(await send(0), 'OUT_OF_ORDER_SEQUENCE_NUMBER -1', 'the sixth before the last is forgotten')
+  assert.equal(await send(0), 'OUT_OF_ORDER_SEQUENCE_NUMBER -1', 'the sixth batch before the last is no longer cached')
   assert.equal((await fetchOne(client)).highWatermark, 6)
 })
 
@@ -45,7 +45,7 @@ test('a batch is a duplicate only if its first and last sequence are the same', 
   assert.equal(await send(3), 'NONE 3')
 })
 
-test('a gap in the sequence is refused, and the missing batch is still accepted', async () => {
+test('a gap in the sequence is rejected, and the missing batch is still accepted', async () => {
   await using opened = await open()
   const { send } = opened
   assert.equal(await send(0), 'NONE 0')
@@ -72,7 +72,7 @@ test('an unknown producer may begin with any sequence', async () => {
   assert.equal(await send(42, { epoch: 3 }), 'NONE 1')
 })
 
-test('after the largest sequence comes 0, also inside a batch, and duplicates are known across it', async () => {
+test('the sequence wraps to 0, even inside a batch, and duplicates are detected across the wrap', async () => {
   await using opened = await open()
   const { send, client } = opened
   assert.equal(await send(SEQUENCE_MAX - 1), 'NONE 0')
@@ -83,7 +83,7 @@ test('after the largest sequence comes 0, also inside a batch, and duplicates ar
   assert.equal((await fetchOne(client)).highWatermark, 5)
 })
 
-test('the duplicate’s answer has the time of the first append', async () => {
+test('the response to a duplicate has the timestamp of the first append', async () => {
   await using opened = await open({ configs: { 'message.timestamp.type': 'LogAppendTime' } })
   const { client, fixture, producerId } = opened
   const batch = batchOf({ producerId, producerEpoch: 0, baseSequence: 0 })
@@ -93,7 +93,7 @@ test('the duplicate’s answer has the time of the first append', async () => {
   assert.equal(second.logAppendTimeMs, first.logAppendTimeMs)
 })
 
-test('producers do not know each other, and partitions keep their own sequences', async () => {
+test('sequences are independent between producers and between partitions', async () => {
   await using opened = await open()
   const { client, send } = opened
   const { producerId } = await client.ask(InitProducerId, 4, { transactionalId: null, transactionTimeoutMs: 1000 })
@@ -115,7 +115,7 @@ test('a restarted broker knows the last batch of each producer', async () => {
   assert.equal(await send(2), 'NONE 2')
 })
 
-test('a producer that was silent for producer.id.expiration.ms is forgotten', async () => {
+test('a producer expires after being idle for producer.id.expiration.ms', async () => {
   await using opened = await open({ settings: { 'producer.id.expiration.ms': '60000' } })
   assert.equal(await opened.send(0), 'NONE 0')
   await opened.fixture.time.run(59_000)

@@ -27,7 +27,7 @@ async function open(options: { settings?: Settings; configs?: Settings; partitio
   return { fixture, client, topicId, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
-/** Makes an internal topic, as clients that look for it do. */
+/** Creates an internal topic in the way that clients trigger its creation. */
 async function openInternal(fixture: BrokerFixture): Promise<{ plain: RawClient; admin: RawClient }> {
   const plain = await fixture.connect()
   await plain.ask(Metadata, 12, { topics: [{ name: '__consumer_offsets' }] })
@@ -37,7 +37,7 @@ async function openInternal(fixture: BrokerFixture): Promise<{ plain: RawClient;
 
 const TRANSACTIONAL = { transactional: true, producerId: 7, producerEpoch: 0, baseSequence: 0 }
 
-test('a batch is appended in every version and with all acks, and the reply has its offset', async () => {
+test('a batch is appended in every version and with every acks value, and the response has its offset', async () => {
   await using opened = await open()
   const { client, topicId } = opened
   let next = 0
@@ -56,7 +56,7 @@ test('a batch is appended in every version and with all acks, and the reply has 
   assert.equal((await fetchOne(client)).highWatermark, next + 1)
 })
 
-test('a producer’s mistake gets Kafka’s error', async () => {
+test('an invalid Produce request returns Kafka’s error', async () => {
   await using opened = await open()
   const { client } = opened
   const [damaged, marked, offset] = [batchOf({ records: [{}, {}] }), batchOf(), batchOf()]
@@ -81,7 +81,7 @@ test('a producer’s mistake gets Kafka’s error', async () => {
   assert.equal((await fetchOne(client)).highWatermark, 0, 'nothing was written')
 })
 
-test('a topic is found by its id from version 13 on, and nothing is created', async () => {
+test('from version 13, a topic is resolved by id, and is never auto-created', async () => {
   await using opened = await open()
   const { client, topicId } = opened
   const ask = (id: string, name = '') =>
@@ -108,13 +108,13 @@ test('zstd needs version 7', async () => {
   assert.equal(await produceError(opened.client, batch, { version: 7 }), 'NONE')
 })
 
-test('a request with several faults gets the error that Kafka checks first', async () => {
+test('a request with several faults returns the error that Kafka checks first', async () => {
   await using opened = await open({ settings: { 'offsets.topic.num.partitions': '1' } })
   const { fixture } = opened
   const { plain } = await openInternal(fixture)
   const [zstd, tooLarge] = [batchOf({ codec: 'zstd' }), batchOf({ records: [{ value: 'v'.repeat(1_100_000) }] })]
   const internal = '__consumer_offsets'
-  // Existence, then shape, then acks, then whose topic it is, then what is in the batch.
+  // The order is existence, record format, acks, internal topic, and then the contents of the batch.
   assert.equal(await produceError(plain, Buffer.alloc(0), { topic: 'none', acks: 5 }), 'UNKNOWN_TOPIC_OR_PARTITION')
   assert.equal(await produceError(plain, Buffer.alloc(0), { acks: 5 }), 'INVALID_RECORD')
   assert.equal(await produceError(plain, zstd, { acks: 5, version: 6 }), 'UNSUPPORTED_COMPRESSION_TYPE')
@@ -132,7 +132,7 @@ test('only Kafka’s admin client may produce to internal topics', async () => {
   assert.equal(await produceError(admin, batchOf(), { topic }), 'NONE')
 })
 
-test('one transactional batch without a transactional id refuses the whole request', async () => {
+test('one transactional batch without a transactional id fails the whole request', async () => {
   await using opened = await open({ partitions: 2 })
   const { client } = opened
   const partitionData = [
@@ -151,7 +151,7 @@ test('one transactional batch without a transactional id refuses the whole reque
   assert.equal((await fetchOne(client)).highWatermark, 0)
 })
 
-test('a batch of an unknown transaction is refused, and the next request waits for that', async () => {
+test('a batch of an unknown transaction is rejected, and the next request waits for that check', async () => {
   await using opened = await open()
   const request = { ...produceRequest(batchOf(TRANSACTIONAL)), transactionalId: 'x' }
   await opened.client.ask(FindCoordinator, 4, { keyType: 1, coordinatorKeys: ['x'] })
@@ -160,7 +160,7 @@ test('a batch of an unknown transaction is refused, and the next request waits f
   assert.equal(errorName(refused!.errorCode), 'INVALID_PRODUCER_ID_MAPPING')
 })
 
-test('transactional batches of two producers in one request are refused', async () => {
+test('transactional batches of two producers in one request are rejected', async () => {
   await using opened = await open()
   const partitionData = [7, 8].map((producerId, index) => ({
     index,
@@ -172,7 +172,7 @@ test('transactional batches of two producers in one request are refused', async 
   assert.deepEqual(errors, ['INVALID_PRODUCER_ID_MAPPING', 'INVALID_PRODUCER_ID_MAPPING'])
 })
 
-test('records that are null fail the whole request', async () => {
+test('null records fail the whole request', async () => {
   await using opened = await open({ partitions: 2 })
   const { client, fixture } = opened
   const partitionData = [
@@ -214,7 +214,7 @@ test('partitions that fail do not affect the others, and each has its own error'
   ])
 })
 
-test('a partition named twice in one request gets both batches, in order', async () => {
+test('a partition listed twice in one request receives both batches, in order', async () => {
   await using opened = await open()
   const partitionData = [1, 2].map((count) => ({ index: 0, records: batchOf({ records: Array(count).fill({}) }) }))
   const reply = await opened.client.ask(Produce, 12, {
@@ -228,7 +228,7 @@ test('a partition named twice in one request gets both batches, in order', async
   )
 })
 
-test('with acks=0 there is no reply on success, and an error closes the connection', async () => {
+test('with acks=0 there is no response on success, and an error closes the connection', async () => {
   await using opened = await open()
   const { client, fixture } = opened
   client.send(Produce, 12, produceRequest(batchOf(), { acks: 0 }))
@@ -240,7 +240,7 @@ test('with acks=0 there is no reply on success, and an error closes the connecti
   assert.match(fixture.logger.lines.at(-1)!.message, /acks=0 failed with error 3/)
 })
 
-test('the reply names bad records from version 8 on', async () => {
+test('from version 8, the response identifies invalid records', async () => {
   await using opened = await open({ configs: { 'cleanup.policy': 'compact' } })
   const batch = batchOf({ records: [{}, { key: null }, { key: null }] })
   for (let version = 3; version <= 12; version++) {
@@ -254,7 +254,7 @@ test('the reply names bad records from version 8 on', async () => {
   }
 })
 
-test('timestamps far from the broker’s clock are refused', async () => {
+test('timestamps far from the broker’s clock are rejected', async () => {
   const configs = { 'message.timestamp.before.max.ms': '1000', 'message.timestamp.after.max.ms': '500' }
   await using opened = await open({ configs })
   const at = (timestampMs: number) => produceError(opened.client, batchOf({ records: [{ timestampMs }] }))
@@ -286,7 +286,7 @@ test('min.insync.replicas is capped at the number of replicas', async () => {
   assert.equal(await produceError(opened.client, batchOf()), 'NONE')
 })
 
-test('acks=all waits for the sync, acks=1 does not, and replies keep the order of the requests', async () => {
+test('acks=all waits for the fsync, acks=1 does not, and responses are in request order', async () => {
   await using opened = await open()
   const { client, fixture } = opened
   fixture.disk.holdSyncs()
@@ -302,7 +302,7 @@ test('acks=all waits for the sync, acks=1 does not, and replies keep the order o
   assert.deepEqual([client.takeFrame()?.readInt32BE(0), client.takeFrame()?.readInt32BE(0)], [2, 3])
 })
 
-test('a sync that takes longer than the producer’s timeout is answered REQUEST_TIMED_OUT, and the batch stays', async () => {
+test('an fsync that exceeds the producer’s timeout returns REQUEST_TIMED_OUT, and the batch stays in the log', async () => {
   await using opened = await open()
   const { client, fixture } = opened
   fixture.disk.holdSyncs()
@@ -318,7 +318,7 @@ test('a sync that takes longer than the producer’s timeout is answered REQUEST
   assert.equal((await fetchOne(client)).highWatermark, 1)
 })
 
-test('a producer with a timeout of 0 gets its reply after the sync if that takes less than a second', async () => {
+test('a producer with a timeout of 0 receives its response after the fsync if that takes less than a second', async () => {
   await using opened = await open()
   const { client, fixture } = opened
   fixture.disk.holdSyncs()
@@ -330,7 +330,7 @@ test('a producer with a timeout of 0 gets its reply after the sync if that takes
   assert.equal(errorName(reply!.responses[0]!.partitionResponses[0]!.errorCode), 'NONE')
 })
 
-test('on a full disk only the partition that met it gets KAFKA_STORAGE_ERROR', async () => {
+test('on a full disk, only the partition whose write failed returns KAFKA_STORAGE_ERROR', async () => {
   await using opened = await open({ partitions: 2 })
   const { client, fixture } = opened
   fixture.disk.failNext({ operation: 'write', path: './data/t-0/00000000000000000000.log', code: 'ENOSPC' })
@@ -339,7 +339,7 @@ test('on a full disk only the partition that met it gets KAFKA_STORAGE_ERROR', a
   assert.equal(await produceError(client, batchOf(), { partition: 1 }), 'NONE')
 })
 
-test('a log that cannot begin a new segment fails only its own partition', async () => {
+test('a log that cannot roll a new segment fails only its own partition', async () => {
   await using opened = await open({ partitions: 2, configs: { 'segment.bytes': '1048576' } })
   const { client, fixture } = opened
   const large = batchOf({ records: [{ value: 'v'.repeat(700_000) }] })
@@ -351,7 +351,7 @@ test('a log that cannot begin a new segment fails only its own partition', async
   assert.deepEqual(errors, ['KAFKA_STORAGE_ERROR', 'NONE'])
 })
 
-test('requests behind a batch that is inspected in the thread keep their order', async () => {
+test('requests after a batch that is inspected in the worker thread keep their order', async () => {
   await using opened = await open({ partitions: 2 })
   const { client } = opened
   const large = batchOf({ codec: 'zstd', records: [{ value: Buffer.alloc(5_000_000) }] })
@@ -363,7 +363,7 @@ test('requests behind a batch that is inspected in the thread keep their order',
   assert.deepEqual([await offsets(), await offsets()], [[0, 1, 0], [2]])
 })
 
-test('a batch that is inspected in the thread gets the time of its append, and a right checksum', async () => {
+test('a batch that is inspected in the worker thread receives its log append time and a valid checksum', async () => {
   await using opened = await open({ configs: { 'message.timestamp.type': 'LogAppendTime' } })
   const { client, fixture } = opened
   await fixture.time.run(5000)

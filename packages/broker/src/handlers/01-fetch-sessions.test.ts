@@ -41,7 +41,7 @@ async function ask(client: RawClient, sessionId: number, sessionEpoch: number, r
   return { error: errorName(reply.errorCode), id: reply.sessionId, told, responses: reply.responses }
 }
 
-test('the first reply has the session and all partitions, later replies only changes', async () => {
+test('the first response has the session id and all partitions, and later responses only changes', async () => {
   await using opened = await open()
   const { client } = opened
   const first = await ask(client, 0, 0, { topics: asking([0, 0], [1, 0], [2, 0]) })
@@ -54,7 +54,7 @@ test('the first reply has the session and all partitions, later replies only cha
   assert.deepEqual((await ask(client, first.id, 3, { topics: asking([1, 1]) })).told, [], 'they have been read')
 })
 
-test('a new high watermark or log start is sent once, and an error until it is over', async () => {
+test('a new high watermark or log start offset is sent once, and an error until it clears', async () => {
   await using opened = await open()
   const { client } = opened
   await produceOne(client, batchOf())
@@ -70,11 +70,11 @@ test('a new high watermark or log start is sent once, and an error until it is o
   assert.deepEqual((await ask(client, id, 4)).told, [])
   for (const epoch of [5, 6])
     assert.deepEqual((await ask(client, id, epoch, { topics: asking([0, 99]) })).told, [0], 'an error')
-  assert.deepEqual((await ask(client, id, 7, { topics: asking([0, 2]) })).told, [0], 'that it is over')
+  assert.deepEqual((await ask(client, id, 7, { topics: asking([0, 2]) })).told, [0], 'the error has cleared')
   assert.deepEqual((await ask(client, id, 8)).told, [])
 })
 
-test('a request can add and remove partitions without naming the others', async () => {
+test('a request can add and remove partitions without listing the others', async () => {
   await using opened = await open()
   const { client } = opened
   const { id } = await ask(client, 0, 0, { topics: asking([0, 0]) })
@@ -85,7 +85,7 @@ test('a request can add and remove partitions without naming the others', async 
   assert.deepEqual((await ask(client, id, 3)).told, [2])
 })
 
-test('a session that has no partitions left ends with the reply', async () => {
+test('a session that has no partitions left is closed with the response', async () => {
   await using opened = await open()
   const { client } = opened
   const { id } = await ask(client, 0, 0, { topics: asking([0, 0]) })
@@ -94,7 +94,7 @@ test('a session that has no partitions left ends with the reply', async () => {
   assert.equal((await ask(client, id, 2)).error, 'FETCH_SESSION_ID_NOT_FOUND')
 })
 
-test('a wrong session id, epoch or kind of topic names gets an error for the whole request', async () => {
+test('a wrong session id, epoch or kind of topic identifier returns a top-level error', async () => {
   await using opened = await open()
   const { client, topicId } = opened
   const { id } = await ask(client, 0, 0, { topics: asking([0, 0]) })
@@ -104,7 +104,7 @@ test('a wrong session id, epoch or kind of topic names gets an error for the who
   const withIds = [{ topicId, partitions: asking([0, 0])[0]!.partitions }]
   const mixed = await ask(client, id, 2, { topics: withIds }, 13)
   assert.deepEqual([mixed.error, mixed.id, mixed.told], ['FETCH_SESSION_TOPIC_ID_ERROR', 0, []])
-  assert.equal((await ask(client, id, 2)).error, 'NONE', 'and the session goes on')
+  assert.equal((await ask(client, id, 2)).error, 'NONE', 'the session continues')
 })
 
 test('a session may be used over another connection', async () => {
@@ -113,7 +113,7 @@ test('a session may be used over another connection', async () => {
   assert.equal((await ask(await opened.fixture.connect(), id, 1)).error, 'NONE')
 })
 
-test('a partition with data goes to the end, so that the others get their turn', async () => {
+test('a partition that returned data moves to the end of the order, so that the others are not starved', async () => {
   await using opened = await open()
   const { client } = opened
   for (const partition of [0, 1, 2])
@@ -132,7 +132,7 @@ test('a partition with data goes to the end, so that the others get their turn',
   }
 })
 
-test('an incremental fetch waits for records like any other, and its reply names only changes', async () => {
+test('an incremental fetch waits for records like any other, and its response contains only changes', async () => {
   await using opened = await open()
   const { client, fixture } = opened
   const { id } = await ask(client, 0, 0, { topics: asking([0, 0], [1, 0]) })
@@ -166,7 +166,7 @@ test('a client is served without a session if all slots are taken', async () => 
   assert.deepEqual([second.error, second.id, second.told], ['NONE', 0, [0, 1]])
 })
 
-test('a request of a version without sessions gets none', async () => {
+test('a request version without session support creates no session', async () => {
   await using opened = await open()
   const reply = await opened.client.ask(Fetch, 6, { maxWaitMs: 0, minBytes: 1, topics: asking([0, 0]) })
   assert.equal(reply.sessionId, 0)

@@ -29,7 +29,7 @@ async function open(options: { partitions?: number } = {}) {
   return { fixture, client, producer, topicId, park, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
-/** The reply, if it is there. */
+/** The response, if it has arrived. */
 async function answered(client: RawClient, fixture: BrokerFixture): Promise<Reply | null> {
   await fixture.time.settle()
   const frame = client.takeFrame()
@@ -42,7 +42,7 @@ function offsetsOf(reply: Reply | null, index = 0): number[] {
   return [...batchesIn(records!)].map((batch) => batchBaseOffset(batch, 0))
 }
 
-test('a fetch at the end of the log waits for maxWaitMs and gets an empty reply', async () => {
+test('a fetch at the end of the log waits for maxWaitMs and returns an empty response', async () => {
   await using opened = await open()
   const { fixture, client, park } = opened
   await park()
@@ -53,7 +53,7 @@ test('a fetch at the end of the log waits for maxWaitMs and gets an empty reply'
   assert.deepEqual([reply!.responses[0]!.partitions[0]!.errorCode, offsetsOf(reply)], [0, []])
 })
 
-test('a fetch without a session that waits for many bytes looks only at partitions that have changed', async () => {
+test('a sessionless fetch that waits for many bytes checks only the partitions that have changed', async () => {
   await using opened = await open({ partitions: 50 })
   const { fixture, client, producer } = opened
   const records = batchOf({ records: [{ value: Buffer.alloc(1000) }] })
@@ -84,7 +84,7 @@ test('a fetch without a session that waits for many bytes looks only at partitio
   )
 })
 
-test('a fetch is answered at once if the next records do not fit into its reply', async () => {
+test('a fetch returns immediately if the next records do not fit into its response', async () => {
   await using opened = await open({ partitions: 2 })
   const { fixture, client, producer } = opened
   const records = batchOf({ records: [{ value: Buffer.alloc(600) }] })
@@ -99,7 +99,7 @@ test('a fetch is answered at once if the next records do not fit into its reply'
   }
 })
 
-test('a fetch with maxWaitMs or minBytes of 0 is answered at once', async () => {
+test('a fetch with maxWaitMs or minBytes of 0 returns immediately', async () => {
   await using opened = await open()
   const { fixture, client, park } = opened
   for (const fetch of [
@@ -115,7 +115,7 @@ test('a fetch with maxWaitMs or minBytes of 0 is answered at once', async () => 
   }
 })
 
-test('an error is answered at once, together with available records', async () => {
+test('an error is returned immediately, together with the available records', async () => {
   await using opened = await open({ partitions: 2 })
   const { fixture, client, producer } = opened
   await produceOne(producer, batchOf())
@@ -136,7 +136,7 @@ test('an error is answered at once, together with available records', async () =
   assert.deepEqual(offsetsOf(reply), [0])
 })
 
-test('a missing partition does not end the wait for others, and its error comes at the end', async () => {
+test('a missing partition does not end the wait for others, and its error is returned at the end', async () => {
   await using opened = await open()
   const { fixture, client, producer } = opened
   await produceOne(producer, batchOf())
@@ -153,7 +153,7 @@ test('a missing partition does not end the wait for others, and its error comes 
   assert.notEqual(await answered(client, fixture), null, 'there is nothing to wait for')
 })
 
-test('a produce wakes a waiting fetch, whatever its acks', async () => {
+test('a produce wakes a waiting fetch, regardless of acks', async () => {
   await using opened = await open()
   const { fixture, client, producer, park } = opened
   for (const [offset, acks] of [
@@ -168,7 +168,7 @@ test('a produce wakes a waiting fetch, whatever its acks', async () => {
   }
 })
 
-test('a waiting fetch sees an acks=all batch only when it is synced', async () => {
+test('a waiting fetch sees an acks=all batch only after it is fsynced', async () => {
   await using opened = await open()
   const { fixture, client, producer, park } = opened
   await park()
@@ -192,7 +192,11 @@ test('a fetch waits for minBytes, and holds no memory meanwhile', async () => {
   assert.deepEqual(offsetsOf(await answered(client, fixture)), [0, 1, 2])
   await park({ minBytes: 4 * bytes })
   await fixture.time.run(1000)
-  assert.deepEqual(offsetsOf(await answered(client, fixture)), [0, 1, 2], 'what there is when the time is over')
+  assert.deepEqual(
+    offsetsOf(await answered(client, fixture)),
+    [0, 1, 2],
+    'the available records are returned at the timeout',
+  )
 })
 
 test('minBytes is capped at maxBytes', async () => {
@@ -203,7 +207,7 @@ test('minBytes is capped at maxBytes', async () => {
   assert.deepEqual(offsetsOf(await answered(client, fixture)), [0])
 })
 
-test('a fetch does not wait for minBytes if a second read would bring more', async () => {
+test('a fetch does not wait for minBytes if a second read would return more', async () => {
   await using opened = await open()
   const { fixture, client, producer, park } = opened
   for (let i = 0; i < 3; i++) await produceOne(producer, batchOf())
@@ -211,7 +215,7 @@ test('a fetch does not wait for minBytes if a second read would bring more', asy
   assert.deepEqual(offsetsOf(await answered(client, fixture)), [0, 1])
 })
 
-test('the bytes of all partitions count for minBytes', async () => {
+test('minBytes applies to the sum of all partitions', async () => {
   await using opened = await open({ partitions: 2 })
   const { fixture, client, producer } = opened
   const partitions = [0, 1].map((partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 1000 }))
@@ -235,7 +239,7 @@ test('the deletion of a topic wakes fetches that wait for it', async () => {
   assert.equal(errorName(reply!.responses[0]!.partitions[0]!.errorCode), 'UNKNOWN_TOPIC_OR_PARTITION')
 })
 
-test('several fetches can wait on one connection, and are answered in order', async () => {
+test('several fetches can be pending on one connection, and their responses are in order', async () => {
   await using opened = await open()
   const { fixture, client, producer } = opened
   for (let id = 1; id <= 100; id++) client.send(Fetch, VERSION, fetchRequest({ maxWaitMs: 1000 }), id)

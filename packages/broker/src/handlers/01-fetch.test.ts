@@ -27,7 +27,7 @@ async function open(options: { partitions?: number; settings?: Settings } = {}) 
   return { fixture, client, topicId, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
-/** Batches of these many records each. */
+/** Produces batches with the given record counts. */
 async function fill(
   client: RawClient,
   counts: readonly number[],
@@ -69,7 +69,7 @@ async function fetchMany(
   return reply.responses.flatMap(({ partitions }) => partitions)
 }
 
-test('a fetch from inside a batch gets the whole batch and the following ones', async () => {
+test('a fetch from inside a batch returns the whole batch and the following ones', async () => {
   await using opened = await open()
   await fill(opened.client, [3, 3, 3])
   const expected = [[0, 3, 6], [0, 3, 6], [0, 3, 6], [3, 6], [3, 6], [3, 6], [6], [6], [6], []]
@@ -80,7 +80,7 @@ test('a fetch from inside a batch gets the whole batch and the following ones', 
   }
 })
 
-test('an offset outside of the log is out of range, and the reply has no other offsets', async () => {
+test('an offset outside the log is out of range, and the response contains no other offsets', async () => {
   await using opened = await open()
   const { client } = opened
   await fill(client, [5])
@@ -99,7 +99,7 @@ test('an offset outside of the log is out of range, and the reply has no other o
   assert.equal((await fetchOne(client, { offset: 5 })).errorCode, 0)
 })
 
-test('uncommitted records are not sent, and asking for them is no error', async () => {
+test('uncommitted records are not returned, and fetching their offsets is not an error', async () => {
   await using opened = await open()
   const { client, fixture } = opened
   await fill(client, [1])
@@ -118,7 +118,7 @@ test('uncommitted records are not sent, and asking for them is no error', async 
   assert.deepEqual(offsetsOf(await fetchOne(client, { offset: 1 })), [1, 2])
 })
 
-test('a partition brings whole batches up to its limit, and at least one', async () => {
+test('a partition returns whole batches up to its limit, and at least one', async () => {
   await using opened = await open()
   const { client } = opened
   await fill(client, [1, 1, 1, 1])
@@ -142,7 +142,7 @@ test('a partition brings whole batches up to its limit, and at least one', async
   }
 })
 
-test('the first partition with records brings a batch of any size, the others only what fits', async () => {
+test('the first partition with records returns a batch of any size, and the others only what fits', async () => {
   await using opened = await open({ partitions: 4 })
   const { client } = opened
   for (const partition of [1, 2, 3]) await fill(client, [1, 1], { valueBytes: 1000, partition })
@@ -168,7 +168,7 @@ test('the first partition with records brings a batch of any size, the others on
   assert.deepEqual(await counts(1_000_000, size - 1), [0, 1, 0, 0])
 })
 
-test('fetch.max.bytes bounds every reply', async () => {
+test('fetch.max.bytes bounds every response', async () => {
   await using opened = await open({ settings: { 'fetch.max.bytes': '1024' } })
   await fill(opened.client, [1, 1, 1], { valueBytes: 400 })
   assert.equal(offsetsOf(await fetchOne(opened.client, { maxBytes: 1_000_000 })).length, 2)
@@ -200,11 +200,15 @@ test('a leader epoch below the broker’s is fenced, and one above is unknown', 
   assert.equal((await ask(-1)).errorCode, 0)
   assert.equal((await ask(0)).errorCode, 0)
   assert.equal(errorName((await ask(1)).errorCode), 'UNKNOWN_LEADER_EPOCH')
-  assert.equal(errorName((await ask(1, 99)).errorCode), 'UNKNOWN_LEADER_EPOCH', 'before the offset is looked at')
-  assert.equal((await ask(0)).currentLeader.leaderId, -1, 'nobody is told the leader without need')
+  assert.equal(
+    errorName((await ask(1, 99)).errorCode),
+    'UNKNOWN_LEADER_EPOCH',
+    'the epoch is checked before the offset',
+  )
+  assert.equal((await ask(0)).currentLeader.leaderId, -1, 'the leader hint is sent only when needed')
 })
 
-test('a diverging reader gets the end of the shared history, and one of a later epoch is out of range', async () => {
+test('a diverging reader receives the end of the shared history, and a reader with a later epoch is out of range', async () => {
   await using opened = await open()
   await fill(opened.client, [5])
   const same = await fetchOne(opened.client, { offset: 3, lastFetchedEpoch: 0 })
@@ -216,7 +220,7 @@ test('a diverging reader gets the end of the shared history, and one of a later 
   assert.equal(errorName(unknown.errorCode), 'OFFSET_OUT_OF_RANGE')
 })
 
-test('fetches of brokers that are no replicas are refused in every version', async () => {
+test('fetches from brokers that are not replicas are rejected in every version', async () => {
   await using opened = await open()
   const { client, topicId } = opened
   for (let version = 4; version <= 18; version++) {
@@ -242,7 +246,7 @@ test('aborted transactions are an empty list for read_committed, and null otherw
   }
 })
 
-test('a failed log gets a storage error, and before version 6 NOT_LEADER_OR_FOLLOWER', async () => {
+test('a failed log returns a storage error, or NOT_LEADER_OR_FOLLOWER before version 6', async () => {
   await using opened = await open({ settings: { 'log.journal': 'false' } })
   const { client, fixture } = opened
   await fill(client, [1])
@@ -253,7 +257,7 @@ test('a failed log gets a storage error, and before version 6 NOT_LEADER_OR_FOLL
   assert.equal(await errorAt(6), 'KAFKA_STORAGE_ERROR')
 })
 
-test('records that are no longer in memory are read from their file, also by many readers at once', async () => {
+test('records that are no longer in memory are read from their file, even by many concurrent readers', async () => {
   const opened = await open()
   await fill(opened.client, [2, 2, 2], { valueBytes: 1000 })
   await using fixture = await opened.fixture.restart()
@@ -265,7 +269,7 @@ test('records that are no longer in memory are read from their file, also by man
   }
 })
 
-test('several partitions read from their files side by side are served as from memory', async () => {
+test('concurrent file reads of several partitions return the same as reads from memory', async () => {
   const opened = await open({ partitions: 4 })
   for (const partition of [1, 2, 3]) await fill(opened.client, [1, 1], { valueBytes: 1000, partition })
   const size = [...batchesIn((await fetchOne(opened.client, { partition: 1 })).records!)][0]!.length
@@ -277,7 +281,7 @@ test('several partitions read from their files side by side are served as from m
     [1_000_000, 0, [0, 1, 0, 0]],
     [2 * size, size, [0, 1, 1, 0]],
   ] as const) {
-    // Started anew for each: what was read once is in memory.
+    // Restart for each case, because records that were read once are cached in memory.
     opened.fixture = await opened.fixture.restart()
     const replies = await fetchMany(await opened.fixture.connect(), Array(4).fill({ partitionMaxBytes }), { maxBytes })
     assert.deepEqual(
@@ -288,7 +292,7 @@ test('several partitions read from their files side by side are served as from m
   await opened.fixture[Symbol.asyncDispose]()
 })
 
-test('a damaged log does not starve a later partition whose batch exceeds its limit', async () => {
+test('a corrupt log does not starve a later partition whose batch exceeds its limit', async () => {
   const opened = await open({ partitions: 2 })
   for (const partition of [0, 1]) await fill(opened.client, [1], { partition, valueBytes: 1000 })
   await using fixture = await opened.fixture.restart()
@@ -303,7 +307,7 @@ test('a damaged log does not starve a later partition whose batch exceeds its li
   assert.deepEqual(offsetsOf(large!), [0])
 })
 
-test('damaged logs do not starve a batch that exceeds its limit while a later partition has records', async () => {
+test('corrupt logs do not starve a batch that exceeds its limit while a later partition has records', async () => {
   const opened = await open({ partitions: 4 })
   for (const partition of [0, 1, 2, 3]) await fill(opened.client, [1], { partition, valueBytes: 1000 })
   await using fixture = await opened.fixture.restart()

@@ -78,7 +78,7 @@ test('the latest offset is not older than what an earlier Fetch or Produce of th
   assert.deepEqual([baseOffset, await latest()], [1, 2])
 })
 
-test('each special timestamp is known from its version on', async () => {
+test('each special timestamp is supported from its first version', async () => {
   await using opened = await open()
   await produceOne(opened.client, batchOf({ records: [{}, { timestampMs: NOW_MS + 5 }, {}] }))
   const rows: [timestamp: number, from: number, expected: [number, number, number]][] = [
@@ -102,7 +102,7 @@ test('each special timestamp is known from its version on', async () => {
   }
 })
 
-test('an empty partition has a start and an end, and finds nothing by time', async () => {
+test('an empty partition has a start and an end offset, and a lookup by timestamp finds nothing', async () => {
   await using opened = await open()
   assert.deepEqual(await list(opened.client, LATEST), [0, -1, 0])
   assert.deepEqual(await list(opened.client, EARLIEST), [0, -1, 0])
@@ -110,7 +110,7 @@ test('an empty partition has a start and an end, and finds nothing by time', asy
   assert.deepEqual(await list(opened.client, 0), [-1, -1, -1])
 })
 
-test('a search by time finds the first record that is not older, inside batches of every codec', async () => {
+test('a lookup by timestamp finds the first record at or after it, inside batches of every codec', async () => {
   for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] satisfies Codec[]) {
     await using opened = await open()
     const at = (...times: number[]) => times.map((ms) => ({ timestampMs: NOW_MS + ms }))
@@ -128,11 +128,15 @@ test('a search by time finds the first record that is not older, inside batches 
       assert.deepEqual(await list(opened.client, NOW_MS + ms), [offset, NOW_MS + time!, 0], `${codec} ${ms}`)
     }
     assert.deepEqual(await list(opened.client, NOW_MS + 31), [-1, -1, -1])
-    assert.deepEqual(await list(opened.client, MAX_TIMESTAMP), [4, NOW_MS + 30, 0], `${codec}: the first of the newest`)
+    assert.deepEqual(
+      await list(opened.client, MAX_TIMESTAMP),
+      [4, NOW_MS + 30, 0],
+      `${codec}: the first record with the maximum timestamp`,
+    )
   }
 })
 
-test('a search by time works over many segments, also after a restart', async () => {
+test('a lookup by timestamp works across many segments, and after a restart', async () => {
   const opened = await open({ configs: { 'segment.bytes': '1048576' } })
   for (let i = 0; i < 5; i++) {
     const records = [{ timestampMs: NOW_MS + 10 * i, value: 'v'.repeat(600_000) }, { timestampMs: NOW_MS + 10 * i + 1 }]
@@ -150,7 +154,7 @@ test('a search by time works over many segments, also after a restart', async ()
   await check(await fixture.connect())
 })
 
-test('consumers see committed offsets, replicas all of them, whatever the isolation level', async () => {
+test('consumers see committed offsets and replicas see all offsets, regardless of the isolation level', async () => {
   await using opened = await open()
   const { client, fixture } = opened
   await produceOne(client, batchOf())
@@ -164,7 +168,11 @@ test('consumers see committed offsets, replicas all of them, whatever the isolat
   await fixture.time.settle()
   for (const isolationLevel of [0, 1]) {
     assert.deepEqual(await list(client, LATEST, { isolationLevel }), [1, -1, 0])
-    assert.deepEqual(await list(client, NOW_MS + 50, { isolationLevel }), [-1, -1, -1], 'beyond the bound is nowhere')
+    assert.deepEqual(
+      await list(client, NOW_MS + 50, { isolationLevel }),
+      [-1, -1, -1],
+      'nothing is found beyond the visible end',
+    )
     assert.deepEqual(await list(client, MAX_TIMESTAMP, { isolationLevel }), [-1, -1, -1])
   }
   assert.deepEqual(await list(client, LATEST, { replicaId: 2 }), [2, -1, 0])
@@ -174,7 +182,7 @@ test('consumers see committed offsets, replicas all of them, whatever the isolat
   assert.deepEqual(await list(client, LATEST), [2, -1, 0])
 })
 
-test('a search by time finds nothing below the log start', async () => {
+test('a lookup by timestamp finds nothing below the log start offset', async () => {
   await using opened = await open()
   const { client } = opened
   for (const ms of [1, 2, 3]) await produceOne(client, batchOf({ records: [{ timestampMs: NOW_MS + ms }] }))
@@ -187,7 +195,7 @@ test('a search by time finds nothing below the log start', async () => {
   assert.deepEqual(await list(client, NOW_MS), [2, NOW_MS + 3, 0])
 })
 
-test('unknown partitions and wrong leader epochs have their errors', async () => {
+test('unknown partitions and wrong leader epochs return their errors', async () => {
   await using opened = await open()
   const { client } = opened
   assert.equal(await list(client, LATEST, { topic: 'none' }), 'UNKNOWN_TOPIC_OR_PARTITION')
@@ -195,10 +203,14 @@ test('unknown partitions and wrong leader epochs have their errors', async () =>
   assert.equal(await list(client, LATEST, { partition: -1 }), 'UNKNOWN_TOPIC_OR_PARTITION')
   assert.equal(await list(client, LATEST, { currentLeaderEpoch: 1 }), 'UNKNOWN_LEADER_EPOCH')
   assert.deepEqual(await list(client, LATEST, { currentLeaderEpoch: 0 }), [0, -1, 0])
-  assert.equal(await list(client, -7, { topic: 'none' }), 'UNSUPPORTED_VERSION', 'before the topic is looked for')
+  assert.equal(
+    await list(client, -7, { topic: 'none' }),
+    'UNSUPPORTED_VERSION',
+    'the timestamp is checked before the topic',
+  )
 })
 
-test('a partition that is named twice is refused twice, and the others are answered', async () => {
+test('both entries of a duplicate partition are rejected, and the other partitions succeed', async () => {
   await using opened = await open()
   const asked = (partitionIndex: number) => ({ partitionIndex, timestamp: LATEST })
   const topics = [
@@ -217,7 +229,7 @@ test('a partition that is named twice is refused twice, and the others are answe
   assert.deepEqual(await errors(split), [['INVALID_REQUEST'], ['NONE'], ['INVALID_REQUEST']])
 })
 
-test('a client without access to a topic gets this error before any other', async () => {
+test('the topic authorization error takes precedence over all others', async () => {
   const partitions = [
     { partitionIndex: 0, timestamp: -99 },
     { partitionIndex: 0, timestamp: LATEST },
@@ -231,7 +243,7 @@ test('a client without access to a topic gets this error before any other', asyn
   assert.deepEqual(errors, Array(2).fill('TOPIC_AUTHORIZATION_FAILED'))
 })
 
-test('a log that has failed is a storage error', async () => {
+test('a failed log returns a storage error', async () => {
   await using opened = await open()
   const { client, fixture } = opened
   fixture.disk.failNext({ operation: 'sync', path: './data/t-0/00000000000000000000.log', code: 'EIO' })
@@ -239,7 +251,7 @@ test('a log that has failed is a storage error', async () => {
   assert.equal(await list(client, NOW_MS), 'KAFKA_STORAGE_ERROR')
 })
 
-test('a leader that was elected while it truncates its log answers NOT_LEADER_OR_FOLLOWER', async () => {
+test('a leader that was elected while truncating its log returns NOT_LEADER_OR_FOLLOWER', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', replicas: [2, 1], isr: [2] }])
   const partition = one.find('T')

@@ -36,7 +36,7 @@ async function withTopics(...topics: string[]): Promise<ControllerFixture> {
 }
 
 for (const version of VERSIONS) {
-  test(`version ${version} tells brokers, the topic and its leader`, async () => {
+  test(`version ${version} returns the brokers, the topic and its leader`, async () => {
     await using broker = await withTopics('a')
     const reply = await ask(broker, version, { topics: names('a') })
     assert.deepEqual(
@@ -64,7 +64,7 @@ test('all topics are requested by an empty list in version 0, and by null later'
   assert.equal((await ask(broker, 12, { topics: null })).topics.length, 2)
 })
 
-test('a missing topic is created and returned at once, if the client allows it', async () => {
+test('a missing topic is auto-created and returned in the same response, if the client allows it', async () => {
   await using broker = await controllerFixture()
   assert.deepEqual(errorsOf((await ask(broker, 4, { topics: names('a'), allowAutoTopicCreation: false })).topics), [
     'UNKNOWN_TOPIC_OR_PARTITION',
@@ -75,7 +75,7 @@ test('a missing topic is created and returned at once, if the client allows it',
   assert.deepEqual(errorsOf((await ask(broker, 3, { topics: names('c') })).topics), ['NONE'])
 })
 
-test('the first request for a deleted topic tells that it is gone, and starts its creation', async () => {
+test('the first request for a deleted topic reports it as unknown, and starts its creation', async () => {
   await using broker = await withTopics('a', 'b')
   const deletedTopics = new DeletedTopics()
   const handler = metadata({ ...partsOf(broker), deletedTopics })
@@ -91,7 +91,7 @@ test('the first request for a deleted topic tells that it is gone, and starts it
   assert.notEqual(broker.image().topicsByName.get('a')!.id, id)
 })
 
-test('a missing topic is told to be internal where its name says so', async () => {
+test('a missing topic with an internal name is reported as internal', async () => {
   await using broker = await controllerFixture()
   const topics = names('__consumer_offsets', '__consumer_offset')
   const reply = await ask(broker, 12, { topics, allowAutoTopicCreation: false })
@@ -101,7 +101,7 @@ test('a missing topic is told to be internal where its name says so', async () =
   )
 })
 
-test('a silent controller does not delay clients for long, and the topic exists later', async () => {
+test('an unresponsive controller does not delay clients for long, and the topic is created later', async () => {
   await using broker = await withTopics()
   const made = deferred<void>()
   const createTopics = broker.client.createTopics.bind(broker.client)
@@ -116,12 +116,12 @@ test('a silent controller does not delay clients for long, and the topic exists 
   const asked = [1, 2].map(() => call(handler, { version: 12, request }))
   await broker.timers.run(1000)
   for (const reply of asked) assert.deepEqual(errorsOf((await reply).topics), ['UNKNOWN_TOPIC_OR_PARTITION'])
-  assert.equal(calls, 1, 'it is asked for once')
+  assert.equal(calls, 1, 'the creation is requested once')
   made.resolve()
   assert.deepEqual(errorsOf((await call(handler, { version: 12, request })).topics), ['NONE'])
 })
 
-test('a request for all topics creates none, and neither does a broker that forbids it', async () => {
+test('no topic is created by a request for all topics, or if the broker disables auto-creation', async () => {
   await using broker = await controllerFixture({ settings: { 'auto.create.topics.enable': 'false' } })
   assert.deepEqual(errorsOf((await ask(broker, 12, { topics: names('a') })).topics), ['UNKNOWN_TOPIC_OR_PARTITION'])
 })
@@ -136,7 +136,7 @@ test('a topic with an invalid or colliding name is not created', async () => {
   ])
 })
 
-test('the log tells why a topic cannot be created, once a minute however often clients ask', async () => {
+test('a failed auto-creation is logged with its cause once a minute, however often clients retry', async () => {
   await using broker = await controllerFixture({ settings: { 'default.replication.factor': '3' } })
   const logger = new MemoryLogger()
   const handler = metadata(partsOf(broker, logger))
@@ -154,7 +154,7 @@ test('the log tells why a topic cannot be created, once a minute however often c
   assert.deepEqual(
     [told().length, logger.lines[3]!.fields],
     [4, { event: 'topic.auto-creation-failed', others: 2 }],
-    'one line for a request',
+    'one line per request',
   )
 })
 
@@ -178,7 +178,7 @@ test('topics are found by id, with the name ignored, and ids below version 12 ar
   await assert.rejects(async () => await ask(broker, 11, { topics }), { error: 'INVALID_REQUEST' })
 })
 
-test('topics that the client may not describe are left out of all topics, and refused by name and by id', async () => {
+test('topics that the client may not describe are omitted from all topics, and denied by name and by id', async () => {
   await using broker = await withTopics('a', 'b')
   const denied: Denied = [['describe', 'topic', 'a']]
   const { id } = broker.image().topicsByName.get('a')!
@@ -193,7 +193,7 @@ test('topics that the client may not describe are left out of all topics, and re
   assert.equal(byId!.name, null)
 })
 
-test('creation needs a permission', async () => {
+test('auto-creation requires authorization', async () => {
   await using broker = await controllerFixture()
   const denied: Denied = [
     ['create', 'cluster', 'kafka-cluster'],
@@ -203,7 +203,7 @@ test('creation needs a permission', async () => {
   assert.deepEqual(errorsOf(topics), ['TOPIC_AUTHORIZATION_FAILED', 'NONE'])
 })
 
-test("a leader without an address on the client's listener is told as such", async () => {
+test("a leader without an address on the client's listener is reported with an error", async () => {
   const elsewhere = { ...plaintext(2), listeners: [{ ...plaintext(2).listeners[0]!, name: 'OTHER' }] }
   await using broker = await controllerFixture({ others: [elsewhere] })
   const assignments = [{ index: 0, replicas: [2, 1] }]

@@ -15,7 +15,7 @@ const partition = (partitionIndex: number, committedMetadata: string | null = nu
   committedMetadata,
 })
 
-test('offsets are committed and told in every version', async () => {
+test('offsets are committed and fetched in every version', async () => {
   await using fixture = await GroupFixture.open()
   for (let version = 2; version <= 10; version++) {
     assert.deepEqual(await fixture.commit(version, { 0: version, 3: version + 1 }), ['0: NONE', '3: NONE'])
@@ -23,7 +23,7 @@ test('offsets are committed and told in every version', async () => {
   }
 })
 
-test('partitions that are refused do not hold up the others', async () => {
+test('rejected partitions do not block the others', async () => {
   await using fixture = await GroupFixture.open()
   const topics = [
     { name: 'missing', partitions: [partition(0)] },
@@ -46,7 +46,7 @@ test('partitions that are refused do not hold up the others', async () => {
   assert.deepEqual([await fixture.fetched(1, ''), await fixture.fetched(2, '')], [5, -1])
 })
 
-test('an error of the group applies to all partitions that exist', async () => {
+test('a group-level error applies to all existing partitions', async () => {
   await using fixture = await GroupFixture.open()
   const topics = [{ name: 't', partitions: [partition(0), partition(9), partition(1)] }]
   const request = { groupId: 'none', memberId: 'm', generationIdOrMemberEpoch: 3, topics }
@@ -66,13 +66,13 @@ async function refused(options: { version?: number; denied?: Parameters<typeof c
   return errorName(reply.topics[0]!.partitions[0]!.errorCode)
 }
 
-test('the coordinator does not get topics that the client may not read, or unknown ids', async () => {
+test('unauthorized topics and unknown topic ids do not reach the coordinator', async () => {
   assert.equal(await refused({ denied: [['read', 'topic', 't']] }), 'TOPIC_AUTHORIZATION_FAILED')
   assert.equal(await refused({ denied: [['read', 'topic', 'u']], topic: { name: 'u' } }), 'TOPIC_AUTHORIZATION_FAILED')
   assert.equal(await refused({ version: 10, topic: { topicId: 'AAAAAAAAAAAAAAAAAAAABQ' } }), 'UNKNOWN_TOPIC_ID')
 })
 
-test('a group that the client may not read is not asked about', async () => {
+test('a request for an unauthorized group does not reach the coordinator', async () => {
   const request = { groupId: 'g', memberId: '', generationIdOrMemberEpoch: -1, topics: [] }
   const denied = [['read', 'group', 'g']] as const
   const parts = { ...NOBODY, image: () => emptyImage }

@@ -7,7 +7,7 @@ import { call, type Denied } from '../testing/admin-fixture.ts'
 import { GroupFixture, groupsIn } from '../testing/group-fixture.ts'
 import { offsetFetch } from './09-offset-fetch.ts'
 
-test('offsets come with epoch and metadata, and partitions without one as -1, in every version', async () => {
+test('offsets are returned with epoch and metadata, and missing offsets as -1, in every version', async () => {
   await using fixture = await GroupFixture.open()
   await fixture.commit(6, { 1: 7 })
   for (let version = 1; version <= 10; version++) {
@@ -41,7 +41,7 @@ test('a request without topics returns all topics, from version 2 on', async () 
   }
 })
 
-test('each group of a request has its own answer, and a member is known by its id and epoch', async () => {
+test('each group of a request has its own result, and a member is validated by its id and epoch', async () => {
   await using fixture = await GroupFixture.open()
   await fixture.commit(6, { 1: 7 }, { group: 'a' })
   const topics = [{ name: 't', partitionIndexes: [1] }]
@@ -62,7 +62,7 @@ const OFFSETS = [
   { name: 'b', partitions: [] },
 ]
 
-/** What the coordinator is asked for, and what the client is told. */
+/** The request that reaches the coordinator, and the response that the client receives. */
 async function fetch(version: number, request: object, denied: Denied = []) {
   const asked: (string[] | null)[] = []
   const fetchOffsets = ({ groupId, topics }: { groupId: string; topics: { name: string }[] | null }) => {
@@ -78,7 +78,7 @@ async function fetch(version: number, request: object, denied: Denied = []) {
   return { asked, reply }
 }
 
-test('topics that the client may not see are left out of all, and refused where they are named', async () => {
+test('unauthorized topics are omitted from all topics, and denied when requested explicitly', async () => {
   const denied = [['describe', 'topic', 'b']] as const
   const all = await fetch(8, { groups: [{ groupId: 'g', topics: null }] }, denied)
   assert.deepEqual(
@@ -93,7 +93,7 @@ test('topics that the client may not see are left out of all, and refused where 
   assert.equal(a!.name, 'a')
 })
 
-test('unknown ids are refused, and deleted topics are left out of all topics', async () => {
+test('unknown topic ids are rejected, and deleted topics are omitted from all topics', async () => {
   const topics = ['b', 'a'].map((name) => ({ topicId: topicIdOf(name), partitionIndexes: [0] }))
   const named = await fetch(10, { groups: [{ groupId: 'g', topics }] })
   assert.deepEqual(named.asked, [['a']])
@@ -107,7 +107,7 @@ test('unknown ids are refused, and deleted topics are left out of all topics', a
   )
 })
 
-test('a group that the client may not describe fails alone, in the error field of the version', async () => {
+test('a group that the client may not describe fails individually, in the error field of the version', async () => {
   const denied = [['describe', 'group', 'g']] as const
   const topics = [{ name: 'a', partitionIndexes: [3] }]
   const refused = 'GROUP_AUTHORIZATION_FAILED'
@@ -134,7 +134,7 @@ test('a group that the client may not describe fails alone, in the error field o
   )
 })
 
-test('a failure of the whole request has a form in every version', () => {
+test('a top-level failure can be encoded in every version', () => {
   const group = { groupId: 'g', memberId: null, memberEpoch: -1, topics: null }
   const request = {
     groupId: 'g',
@@ -148,7 +148,7 @@ test('a failure of the whole request has a form in every version', () => {
   assert.equal(failedReply(request, { code: -1, message: '', version: 8 }).groups![0]!.errorCode, -1)
 })
 
-test('a request by name means the current topic of that name, not a deleted one', async () => {
+test('a request by name refers to the current topic of that name, not a deleted one', async () => {
   const asked: unknown[] = []
   const fetchOffsets = ({ groupId, topics }: { groupId: string; topics: { name: string; topicId: string }[] }) => {
     asked.push(...topics.map(({ name, topicId }) => [name, topicId]))

@@ -12,7 +12,7 @@ import { findCoordinator } from './10-find-coordinator.ts'
 
 const SHARE_KEY = 'group:AAAAAAAAAAAAAAAAAAAABQ:0'
 
-/** Whose topic cannot be made. */
+/** A broker whose internal topic cannot be created. */
 const NO_TOPIC = { topic: { coordinatingPartitionOf: async () => undefined } }
 const NO_GROUPS = { groups: NO_TOPIC, transactions: NO_TOPIC, shares: NO_TOPIC, image: () => emptyImage }
 
@@ -36,7 +36,7 @@ test('the coordinator of a group is the leader of its partition, in every versio
   assert.deepEqual([topics[0]!.partitions.length, topics[0]!.isInternal], [50, true])
 })
 
-test('without the internal topic every answer is COORDINATOR_NOT_AVAILABLE', async () => {
+test('without the internal topic, every key returns COORDINATOR_NOT_AVAILABLE', async () => {
   for (let version = 0; version <= 6; version++) {
     for (const keyType of [0]) {
       const reply = await find(version, keyType, ['a', 'b'])
@@ -60,7 +60,7 @@ test('without the internal topic every answer is COORDINATOR_NOT_AVAILABLE', asy
   }
 })
 
-test('the topic of the transaction coordinators is created on first use', async () => {
+test('the transaction state topic is created on first use', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   for (let version = 1; version <= 6; version++) {
@@ -81,18 +81,18 @@ test('a coordinator that is not available yet is not logged', async () => {
   )
 })
 
-test('no keys, no answers', async () => {
+test('a request without keys returns no coordinators', async () => {
   assert.deepEqual((await find(4, 0, [])).coordinators, [])
 })
 
-test('an unknown kind of key is an invalid request', async () => {
+test('an unknown key type is an invalid request', async () => {
   for (const keyType of [3, -1, 127]) {
     assert.equal(errorName((await find(3, keyType, ['a'])).errorCode), 'INVALID_REQUEST')
     assert.deepEqual(errorsOf((await find(6, keyType, ['a'])).coordinators), ['INVALID_REQUEST'])
   }
 })
 
-test('share partitions have coordinators from version 6 on, under keys of three parts', async () => {
+test('share-partitions have coordinators from version 6, under three-part keys', async () => {
   assert.deepEqual(errorsOf((await find(5, 2, [SHARE_KEY])).coordinators), ['INVALID_REQUEST'])
   const keys = [
     SHARE_KEY,
@@ -110,7 +110,7 @@ test('share partitions have coordinators from version 6 on, under keys of three 
   ])
 })
 
-test('each kind of key needs its own permission', async () => {
+test('each key type requires its own permission', async () => {
   const rows: [keyType: number, denied: Denied, error: string][] = [
     [0, [['describe', 'group', 'x']], 'GROUP_AUTHORIZATION_FAILED'],
     [1, [['describe', 'transactionalId', 'x']], 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'],

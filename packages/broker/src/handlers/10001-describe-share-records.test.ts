@@ -11,7 +11,7 @@ async function described(fixture: ShareFixture, groupId: string, denied: Denied 
   return errorCode === 0 ? partitions : errorName(errorCode)
 }
 
-test('the leader of a partition tells which records the members of a group have, left and gave up', async () => {
+test('a partition leader reports the acquired, released and archived records of a group', async () => {
   const fixture = await ShareFixture.open({ group: { 'share.auto.offset.reset': 'earliest' } })
   await fixture.produce({ count: 10 })
   const member = fixture.consumer('a')

@@ -18,7 +18,7 @@ import { syncGroup } from './14-sync-group.ts'
 const JOIN = { groupId: 'g', sessionTimeoutMs: 30_000, memberId: '', protocolType: 'consumer' }
 const PROTOCOLS = [{ name: 'range', metadata: SUBSCRIPTION }]
 
-test('a member joins, syncs, is alive and leaves in every version', async () => {
+test('a member joins, syncs, heartbeats and leaves in every version', async () => {
   await using fixture = await GroupFixture.open()
   const { client } = fixture
   for (let version = 0; version <= 9; version++) {
@@ -58,7 +58,7 @@ test('a waiting join delays only later requests of its own connection', async ()
   const given = await other.ask(JoinGroup, 5, request)
   other.send(JoinGroup, 5, { ...request, memberId: given.memberId }, 1)
   other.send(ApiVersions, 0, {}, 2)
-  // The rebalance has begun: the join of the newcomer waits for the member that is there.
+  // The rebalance has begun: the new member's join waits for the existing member.
   for (;;) {
     const { errorCode } = await client.ask(Heartbeat, 3, { groupId: 'g', memberId, generationId })
     if (errorName(errorCode) === 'REBALANCE_IN_PROGRESS') break
@@ -71,7 +71,7 @@ test('a waiting join delays only later requests of its own connection', async ()
   assert.equal((await other.receive(ApiVersions, 0))?.errorCode, 0)
 })
 
-test('a request that fails as a whole is answered in the form of its API', async () => {
+test('a request that fails as a whole receives the error response of its API', async () => {
   await using fixture = await GroupFixture.open()
   const { client } = fixture
   const request = { ...JOIN, groupId: '', memberId: 'm', rebalanceTimeoutMs: 1, protocols: PROTOCOLS }
@@ -89,7 +89,7 @@ test('a request that fails as a whole is answered in the form of its API', async
   assert.equal(errorName(left.errorCode), 'INVALID_GROUP_ID')
 })
 
-test('a session timeout outside of the limits is refused', async () => {
+test('a session timeout outside the allowed range is rejected', async () => {
   await using fixture = await GroupFixture.open()
   const errorWith = async (sessionTimeoutMs: number) => {
     const request = { ...JOIN, sessionTimeoutMs, rebalanceTimeoutMs: 1, protocols: PROTOCOLS }
@@ -100,7 +100,7 @@ test('a session timeout outside of the limits is refused', async () => {
   assert.deepEqual(most, ['INVALID_SESSION_TIMEOUT', 'MEMBER_ID_REQUIRED'])
 })
 
-test('from version 5 on a SyncGroup without protocol type or name is refused, whatever the group', async () => {
+test('from version 5, a SyncGroup without protocol type or name is rejected for any group', async () => {
   await using fixture = await GroupFixture.open()
   const errorIn = async (version: number, parts: object) => {
     const request = { groupId: 'g', memberId: 'm', generationId: 1, assignments: [], ...parts }
@@ -113,12 +113,12 @@ test('from version 5 on a SyncGroup without protocol type or name is refused, wh
   assert.equal(await errorIn(4, {}), 'UNKNOWN_MEMBER_ID')
 })
 
-test('a stopping broker answers waiting joins', async () => {
+test('a broker that shuts down responds to pending joins', async () => {
   const fixture = await GroupFixture.open({ 'group.initial.rebalance.delay.ms': '60000' })
   const { client } = fixture
   client.send(JoinGroup, 3, { ...JOIN, rebalanceTimeoutMs: 300_000, protocols: PROTOCOLS })
   using other = await fixture.base.connect()
-  // Requests of two connections are read in any order; this one comes after the join was.
+  // Requests on two connections are read in any order, so send this one after the join has been read.
   for (let waits = false; !waits; ) waits = (await phaseOf(other)) === 'PreparingRebalance'
   const stopped = fixture.base[Symbol.asyncDispose]()
   const reply = await client.receive(JoinGroup, 3)
@@ -141,7 +141,7 @@ test('a heartbeat to a group that is being loaded succeeds, and other failures a
   await assert.rejects(answerTo('NOT_COORDINATOR'), { error: 'NOT_COORDINATOR' })
 })
 
-test('a group that the client may not read is not asked about', async () => {
+test('a request for an unauthorized group does not reach the coordinator', async () => {
   const denied = [['read', 'group', 'g']] as const
   const refused = { error: 'GROUP_AUTHORIZATION_FAILED' }
   const member = { groupId: 'g', memberId: 'm', generationId: 1 }
@@ -154,7 +154,7 @@ test('a group that the client may not read is not asked about', async () => {
   await assert.rejects(call(leaveGroup(NOBODY), { version: 5, request: leave, denied }), refused)
 })
 
-test('a sync that does not name its protocol is refused from version 5 on, before anything else', async () => {
+test('from version 5, a SyncGroup without a protocol is rejected before any other check', async () => {
   const request = { groupId: 'g', memberId: 'm', generationId: 1, assignments: [] }
   await assert.rejects(call(syncGroup(NOBODY), { version: 5, request, denied: [['read', 'group', 'g']] }), {
     error: 'INCONSISTENT_GROUP_PROTOCOL',

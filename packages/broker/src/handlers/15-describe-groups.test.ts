@@ -12,7 +12,7 @@ import { deleteGroups } from './42-delete-groups.ts'
 
 const OPERATIONS_OF_A_GROUP = (1 << 3) | (1 << 6) | (1 << 8) | (1 << 10) | (1 << 11)
 
-test('a group is described with its members in every version, and one that is not there as dead', async () => {
+test('a group is described with its members in every version, and a missing group as Dead', async () => {
   await using fixture = await GroupFixture.open()
   const { memberId } = await fixture.member()
   for (let version = 0; version <= 6; version++) {
@@ -33,7 +33,7 @@ test('a group is described with its members in every version, and one that is no
   }
 })
 
-test('groups are listed in every version, by state from 4 and by type from 5 on', async () => {
+test('groups are listed in every version, with a state filter from version 4 and a type filter from version 5', async () => {
   await using fixture = await GroupFixture.open()
   await fixture.member()
   await fixture.commit(8, { 0: 1 }, { group: 'simple' })
@@ -79,7 +79,7 @@ test('a client that may not describe the cluster sees the groups that it may des
   )
 })
 
-test('groups of which the client may not know are not asked about', async () => {
+test('requests for unauthorized groups do not reach the coordinator', async () => {
   const described = await call(describeGroups(NOBODY), {
     version: 6,
     request: { groups: ['a'], includeAuthorizedOperations: true },
@@ -100,7 +100,7 @@ test('groups of which the client may not know are not asked about', async () => 
   )
 })
 
-test('a group that cannot be reached does not affect the others', async () => {
+test('an unavailable group does not affect the others', async () => {
   const deleteGroup = async (groupId: string) => {
     if (groupId === 'b') throw new ProtocolError('NOT_COORDINATOR')
     return { groupId, errorCode: 0 }

@@ -41,7 +41,7 @@ test('an unstable version is listed and served only if the operator has enabled 
   assert.ok([...all.keys()].some((key) => unstable.includes(key)))
 })
 
-test('a bad name or version of the client’s software is an invalid request', async () => {
+test('an invalid client software name or version is an invalid request', async () => {
   await using opened = await open()
   const good = ['a', 'a-b.c', '9', 'librdkafka', 'apache-kafka-java']
   const bad = ['', '-a', 'a-', '.a', 'a b', 'a_b', 'ä', 'a/b']
@@ -76,7 +76,7 @@ test('supported and finalized features are listed, and features with a lowest le
   }
 })
 
-test('a client that expects another broker or cluster at the address is told to look them up again', async () => {
+test('a client that expects another broker or cluster at the address is asked to rebootstrap', async () => {
   await using opened = await open()
   const { clusterId, brokers } = await opened.client.ask(DescribeCluster, 0, {
     includeClusterAuthorizedOperations: false,
@@ -94,7 +94,7 @@ test('a client that expects another broker or cluster at the address is told to 
   assert.equal(await told({ nodeId }), 'INVALID_REQUEST')
 })
 
-test('a newer client gets the supported versions and continues', async () => {
+test('a newer client receives the supported versions and continues', async () => {
   await using opened = await open()
   const request = Buffer.from('0000000c0012006300000007ffff0000', 'hex')
   opened.client.write(request)

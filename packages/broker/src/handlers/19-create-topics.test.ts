@@ -26,7 +26,7 @@ function ask(
 }
 
 for (const version of [2, 3, 4, 5, 6, 7]) {
-  test(`version ${version} creates a topic and tells what it is`, async () => {
+  test(`version ${version} creates a topic and describes it in the response`, async () => {
     await using broker = await controllerFixture()
     const { topics } = await ask(broker, version, [topic('a', { configs: [{ name: 'retention.ms', value: '7' }] })])
     assert.deepEqual([errorsOf(topics), topics[0]!.errorMessage], [['NONE'], null])
@@ -47,7 +47,7 @@ for (const version of [2, 3, 4, 5, 6, 7]) {
   })
 }
 
-test('each topic has its own error, a repeated one is refused once', async () => {
+test('each topic has its own error, and a duplicate topic is rejected once', async () => {
   await using broker = await controllerFixture()
   await ask(broker, 7, [topic('there')])
   const { topics } = await ask(broker, 7, [
@@ -78,7 +78,7 @@ test('settings are hidden from a client that may not describe them', async () =>
   assert.deepEqual([topics[0]!.topicConfigErrorCode, topics[0]!.numPartitions, topics[0]!.configs], [29, -1, []])
 })
 
-test('creation needs a permission on the cluster or on the topic', async () => {
+test('creation requires a permission on the cluster or on the topic', async () => {
   await using broker = await controllerFixture()
   const denied: Denied = [
     ['create', 'cluster', 'kafka-cluster'],
@@ -90,7 +90,7 @@ test('creation needs a permission on the cluster or on the topic', async () => {
   ])
 })
 
-test('only who may alter the settings of the cluster makes a mirror of a topic of another cluster', async () => {
+test('creating a mirror topic requires AlterConfigs on the cluster', async () => {
   await using broker = await controllerFixture()
   const denied: Denied = [['alterConfigs', 'cluster', 'kafka-cluster']]
   const configs = [
@@ -100,18 +100,18 @@ test('only who may alter the settings of the cluster makes a mirror of a topic o
   const asked = [topic('salaries', { configs }), topic('own')]
   const { topics } = await ask(broker, 7, asked, { denied })
   assert.deepEqual(errorsOf(topics), ['TOPIC_AUTHORIZATION_FAILED', 'NONE'])
-  // Others get further: there is no such link.
+  // An authorized client passes the check, and fails because the link does not exist.
   assert.deepEqual(errorsOf((await ask(broker, 7, asked.slice(0, 1))).topics), ['INVALID_CONFIG'])
 })
 
-test('only who may alter the settings of the cluster attaches objects to a new topic', async () => {
+test('attaching objects to a new topic requires AlterConfigs on the cluster', async () => {
   await using broker = await controllerFixture()
   const asked = [topic('salaries', { configs: [{ name: 'attach.objects', value: 'BBBBBBBBBBBBBBBBBBBBBA:1' }] })]
   const { topics } = await ask(broker, 7, asked, { denied: [['alterConfigs', 'cluster', 'kafka-cluster']] })
   assert.deepEqual(errorsOf(topics), ['TOPIC_AUTHORIZATION_FAILED'])
 })
 
-test('validation answers as creation would, and creates nothing', async () => {
+test('validateOnly returns the same result as creation, and creates nothing', async () => {
   await using broker = await controllerFixture()
   const { topics } = await ask(broker, 7, [topic('a')], { validateOnly: true })
   assert.deepEqual([errorsOf(topics), topics[0]!.numPartitions, broker.image().topicsByName.size], [['NONE'], 2, 0])

@@ -47,7 +47,7 @@ for (const version of [1, 2, 3, 4, 5]) {
   })
 }
 
-test('a client that may not delete a topic does not learn which name an id has', async () => {
+test('a client that may not delete a topic cannot resolve its id to a name', async () => {
   await using broker = await withTopics(['a'])
   const id = broker.image().topicsByName.get('a')!.id
   const denied = (['describe', 'delete'] as const).flatMap(
@@ -97,7 +97,7 @@ test('a topic that was created through another broker a moment ago can be delete
   assert.equal(image().topicsById.size, 0)
 })
 
-test('a topic named twice, also by name and id, is refused once', async () => {
+test('a topic listed twice, even by name and by id, is rejected once', async () => {
   await using broker = await withTopics(['a'])
   const topicId = broker.image().topicsByName.get('a')!.id
   const { responses } = await ask(broker, 6, { topics: [named('a'), { topicId }, named('x'), named('x')] })
@@ -105,20 +105,20 @@ test('a topic named twice, also by name and id, is refused once', async () => {
   assert.equal(broker.image().topicsById.size, 1)
 })
 
-test('both of name and id, or neither, is an invalid request', async () => {
+test('specifying both name and id, or neither, is an invalid request', async () => {
   await using broker = await withTopics(['a'])
   const topicId = broker.image().topicsByName.get('a')!.id
   const { responses } = await ask(broker, 6, { topics: [{ name: 'a', topicId }, { topicId: ZERO_UUID }] })
   assert.deepEqual(errorsOf(responses), ['INVALID_REQUEST', 'INVALID_REQUEST'])
 })
 
-test('a broker that forbids deletions answers with the error of the version', async () => {
+test('a broker with topic deletion disabled returns the error of the request version', async () => {
   await using broker = await withTopics(['a'], { 'delete.topic.enable': 'false' })
   assert.deepEqual(errorsOf((await ask(broker, 3, { topicNames: ['a'] })).responses), ['TOPIC_DELETION_DISABLED'])
   assert.deepEqual(errorsOf((await ask(broker, 2, { topicNames: ['a'] })).responses), ['INVALID_REQUEST'])
 })
 
-test('a deletion needs a permission, and an id does not reveal the topic’s name', async () => {
+test('deletion requires authorization, and an id does not reveal the topic’s name', async () => {
   await using broker = await withTopics(['a'])
   const topicId = broker.image().topicsByName.get('a')!.id
   const denied: Denied = [

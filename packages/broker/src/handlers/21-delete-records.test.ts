@@ -26,7 +26,7 @@ async function open(options: { configs?: Settings; settings?: Settings } = {}) {
   return { fixture, client, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
-/** The new start, or the error's name. */
+/** The new log start offset, or the error's name. */
 async function remove(
   client: RawClient,
   offset: number,
@@ -41,7 +41,7 @@ async function remove(
   return errorName(errorCode)
 }
 
-test('the log start moves to the offset, and readers get no records below it', async () => {
+test('the log start offset advances to the requested offset, and no records below it are returned', async () => {
   await using opened = await open()
   const { client } = opened
   for (const version of [0, 1, 2]) assert.equal(await remove(client, 3 + version, { version }), 3 + version)
@@ -52,7 +52,7 @@ test('the log start moves to the offset, and readers get no records below it', a
   assert.equal(told, 5)
 })
 
-test('an offset at or below the start changes nothing and succeeds', async () => {
+test('an offset at or below the log start offset changes nothing and succeeds', async () => {
   await using opened = await open()
   assert.equal(await remove(opened.client, 0), 0)
   assert.equal(await remove(opened.client, 6), 6)
@@ -60,7 +60,7 @@ test('an offset at or below the start changes nothing and succeeds', async () =>
   assert.equal(await remove(opened.client, 2), 6)
 })
 
-test('-1 means the high watermark; beyond it, and below -1, is out of range', async () => {
+test('-1 means the high watermark; offsets above it or below -1 are out of range', async () => {
   await using opened = await open()
   const { client } = opened
   assert.equal(await remove(client, 11), 'OFFSET_OUT_OF_RANGE')
@@ -83,21 +83,25 @@ test('uncommitted records cannot be deleted', async () => {
   assert.equal(await remove(client, 11), 11)
 })
 
-test('unknown partitions, internal topics and compacted topics are refused', async () => {
+test('unknown partitions, internal topics and compacted topics are rejected', async () => {
   await using opened = await open({ settings: { 'offsets.topic.num.partitions': '1' } })
   const { client, fixture } = opened
   assert.equal(await remove(client, 0, { topic: 'none' }), 'UNKNOWN_TOPIC_OR_PARTITION')
   assert.equal(await remove(client, 0, { partition: 2 }), 'UNKNOWN_TOPIC_OR_PARTITION')
   await client.ask(Metadata, 12, { topics: [{ name: '__consumer_offsets' }] })
   await fixture.time.settle()
-  assert.equal(await remove(client, 0, { topic: '__consumer_offsets' }), 'INVALID_TOPIC_EXCEPTION', 'before its policy')
+  assert.equal(
+    await remove(client, 0, { topic: '__consumer_offsets' }),
+    'INVALID_TOPIC_EXCEPTION',
+    'checked before the cleanup policy',
+  )
   await fixture.createTopic(client, 'compacted', { configs: { 'cleanup.policy': 'compact' } })
-  assert.equal(await remove(client, 99, { topic: 'compacted' }), 'POLICY_VIOLATION', 'before the offset')
+  assert.equal(await remove(client, 99, { topic: 'compacted' }), 'POLICY_VIOLATION', 'checked before the offset')
   await fixture.createTopic(client, 'both', { configs: { 'cleanup.policy': 'compact,delete' } })
   assert.equal(await remove(client, -1, { topic: 'both' }), 0)
 })
 
-test('partitions that fail do not hold up the others', async () => {
+test('failed partitions do not block the others', async () => {
   await using opened = await open()
   const partitions = [5, 99, -2].map((offset, i) => ({ partitionIndex: i === 2 ? 1 : 0, offset }))
   const topics = [
@@ -118,7 +122,7 @@ test('partitions that fail do not hold up the others', async () => {
   ])
 })
 
-test('the log start is the same after a restart', async () => {
+test('the log start offset survives a restart', async () => {
   const opened = await open()
   assert.equal(await remove(opened.client, 7), 7)
   await using fixture = await opened.fixture.restart()
@@ -130,7 +134,7 @@ test('the log start is the same after a restart', async () => {
   assert.equal(earliest.topics[0]!.partitions[0]!.offset, 7)
 })
 
-test('segments completely below the log start are removed from the disk', async () => {
+test('segments entirely below the log start offset are removed from disk', async () => {
   await using opened = await open({ configs: { 'segment.bytes': '1048576' } })
   const { client, fixture } = opened
   for (let i = 0; i < 4; i++) await produceOne(client, batchOf({ records: [{ value: 'v'.repeat(700_000) }] }))
@@ -144,7 +148,7 @@ test('segments completely below the log start are removed from the disk', async 
 
 const TIMEOUT_MS = 30_000
 
-/** A leader whose log begins at 100, while a follower that is alive keeps records from 50 on. */
+/** A leader whose log starts at 100, while a live follower retains records from 50 on. */
 class Leader {
   isLeader = true
   isOffline = false
@@ -170,7 +174,7 @@ test('DeleteRecords waits for followers up to the requested offset, not up to th
   assert.equal(timers.pendingTimers, 0)
 })
 
-test('a waiting DeleteRecords fails at once if the log fails or the leader changes', async () => {
+test('a waiting DeleteRecords fails immediately if the log fails or the leader changes', async () => {
   for (const [change, error] of [
     [{ isOffline: true }, 'KAFKA_STORAGE_ERROR'],
     [{ isLeader: false }, 'NOT_LEADER_OR_FOLLOWER'],

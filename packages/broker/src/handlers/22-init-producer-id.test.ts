@@ -10,7 +10,7 @@ import { initProducerId } from './22-init-producer-id.ts'
 
 const PLAIN = { transactionalId: null, transactionTimeoutMs: 1000 }
 
-test('each asker gets an id of its own with epoch 0, over blocks and restarts, in every version', async () => {
+test('each producer receives a unique id with epoch 0, across id blocks and restarts, in every version', async () => {
   const fixture = await BrokerFixture.start()
   const seen = new Set<number>()
   const ask = async (from: BrokerFixture, count: number) => {
@@ -52,7 +52,7 @@ async function errorOf(request: object, options: ErrorOptions = {}) {
   return errorName(reply.errorCode)
 }
 
-test('half an identity and an empty transactional id are invalid', async () => {
+test('a producer id without an epoch or vice versa, and an empty transactional id, are invalid', async () => {
   assert.equal(await errorOf({ transactionalId: '' }), 'INVALID_REQUEST')
   assert.equal(await errorOf({ producerId: 5, producerEpoch: -1 }), 'INVALID_REQUEST')
   assert.equal(await errorOf({ producerId: -1, producerEpoch: 5 }), 'INVALID_REQUEST')
@@ -60,7 +60,7 @@ test('half an identity and an empty transactional id are invalid', async () => {
   assert.equal(await errorOf({ transactionalId: 'x', producerId: 5 }), 'INVALID_REQUEST')
 })
 
-test('a transaction has a time-out that the broker allows, and a fenced producer learns it in the words of its version', async () => {
+test('the transaction timeout must be within the broker’s limit, and a fenced producer receives the error of its version', async () => {
   for (const transactionTimeoutMs of [0, -1, 900_001]) {
     assert.equal(await errorOf({ transactionalId: 'x', transactionTimeoutMs }), 'INVALID_TRANSACTION_TIMEOUT')
   }
@@ -68,7 +68,7 @@ test('a transaction has a time-out that the broker allows, and a fenced producer
   assert.equal(await errorOf({ transactionalId: 'x' }, { version: 4 }), 'PRODUCER_FENCED')
 })
 
-test('permissions come first', async () => {
+test('authorization is checked first', async () => {
   const cluster: Denied = [
     ['idempotentWrite', 'cluster', 'kafka-cluster'],
     ['write', 'topic', '*'],
@@ -81,15 +81,19 @@ test('permissions come first', async () => {
   )
 })
 
-test('a transaction without a time-out needs a right of its own', async () => {
+test('a transaction without a timeout requires its own permission', async () => {
   const request = { transactionalId: 'x', enable2Pc: true }
   const settings = { 'transaction.two.phase.commit.enable': 'true' }
   const denied: Denied = [['twoPhaseCommit', 'transactionalId', 'x']]
-  assert.equal(await errorOf(request, { version: 6, settings }), 'PRODUCER_FENCED', 'the coordinator is asked')
+  assert.equal(
+    await errorOf(request, { version: 6, settings }),
+    'PRODUCER_FENCED',
+    'the request reaches the coordinator',
+  )
   assert.equal(await errorOf(request, { version: 6, settings, denied }), 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
   assert.equal(await errorOf({ transactionalId: 'x' }, { version: 6, denied }), 'PRODUCER_FENCED')
 })
 
-test('a controller that fails is an error that passes, also for clients that know no other (KAFKA-14417)', async () => {
+test('a controller failure returns a retriable error, even to old clients (KAFKA-14417)', async () => {
   assert.equal(await errorOf({}, { fails: true }), 'COORDINATOR_LOAD_IN_PROGRESS')
 })

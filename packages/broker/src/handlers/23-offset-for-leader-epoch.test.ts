@@ -29,13 +29,13 @@ test('the current epoch ends at the end of the log, in every version', async () 
   for (let version = 2; version <= 4; version++) assert.deepEqual(await opened.ask(0, { version }), ['NONE', 0, 3])
 })
 
-test('an epoch that nobody knows is answered with nothing, which is no error', async () => {
+test('an unknown epoch returns no offset and no error', async () => {
   await using opened = await open()
   assert.deepEqual(await opened.ask(1), ['NONE', -1, -1])
   assert.deepEqual(await opened.ask(-1), ['NONE', -1, -1])
 })
 
-test('unknown partitions and leader epochs are told as such', async () => {
+test('unknown partitions and leader epochs return their errors', async () => {
   await using opened = await open()
   assert.deepEqual(await opened.ask(0, { topic: 'none' }), ['UNKNOWN_TOPIC_OR_PARTITION', -1, -1])
   assert.deepEqual(await opened.ask(0, { partition: 5 }), ['UNKNOWN_TOPIC_OR_PARTITION', -1, -1])
@@ -43,7 +43,7 @@ test('unknown partitions and leader epochs are told as such', async () => {
   assert.deepEqual(await opened.ask(0, { currentLeaderEpoch: 0 }), ['NONE', 0, 3])
 })
 
-test('who may not see a topic is told so', async () => {
+test('an unauthorized topic returns an authorization error', async () => {
   const handler = offsetForLeaderEpoch({} as Parameters<typeof offsetForLeaderEpoch>[0])
   const request = { topics: [{ topic: 't', partitions: [{ partition: 0, leaderEpoch: 0 }] }] }
   const denied: Denied = [

@@ -40,7 +40,7 @@ async function set(
 }
 
 for (const version of [1, 2, 3, 4]) {
-  test(`version ${version} tells a topic's settings with their sources`, async () => {
+  test(`version ${version} returns a topic's settings with their sources`, async () => {
     await using broker = await withTopic()
     const { results } = await ask(broker, [resource(2, 'a')], { version })
     const configs = new Map(results[0]!.configs.map((config) => [config.name, config]))
@@ -55,7 +55,7 @@ for (const version of [1, 2, 3, 4]) {
   })
 }
 
-test('the settings of single listeners are shown, but no secret', async () => {
+test('listener-specific settings are returned, but no secrets', async () => {
   const settings = {
     'listener.name.front.ssl.client.auth': 'required',
     'listener.name.front.plain.sasl.jaas.config': 'PlainLoginModule required user_a="hush";',
@@ -84,7 +84,7 @@ test('the settings of single listeners are shown, but no secret', async () => {
   assert.doesNotMatch(JSON.stringify(results), /hush/)
 })
 
-test('only requested settings are returned, and unknown ones are left out', async () => {
+test('only requested settings are returned, and unknown ones are omitted', async () => {
   await using broker = await withTopic()
   const { results } = await ask(broker, [resource(2, 'a', 'retention.ms', 'nonsense')])
   assert.deepEqual(
@@ -93,7 +93,7 @@ test('only requested settings are returned, and unknown ones are left out', asyn
   )
 })
 
-test('a resource that is named twice is returned once, with all requested settings', async () => {
+test('a resource that is listed twice is returned once, with all requested settings', async () => {
   await using broker = await withTopic()
   const keysOf = async (...resources: ReturnType<typeof resource>[]) =>
     (await ask(broker, resources)).results.map(({ configs }) => configs.map(({ name }) => name).toSorted())
@@ -102,7 +102,7 @@ test('a resource that is named twice is returned once, with all requested settin
   assert.equal((await keysOf(policy, resource(2, 'a')))[0]!.length, 40)
 })
 
-test('synonyms stand in order of precedence', async () => {
+test('synonyms are listed in order of precedence', async () => {
   await using broker = await withTopic({ 'log.segment.bytes': '2000000' })
   await set(broker, 'broker', '', ['log.segment.bytes', '3000000'])
   const request = { includeSynonyms: true }
@@ -142,7 +142,7 @@ test('a broker returns its static and read-only settings, and never a secret', a
   assert.equal(configs.has('group.share.enable'), false)
 })
 
-test('the default of all brokers has its dynamic values only', async () => {
+test('the cluster-wide broker default contains only dynamic values', async () => {
   await using broker = await withTopic()
   assert.deepEqual((await ask(broker, [resource(4, '')])).results[0]!.configs, [])
   await set(broker, 'broker', '', ['message.max.bytes', '5'])
@@ -153,7 +153,7 @@ test('the default of all brokers has its dynamic values only', async () => {
   )
 })
 
-test('groups and client metrics have their own values, else the defaults', async () => {
+test('groups and client metrics return their own values, or else the defaults', async () => {
   await using broker = await withTopic({ 'group.share.record.lock.duration.ms': '31000' })
   await set(broker, 'group', 'g', ['consumer.session.timeout.ms', '50000'])
   const { results } = await ask(broker, [
@@ -170,7 +170,7 @@ test('groups and client metrics have their own values, else the defaults', async
   )
 })
 
-test("behind a group's own value stands the broker's setting for all groups", async () => {
+test("a group setting has the broker's setting for all groups as a synonym", async () => {
   await using broker = await withTopic({ 'group.share.heartbeat.interval.ms': '6000' })
   await set(broker, 'group', 'g', ['share.delivery.count.limit', '4'])
   const names = ['share.delivery.count.limit', 'share.heartbeat.interval.ms', 'share.isolation.level']
@@ -210,7 +210,7 @@ test('each resource has its own error', async () => {
   ])
 })
 
-test('an unknown type of resource fails the whole request', async () => {
+test('an unknown resource type fails the whole request', async () => {
   await using broker = await withTopic()
   assert.deepEqual(errorsOf((await ask(broker, [resource(2, 'a'), resource(7, 'x')])).results), [
     'INVALID_REQUEST',
@@ -218,7 +218,7 @@ test('an unknown type of resource fails the whole request', async () => {
   ])
 })
 
-test('settings need a permission of their resource', async () => {
+test('describing settings requires a permission on their resource', async () => {
   await using broker = await withTopic()
   const denied: Denied = [
     ['describeConfigs', 'topic', 'a'],
@@ -246,7 +246,7 @@ test('documentation is returned if requested', async () => {
   assert.match(threads.results[0]!.configs[0]!.documentation ?? '', /^Has no effect: a broker is one event loop/)
 })
 
-test('an address with a password is secret', async () => {
+test('an address that contains a password is sensitive', async () => {
   await using broker = await controllerFixture({
     settings: { 'console.schema.registry.url': 'http://u:secret@registry:8081' },
   })

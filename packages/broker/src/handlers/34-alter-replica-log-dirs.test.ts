@@ -8,7 +8,7 @@ import { call } from '../testing/admin-fixture.ts'
 import { BrokerFixture } from '../testing/broker-fixture.ts'
 import { alterReplicaLogDirs } from './34-alter-replica-log-dirs.ts'
 
-test('a replica may be wished where it is, and nowhere else', async () => {
+test('a replica can be assigned only to its current log directory', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'log.dirs': 'one,two' } })
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -36,7 +36,7 @@ test('a replica may be wished where it is, and nowhere else', async () => {
   )
 })
 
-test('a client that may not alter the cluster is refused', async () => {
+test('a client that may not alter the cluster is denied', async () => {
   const handler = alterReplicaLogDirs({} as Parameters<typeof alterReplicaLogDirs>[0])
   const request = { dirs: [{ path: '/one', topics: [{ name: 't', partitions: [0] }] }] }
   await assert.rejects(

@@ -41,7 +41,7 @@ test('the directory is described with its partitions and their sizes, in every v
   }
 })
 
-test('only requested partitions are described, and missing ones are left out', async () => {
+test('only requested partitions are described, and missing ones are omitted', async () => {
   await using opened = await open()
   const ask = async (topics: Topics) => {
     const { results } = await opened.client.ask(DescribeLogDirs, 4, { topics })
@@ -66,7 +66,7 @@ test('only requested partitions are described, and missing ones are left out', a
   assert.deepEqual(await ask([]), [])
 })
 
-test('several directories are described each for itself, by its full path as in Kafka', async () => {
+test('each directory is described separately, by its full path as in Kafka', async () => {
   await using opened = await open({ 'log.dirs': './one,./two' })
   const { results } = await opened.client.ask(DescribeLogDirs, 4, { topics: null })
   assert.deepEqual(
@@ -77,7 +77,7 @@ test('several directories are described each for itself, by its full path as in 
   assert.deepEqual([counts[0]! + counts[1]!, Math.min(...counts)], [3, 1])
 })
 
-test('new partitions are placed in directories that are not cordoned, and version 5 tells which are', async () => {
+test('new partitions are placed in directories that are not cordoned, and version 5 reports cordoned ones', async () => {
   await using opened = await open({ 'log.dirs': './one,./two', 'cordoned.log.dirs': './one' })
   const { results } = await opened.client.ask(DescribeLogDirs, 5, { topics: null })
   assert.deepEqual(
@@ -89,7 +89,7 @@ test('new partitions are placed in directories that are not cordoned, and versio
   )
 })
 
-test('a client that may not describe the cluster gets an error, or an empty reply in versions without one', async () => {
+test('a client that may not describe the cluster receives an error, or an empty response in versions without an error field', async () => {
   const handler = describeLogDirs({} as Parameters<typeof describeLogDirs>[0])
   for (let version = 1; version <= 4; version++) {
     const denied = [['describe', 'cluster', 'kafka-cluster']] as const

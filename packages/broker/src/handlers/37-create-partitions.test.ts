@@ -31,7 +31,7 @@ function ask(
 const grown = (broker: ControllerFixture) => broker.image().topicsByName.get('a')!.partitions.length
 
 for (const version of [0, 1, 2, 3]) {
-  test(`version ${version} grows a topic before it answers`, async () => {
+  test(`version ${version} adds the partitions before it responds`, async () => {
     await using broker = await withTopic()
     const { results } = await ask(broker, version, [
       { name: 'a', count: 3, assignments: [{ brokerIds: [1] }, { brokerIds: [1] }] },
@@ -40,14 +40,14 @@ for (const version of [0, 1, 2, 3]) {
   })
 }
 
-test('each topic has its own error, a repeated one is refused once', async () => {
+test('each topic has its own error, and a duplicate topic is rejected once', async () => {
   await using broker = await withTopic()
   const same = { name: 'b', count: 2, assignments: null }
   const { results } = await ask(broker, 3, [same, same, { ...same, name: 'c' }, { ...same, name: 'a', count: 1 }])
   assert.deepEqual(errorsOf(results), ['INVALID_REQUEST', 'UNKNOWN_TOPIC_OR_PARTITION', 'INVALID_PARTITIONS'])
 })
 
-test('validation adds no partitions, and adding them needs a permission', async () => {
+test('validateOnly adds no partitions, and adding them requires authorization', async () => {
   await using broker = await withTopic()
   const growth = { name: 'a', count: 2, assignments: null }
   assert.deepEqual(errorsOf((await ask(broker, 3, [growth], { validateOnly: true })).results), ['NONE'])

@@ -55,7 +55,7 @@ const leaders = (broker: ControllerFixture) =>
     .partitions.map(({ leader }) => leader)
 
 for (const version of [0, 1, 2]) {
-  test(`version ${version} gives a partition its preferred leader back before it answers`, async () => {
+  test(`version ${version} restores the preferred leader before it responds`, async () => {
     await using broker = await moved()
     const asked = [
       { topic: 'a', partitions: [1, 0, 7] },
@@ -77,7 +77,7 @@ test('a request for all partitions returns only those with an election', async (
   assert.deepEqual(await ask(broker, null), ['NONE', ['a']])
 })
 
-test('an election of an unknown type and one that is not allowed change nothing', async () => {
+test('an election of an unknown type, or without authorization, changes nothing', async () => {
   await using broker = await moved()
   const asked = [{ topic: 'a', partitions: [0] }]
   const denied: Denied = [['alter', 'cluster', 'kafka-cluster']]
@@ -90,13 +90,13 @@ test('an election of an unknown type and one that is not allowed change nothing'
   assert.deepEqual(leaders(broker), [2, 1])
 })
 
-test('a partition that has a leader gets no unclean one', async () => {
+test('no unclean election is held for a partition that has a leader', async () => {
   await using broker = await moved()
   const asked = [{ topic: 'a', partitions: [0] }]
   assert.deepEqual(await ask(broker, asked, { electionType: 1 }), ['NONE', ['a', [0, 'ELECTION_NOT_NEEDED']]])
 })
 
-test('after an unclean election the message of the partition says what each replica had, with or without an error', async () => {
+test('after an unclean election, the partition’s message describes each replica’s log, with or without an error', async () => {
   const replicas = 'broker 1 has no records'
   const partitions = [{ topic: 'a', partitions: [0, 1] }]
   const controller = {

@@ -56,7 +56,7 @@ async function list(
 }
 
 for (const version of [0, 1]) {
-  test(`version ${version} begins and takes back reassignments, and answers each partition in order`, async () => {
+  test(`version ${version} starts and cancels reassignments, and returns the partitions in request order`, async () => {
     await using broker = await cluster()
     const wanted = [
       ['b', [0, [2, 3]]],
@@ -73,7 +73,7 @@ for (const version of [0, 1]) {
   })
 }
 
-test('the last assignment counts for a partition that is named twice', async () => {
+test('the last assignment wins for a partition that is listed twice', async () => {
   await using broker = await cluster()
   assert.deepEqual(await alter(broker, [['a', [0, [2]], [0, [3]]]]), ['NONE', 'a-0 NONE', 'a-0 NONE'])
   assert.deepEqual(await list(broker, null), ['NONE', 'a-0: 3,1, +3, -1'])
@@ -93,7 +93,7 @@ test('only requested partitions with a reassignment are listed', async () => {
   assert.deepEqual(await list(broker, []), ['NONE'])
 })
 
-test('a request may forbid another replication factor', async () => {
+test('a request may forbid a change of the replication factor', async () => {
   await using broker = await cluster()
   const wanted: Wanted[] = [['a', [0, [2, 3]], [1, [3]]]]
   assert.deepEqual(await alter(broker, wanted, { factor: false }), [
@@ -101,7 +101,7 @@ test('a request may forbid another replication factor', async () => {
   ])
 })
 
-test('a client needs permission to alter the cluster for a reassignment, and to describe it for the list', async () => {
+test('a reassignment requires Alter on the cluster, and listing reassignments requires Describe', async () => {
   await using broker = await cluster()
   const wanted: Wanted[] = [['a', [0, [2]]]]
   const denied = (operation: 'alter' | 'describe'): Denied => [[operation, 'cluster', 'kafka-cluster']]

@@ -12,7 +12,7 @@ const topic = (name: string, ...indexes: number[]) => ({
   partitions: indexes.map((partitionIndex) => ({ partitionIndex })),
 })
 
-test('offsets are deleted; a missing topic or partition does not hold up the others', async () => {
+test('offsets are deleted, and a missing topic or partition does not block the others', async () => {
   await using fixture = await GroupFixture.open()
   await fixture.commit(8, { 0: 1, 1: 2 })
   const request = { groupId: 'g', topics: [topic('missing', 0), topic('t', 0, 9, 2)] }
@@ -23,7 +23,7 @@ test('offsets are deleted; a missing topic or partition does not hold up the oth
   assert.deepEqual([await fixture.fetched(0), await fixture.fetched(1)], [-1, 2])
 })
 
-test('with an error of the group the reply has no partitions', async () => {
+test('with a group-level error, the response has no partitions', async () => {
   await using fixture = await GroupFixture.open()
   await fixture.member('workers', 'connect')
   const ask = async (groupId: string) => {
@@ -46,7 +46,7 @@ test('a topic to which a member subscribes keeps its offsets', async () => {
   assert.equal(await fixture.fetched(0), 1)
 })
 
-test('groups and topics that the client may not use are not asked about', async () => {
+test('unauthorized groups and topics do not reach the coordinator', async () => {
   const asked: string[][] = []
   const deleteOffsets = ({ topics }: { topics: { name: string }[] }) => {
     asked.push(topics.map(({ name }) => name))

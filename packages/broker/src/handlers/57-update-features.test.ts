@@ -43,7 +43,7 @@ async function formatted(levels: { readonly [name: string]: number }): Promise<C
 const levelsOf = (broker: ControllerFixture) => Object.fromEntries(broker.image().features.levels)
 
 for (const version of [0, 1, 2]) {
-  test(`version ${version} raises a cluster that was formatted before its features existed`, async () => {
+  test(`version ${version} upgrades a cluster that was formatted before its features existed`, async () => {
     await using broker = await formatted({ 'metadata.version': 29 })
     const { epoch } = broker.image().features
     const updates = [['group.version', 1] as const, [ELR, 1] as const]
@@ -82,7 +82,7 @@ test('a feature is disabled only by a downgrade, and is then not stored', async 
   }
 })
 
-test('version 0 cannot lower, as in Kafka', async () => {
+test('version 0 cannot downgrade, as in Kafka', async () => {
   await using broker = await controllerFixture()
   const asked = errorOf(broker, [['group.version', 0, SAFE_DOWNGRADE]], { version: 0 })
   assert.equal(await asked, 'INVALID_UPDATE_VERSION')
@@ -108,7 +108,7 @@ const REFUSED: readonly Level[] = [
 ]
 
 for (const refused of REFUSED) {
-  test(`${refused.join(' ')} is refused, and with it what else was asked for`, async () => {
+  test(`${refused.join(' ')} is rejected, together with the rest of the request`, async () => {
     await using broker = await controllerFixture()
     const { features } = broker.image()
     const { errorCode, errorMessage, results } = await ask(broker, [[ELR, 0, SAFE_DOWNGRADE], refused], { version: 1 })
@@ -131,7 +131,7 @@ test('a dependency can be fulfilled by another feature in the same request', asy
   assert.deepEqual(levelsOf(broker), { 'metadata.version': 23, [ELR]: 1 })
 })
 
-test('of two levels for one feature the last counts', async () => {
+test('the last level wins for a feature that is listed twice', async () => {
   await using broker = await controllerFixture()
   const [good, bad]: Level[] = [
     ['group.version', 1],
@@ -141,7 +141,7 @@ test('of two levels for one feature the last counts', async () => {
   assert.equal(await errorOf(broker, [good!, bad!]), 'INVALID_UPDATE_VERSION')
 })
 
-test('unchanged, only validated and forbidden levels are not written', async () => {
+test('unchanged, validate-only and unauthorized updates are not written', async () => {
   await using broker = await controllerFixture()
   const { revision } = broker.image()
   const off: readonly Level[] = [['group.version', 0, SAFE_DOWNGRADE]]

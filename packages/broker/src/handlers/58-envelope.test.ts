@@ -11,7 +11,7 @@ import { call } from '../testing/admin-fixture.ts'
 import { type ControllerFixture, controllerFixture, plaintext } from '../testing/controller-fixture.ts'
 import { envelope } from './58-envelope.ts'
 
-test('a forwarded command is accepted on the listener for brokers, and refused on any other', async () => {
+test('a forwarded command is accepted on the inter-broker listener, and rejected on any other', async () => {
   await using one = await controllerFixture()
   const ask = async (betweenBrokers: string): Promise<unknown> => {
     const { config } = loadConfig({
@@ -31,7 +31,7 @@ test('a forwarded command is accepted on the listener for brokers, and refused o
   assert.equal(await ask('INSIDE'), 'CLUSTER_AUTHORIZATION_FAILED')
 })
 
-test('a broker shows that it belongs to the cluster by what only the metadata store has', async () => {
+test('a broker proves that it belongs to the cluster with a secret from the metadata store', async () => {
   await using one = await controllerFixture({ others: [plaintext(2), plaintext(3)] })
   const nothing = Buffer.alloc(0)
   const ask = async (requestPrincipal: Buffer | null): Promise<string> => {
@@ -50,7 +50,7 @@ test('a broker shows that it belongs to the cluster by what only the metadata st
     Buffer.from('{"v":1,"broker":2,"proof":""}'),
     Buffer.from('null'),
     nothing,
-    // Every client can send a text that takes seconds to parse.
+    // Any client can send a payload that takes seconds to parse.
     Buffer.concat([introduction(image, { from: 2, to: 1 })!, Buffer.alloc(1_000, ' ')]),
   ]
   for (const proof of refused) assert.equal(await ask(proof), 'CLUSTER_AUTHORIZATION_FAILED')
@@ -61,7 +61,7 @@ const TOPIC = { partitionCount: 1, replicationFactor: 1, assignments: [], config
 const DENIED_TOPIC = ['TOPIC_AUTHORIZATION_FAILED']
 const DENIED_CLUSTER = 'CLUSTER_AUTHORIZATION_FAILED'
 
-/** What User:nobody is told about each command. A new command needs a line here. */
+/** The result that User:nobody receives for each command. A new command needs a line here. */
 const COMMANDS: { readonly [method in ControllerMethod]: { args: unknown[]; told: unknown } } = {
   createTopics: { args: [[{ ...TOPIC, name: 'new' }], { validateOnly: false }], told: DENIED_TOPIC },
   deleteTopics: { args: [['ID OF t']], told: DENIED_TOPIC },
@@ -103,7 +103,7 @@ const COMMANDS: { readonly [method in ControllerMethod]: { args: unknown[]; told
   reportFailedLogs: { args: [{ brokerId: 2, brokerEpoch: 1, logs: [] }], told: DENIED_CLUSTER },
 }
 
-/** A controller with access control lists, a topic `t`, and a token of User:ann. Broker 3 has an authorizer, too; broker 2 has none. */
+/** A controller with ACLs, a topic `t`, and a token of User:ann. Broker 3 also has an authorizer; broker 2 has none. */
 async function guarded() {
   const one = await controllerFixture({
     settings: { 'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer' },
@@ -117,7 +117,7 @@ async function guarded() {
     ['ID OF t', topic!.id],
     ['ID OF TOKEN', token.id],
   ])
-  /** What the controller answers broker `from`: names of errors, and null where the command was carried out. */
+  /** The controller's results for broker `from`: error names, and null for each executed command. */
   const ask = async (
     from: number,
     method: ControllerMethod,
@@ -130,7 +130,7 @@ async function guarded() {
       ...(caller !== undefined && { caller: caller as Caller }),
     }
     const answering = forward(one, from, encodeCall(call))
-    // Changes of in-sync sets wait a moment for others.
+    // ISR changes are delayed briefly for batching.
     if (method === 'alterPartitions') await one.timers.run(100)
     return told(await answering, method)
   }
@@ -151,19 +151,19 @@ function told({ errorCode, responseData }: Awaited<ReturnType<typeof forward>>, 
   return Array.isArray(result) ? result.map(nameOf) : nameOf(result)
 }
 
-test('the controller refuses each command of a client without rights, whatever the broker between them has decided', async () => {
+test('the controller denies every command of an unauthorized client, regardless of what the forwarding broker decided', async () => {
   await using fixture = await guarded()
   const { revision } = fixture.one.image()
   for (const [method, { args, told }] of Object.entries(COMMANDS)) {
     for (const from of [2, 3]) {
       const answer = await fixture.ask(from, method as ControllerMethod, { args, caller: NOBODY })
-      assert.deepEqual(answer, told, `${method} by way of broker ${from}`)
+      assert.deepEqual(answer, told, `${method} forwarded by broker ${from}`)
     }
   }
   assert.equal(fixture.one.image().revision, revision)
 })
 
-test('of several commands the controller carries out those that the client may ask for', async () => {
+test('of several commands, the controller executes those that the client is authorized for', async () => {
   await using fixture = await guarded()
   const rootMay = { principal: 'User:root', address: '10.0.0.1' }
   const args = [[{ ...TOPIC, name: 'new' }], { validateOnly: false }]
@@ -171,12 +171,12 @@ test('of several commands the controller carries out those that the client may a
   assert.ok(fixture.one.image().topicsByName.has('new'))
 })
 
-test('a broker without an authorizer that names no client gets only what brokers need themselves', async () => {
+test('a broker without an authorizer that forwards no client identity can run only the commands that brokers need', async () => {
   await using fixture = await guarded()
   const create = (from: number, names: string[]) =>
     fixture.ask(from, 'createTopics', { args: [names.map((name) => ({ ...TOPIC, name })), { validateOnly: false }] })
   assert.deepEqual(await create(2, ['a', '__consumer_offsets', 'b']), [...DENIED_TOPIC, null, ...DENIED_TOPIC])
-  assert.deepEqual(await create(3, ['a']), [null], 'a broker of an earlier version that has checked its client')
+  assert.deepEqual(await create(3, ['a']), [null], 'a broker of an earlier version that has authorized its client')
   for (const [method, { args }] of Object.entries(COMMANDS)) {
     const isBrokers = ['allocateProducerIds', 'alterPartitions', 'reportFailedLogs'].includes(method)
     const answer = [await fixture.ask(2, method as ControllerMethod, { args })].flat()
@@ -185,7 +185,7 @@ test('a broker without an authorizer that names no client gets only what brokers
   }
 })
 
-test('a command whose client cannot be read is refused', async () => {
+test('a command with a malformed client identity is rejected', async () => {
   await using fixture = await guarded()
   for (const caller of [null, {}, 'User:root', { principal: 'User:root' }]) {
     const asking = fixture.ask(3, 'deleteTopics', { args: [['ID OF t']], caller })

@@ -14,7 +14,7 @@ const ask = (broker: ControllerFixture, version: number, request: object = {}) =
   })
 
 for (const version of [0, 1, 2]) {
-  test(`version ${version} tells the cluster's id and its brokers`, async () => {
+  test(`version ${version} returns the cluster id and the brokers`, async () => {
     await using broker = await controllerFixture({ others: [{ ...plaintext(3), rack: 'r' }] })
     const reply = await ask(broker, version)
     assert.deepEqual([errorsOf([reply]), reply.clusterId, reply.controllerId], [['NONE'], broker.image().clusterId, 1])
@@ -29,7 +29,7 @@ for (const version of [0, 1, 2]) {
   })
 }
 
-test('a request for controllers is refused, and one for other endpoints is unknown', async () => {
+test('a request for controller endpoints is rejected, and other endpoint types are unsupported', async () => {
   await using broker = await controllerFixture()
   assert.deepEqual(errorsOf([await ask(broker, 1, { endpointType: 2 })]), ['MISMATCHED_ENDPOINT_TYPE'])
   assert.deepEqual(errorsOf([await ask(broker, 1, { endpointType: 3 })]), ['UNSUPPORTED_ENDPOINT_TYPE'])
@@ -55,13 +55,13 @@ test('fenced brokers are returned in version 2 if requested', async () => {
   )
 })
 
-test('the controller is the elected one, also if another broker answers', async () => {
+test('the elected controller is reported, even if another broker responds', async () => {
   await using broker = await controllerFixture({ others: [plaintext(3)] })
   const image = () => ({ ...broker.image(), controllerId: 3 })
   assert.equal((await ask({ ...broker, image }, 2)).controllerId, 3)
 })
 
-test('a fenced broker names another broker as the controller, because it is not in the list itself', async () => {
+test('a fenced broker reports another broker as the controller, because it is not in the broker list itself', async () => {
   await using broker = await controllerFixture({ others: [plaintext(3)] })
   const image = () => {
     const { brokers, ...rest } = broker.image()

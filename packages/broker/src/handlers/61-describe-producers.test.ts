@@ -8,7 +8,7 @@ import { BrokerFixture, batchOf, NOW_MS, produceOne } from '../testing/broker-fi
 import { describeProducers } from './61-describe-producers.ts'
 
 const IDEMPOTENT = { producerId: 7, producerEpoch: 2 }
-/** Of one that has no transaction open. */
+/** The fields of a producer without an open transaction. */
 const PRODUCER = { ...IDEMPOTENT, coordinatorEpoch: -1, currentTxnStartOffset: -1 }
 
 async function ask(fixture: BrokerFixture, name: string, partitionIndexes: number[]) {
@@ -21,7 +21,7 @@ async function ask(fixture: BrokerFixture, name: string, partitionIndexes: numbe
   })
 }
 
-test('the producers of a partition are returned with their last sequence, also after a restart', async () => {
+test('the producers of a partition are returned with their last sequence, even after a restart', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't', { partitions: 2 })
@@ -38,7 +38,7 @@ test('the producers of a partition are returned with their last sequence, also a
   assert.deepEqual(await ask(next, 't', [1, 0]), expected)
 })
 
-test('missing topics and partitions have their errors', async () => {
+test('missing topics and partitions return their errors', async () => {
   await using fixture = await BrokerFixture.start()
   await fixture.createTopic(await fixture.connect(), 't')
   assert.deepEqual(await ask(fixture, 't', [5]), [[5, 'UNKNOWN_TOPIC_OR_PARTITION', []]])
@@ -46,7 +46,7 @@ test('missing topics and partitions have their errors', async () => {
   assert.deepEqual(await ask(fixture, 'not a name', [0]), [[0, 'INVALID_TOPIC_EXCEPTION', []]])
 })
 
-test('an error comes with a message', async () => {
+test('an error includes a message', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   const names = ['none', 'not a name']
@@ -63,7 +63,7 @@ test('a client that may not read a topic does not see its producers', async () =
   assert.equal(errorName(reply.topics[0]!.partitions[0]!.errorCode), 'TOPIC_AUTHORIZATION_FAILED')
 })
 
-test('clients are told that producers can be described', async () => {
+test('ApiVersions advertises DescribeProducers', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   const { apiKeys } = await client.ask(ApiVersions, 0, {})

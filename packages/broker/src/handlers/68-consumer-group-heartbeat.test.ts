@@ -39,7 +39,7 @@ test('a member joins, is assigned, described, commits and leaves, in both versio
   }
 })
 
-test('what is refused has its error and a message', async () => {
+test('a rejected heartbeat returns an error code and a message', async () => {
   await using fixture = await GroupFixture.open()
   const ask = async (parts: object) => {
     const request = { ...JOIN, ...TOPICS, ...parts }
@@ -51,7 +51,7 @@ test('what is refused has its error and a message', async () => {
   assert.equal((await ask({ serverAssignor: 'magic' }))[0], 'UNSUPPORTED_ASSIGNOR')
 })
 
-test('a broker with the protocol disabled says so', async () => {
+test('a broker with the consumer protocol disabled returns an error', async () => {
   await using fixture = await GroupFixture.open({ 'group.coordinator.rebalance.protocols': 'classic' })
   const joined = await fixture.client.ask(ConsumerGroupHeartbeat, 1, { ...JOIN, ...TOPICS })
   assert.equal(errorName(joined.errorCode), 'UNSUPPORTED_VERSION')
@@ -60,7 +60,7 @@ test('a broker with the protocol disabled says so', async () => {
   assert.equal(errorName(groups[0]!.errorCode), 'UNSUPPORTED_VERSION')
 })
 
-test('the features tell clients that the consumer protocol is supported', async () => {
+test('the features advertise support for the consumer protocol', async () => {
   await using fixture = await GroupFixture.open()
   const request = { clientSoftwareName: 'test', clientSoftwareVersion: '1' }
   const { finalizedFeatures, supportedFeatures } = await fixture.client.ask(ApiVersions, 4, request)
@@ -70,7 +70,7 @@ test('the features tell clients that the consumer protocol is supported', async 
   assert.deepEqual([minVersion, maxVersion], [0, 1])
 })
 
-test('a group, or a topic by name, that the client may not use is not asked about', async () => {
+test('a request for an unauthorized group or topic name does not reach the coordinator', async () => {
   const parts = { groups: { speaksConsumerProtocol: true } } as never
   const ask = (denied: Denied) =>
     call(consumerGroupHeartbeat(parts), { version: 1, request: { ...JOIN, ...TOPICS }, denied })
@@ -78,7 +78,7 @@ test('a group, or a topic by name, that the client may not use is not asked abou
   await assert.rejects(ask([['describe', 'topic', 't']]), { error: 'TOPIC_AUTHORIZATION_FAILED' })
 })
 
-test('a group with a topic that the client may not see is shown without its members', async () => {
+test('a group with a topic that the client may not describe is returned without its members', async () => {
   const assignment = { topicPartitions: [{ topicId: 'AAAAAAAAAAAAAAAAAAAABQ', topicName: 't', partitions: [0] }] }
   const member = {
     memberId: 'm',
@@ -114,7 +114,7 @@ function problem(memberId: string, said: Said, apiVersion = 1): string {
   return found === null ? 'none' : `${found.error}: ${found.message}`
 }
 
-test('a request that contradicts itself is refused before the group is looked at', () => {
+test('an inconsistent request is rejected before the group is accessed', () => {
   const join = joining(['t'])
   assert.equal(problem('m', join), 'none')
   assert.equal(problem('', join), "INVALID_REQUEST: MemberId can't be empty.")

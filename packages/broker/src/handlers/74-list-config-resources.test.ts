@@ -27,7 +27,7 @@ async function ask(one: ControllerFixture, version: number, resourceTypes: numbe
   return reply.configResources.map(({ resourceType, resourceName }) => [resourceType, resourceName])
 }
 
-test('version 0 lists only subscriptions of client metrics', async () => {
+test('version 0 lists only client metrics subscriptions', async () => {
   await using one = await broker()
   assert.deepEqual(await ask(one, 0), [[16, 'm']])
 })
@@ -40,7 +40,7 @@ test('version 1 lists the resources of the requested types, each once', async ()
   assert.deepEqual(await ask(one, 1), [[2, 'orders'], ...brokers, [16, 'm'], ...groups])
 })
 
-test('unknown types, and clients without permission, are refused', async () => {
+test('unknown types and unauthorized clients are rejected', async () => {
   await using one = await broker()
   await assert.rejects(ask(one, 1, [2, 3]), new ProtocolError('UNSUPPORTED_VERSION', 'Unsupported resource type: 3'))
   const denied: Denied = [['describeConfigs', 'cluster', 'kafka-cluster']]

@@ -25,7 +25,7 @@ const ask = (broker: ControllerFixture, request: object, denied: Denied = []) =>
   })
 const names = (...all: string[]) => all.map((name) => ({ name }))
 
-test('an empty list is all topics, in the order of their names', async () => {
+test('an empty list returns all topics, sorted by name', async () => {
   await using broker = await withTopics()
   const { topics, nextCursor } = await ask(broker, {})
   assert.deepEqual(
@@ -41,7 +41,7 @@ test('an empty list is all topics, in the order of their names', async () => {
   )
 })
 
-test('the pages together have every partition once', async () => {
+test('the pages together contain every partition once', async () => {
   await using broker = await withTopics()
   for (const responsePartitionLimit of [1, 2, 3, 4, 9]) {
     const seen: string[] = []
@@ -59,7 +59,7 @@ test('the pages together have every partition once', async () => {
   }
 })
 
-test('a limit below 1 counts as 1', async () => {
+test('a limit below 1 is treated as 1', async () => {
   await using broker = await withTopics()
   const { topics } = await ask(broker, { responsePartitionLimit: -5 })
   assert.deepEqual(
@@ -78,7 +78,7 @@ test('eligible leader replicas are returned (KIP-966)', async () => {
   assert.deepEqual(topics[0]!.partitions[0]!.eligibleLeaderReplicas, [1])
 })
 
-test('unknown, illegal and hidden topics have their errors', async () => {
+test('unknown, invalid and unauthorized topics return their errors', async () => {
   await using broker = await withTopics()
   const { topics } = await ask(broker, { topics: names('a', 'z', 'a a', 'b', 'b') }, [['describe', 'topic', 'b']])
   const errors = errorsOf(topics)
@@ -107,7 +107,7 @@ test('a cursor outside of the list, or with a negative partition, is an invalid 
   }
 })
 
-test('a topic that was deleted between two pages of all topics does not stop them', async () => {
+test('pagination of all topics continues if a topic is deleted between two pages', async () => {
   await using broker = await withTopics()
   const { topics } = await ask(broker, { cursor: { topicName: 'aa', partitionIndex: 2 } })
   assert.deepEqual(
@@ -119,7 +119,7 @@ test('a topic that was deleted between two pages of all topics does not stop the
   )
 })
 
-test('a missing topic is told to be internal where its name says so', async () => {
+test('a missing topic with an internal name is reported as internal', async () => {
   await using broker = await withTopics()
   const { topics } = await ask(broker, { topics: names('__consumer_offset', '__consumer_offsets') })
   assert.deepEqual(

@@ -11,7 +11,7 @@ import { ACCEPT, deliveredOf, GAP, REJECT, RELEASE, RENEW, ShareFixture, TOPIC }
 const EARLIEST = { group: { 'share.auto.offset.reset': 'earliest' } }
 const ID = { groupId: 'g', topicId: TOPIC, partition: 0 }
 
-test('two consumers of a group get different records, and each is finished when it is acknowledged', async () => {
+test('two consumers of a group acquire different records, and each record is finished when it is acknowledged', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const [a, b] = [fixture.consumer('a'), fixture.consumer('b')]
   await fixture.produce({ count: 3 }, { count: 2 }, { count: 5 })
@@ -23,7 +23,7 @@ test('two consumers of a group get different records, and each is finished when 
   assert.deepEqual([acknowledged, acquired, fixture.states.of(ID)!.startOffset], ['NONE', [], 10])
 })
 
-test('a new group begins where its setting says, and the leader after a change begins there, too', async () => {
+test('a new group starts at its configured offset, and so does the next leader after a leader change', async () => {
   const fixture = await ShareFixture.open()
   await fixture.produce({ count: 3 })
   const consumer = fixture.consumer('a')
@@ -33,7 +33,7 @@ test('a new group begins where its setting says, and the leader after a change b
   assert.deepEqual((await consumer.fetch()).acquired, ['3-4 x1'])
 })
 
-test('a fetch waits for records, for locks that end and for consumers that leave', async () => {
+test('a fetch waits for new records, for expiring locks and for leaving consumers', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const [a, b] = [fixture.consumer('a'), fixture.consumer('b')]
   const waiting = a.send({ maxWaitMs: 1000 })
@@ -51,7 +51,7 @@ test('a fetch waits for records, for locks that end and for consumers that leave
   assert.equal(fixture.time.monotonicMs(), 30_500, 'No time has passed since')
 })
 
-test('a fetch without records answers when its time is over', async () => {
+test('a fetch without records returns at its timeout', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const consumer = fixture.consumer('a')
   await consumer.fetch()
@@ -75,7 +75,7 @@ test('acknowledgements that cannot be stored leave the record with its consumer'
   assert.deepEqual((await b.fetch()).acquired, ['0-1 x2'])
 })
 
-test('acknowledgements of one turn are stored together, one write at a time', async () => {
+test('the acknowledgements of one event loop turn are stored together, one write at a time', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 10 })
   const a = fixture.consumer('a')
@@ -96,7 +96,7 @@ test('acknowledgements of one turn are stored together, one write at a time', as
   )
 })
 
-test('a broker that loses the partition says so, and the next leader delivers what is not finished', async () => {
+test('a broker that loses leadership returns an error, and the next leader delivers the unfinished records', async () => {
   const fixture = await ShareFixture.open({
     ...EARLIEST,
     image: { ...LEADER, replicas: [1, 2], isr: [1, 2], leaderEpoch: 1 },
@@ -116,7 +116,7 @@ test('a broker that loses the partition says so, and the next leader delivers wh
   assert.equal(await a.acknowledge([0, 0, ACCEPT]), 'UNKNOWN_TOPIC_OR_PARTITION')
 })
 
-test('an error that no other broker can help with names no leader', async () => {
+test('an error that another broker cannot resolve has no leader hint', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const a = fixture.consumer('a')
   const partitions = [{ partitionIndex: 0, acknowledgementBatches: [] }]
@@ -131,7 +131,7 @@ test('an error that no other broker can help with names no leader', async () => 
   assert.deepEqual(nodeEndpoints, [])
 })
 
-test('a state that was initialized again is loaded again', async () => {
+test('a reinitialized state is reloaded', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 }, { count: 5 })
   const a = fixture.consumer('a')
@@ -141,7 +141,7 @@ test('a state that was initialized again is loaded again', async () => {
   assert.deepEqual((await a.fetch()).acquired, ['5-9 x1'])
 })
 
-test('a consumer that comes reads where an operator has set the offset, also if a former one has not closed its connection', async () => {
+test('a new consumer starts at the offset that an operator has set, even if a former consumer has not closed its connection', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 })
   const hanging = fixture.consumer('a')
@@ -162,7 +162,7 @@ test('a consumer that comes reads where an operator has set the offset, also if 
   assert.equal((await c.fetch({ maxWaitMs: 500 })).error, 'NONE', 'Nothing has changed')
 })
 
-test('a consumer that leaves gives its records back, and the last one frees the memory', async () => {
+test('a leaving consumer releases its records, and the last one frees the memory', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 })
   const a = fixture.consumer('a')
@@ -181,7 +181,7 @@ test('a consumer that leaves gives its records back, and the last one frees the 
   assert.deepEqual((await fixture.consumer('b').fetch()).acquired, ['3-4 x2'])
 })
 
-test('sessions have epochs, a limit, and an end', async () => {
+test('share sessions have epochs, are limited in number, and can be closed', async () => {
   const fixture = await ShareFixture.open({
     ...EARLIEST,
     settings: { 'group.share.max.share.sessions': '1', 'group.share.max.size': '1' },
@@ -202,7 +202,7 @@ test('sessions have epochs, a limit, and an end', async () => {
   const late = c.send({ maxWaitMs: 2 ** 31 - 1 })
   assert.equal(fixture.time.pendingTimers, timers + 1)
   await c.die()
-  assert.equal(fixture.time.pendingTimers, timers, 'Nothing is kept for a client that has left')
+  assert.equal(fixture.time.pendingTimers, timers, 'No timer remains for a client that has left')
   await late
   b.epoch = 0
   const waiting = b.send({ maxWaitMs: 5000 })
@@ -210,13 +210,13 @@ test('sessions have epochs, a limit, and an end', async () => {
   assert.equal(
     errorName((await waiting).errorCode),
     'SHARE_SESSION_LIMIT_REACHED',
-    'A place is free before the time is over',
+    'A slot becomes free before the timeout',
   )
   b.epoch = 0
   assert.equal((await b.fetch()).error, 'NONE')
 })
 
-test('who may not read gets an error, and malformed acknowledgements are refused', async () => {
+test('an unauthorized client receives an error, and malformed acknowledgements are rejected', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 })
   const a = fixture.consumer('a')
@@ -242,7 +242,7 @@ test('who may not read gets an error, and malformed acknowledgements are refused
   assert.equal((await a.fetch({ memberId: '' })).error, 'GROUP_AUTHORIZATION_FAILED')
 })
 
-test('records that an unclean election has lost hide none of those that get their offsets', async () => {
+test('records lost in an unclean election do not hide new records at the same offsets', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 })
   await fixture.states.initialize(ID, { stateEpoch: 4, startOffset: 2 })
@@ -254,7 +254,7 @@ test('records that an unclean election has lost hide none of those that get thei
   assert.deepEqual((await a.fetch()).acquired, ['5-9 x1'])
 })
 
-test('records that have got the offsets of lost ones are delivered, also if the group comes only then', async () => {
+test('new records at the offsets of lost ones are delivered, even if the group is loaded only afterwards', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 })
   await fixture.states.initialize(ID, { stateEpoch: 4, startOffset: 0 })
@@ -266,7 +266,7 @@ test('records that have got the offsets of lost ones are delivered, also if the 
   assert.deepEqual((await a.fetch()).acquired, ['5-9 x1'])
 })
 
-test('a fetch that has to wait for memory goes on where the log begins then', async () => {
+test('a fetch that waited for memory resumes at the current log start offset', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 3 }, { count: 2 })
   const { partition } = fixture.source
@@ -279,7 +279,7 @@ test('a fetch that has to wait for memory goes on where the log begins then', as
   assert.deepEqual((await fixture.consumer('a').fetch()).acquired, ['3-4 x1'])
 })
 
-test('a request for very many partitions that are not there is refused at once', async () => {
+test('a request for very many nonexistent partitions is rejected immediately', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const partitions = Array.from({ length: 5000 }, (_, partitionIndex) => ({
     partitionIndex,
@@ -289,7 +289,7 @@ test('a request for very many partitions that are not there is refused at once',
   assert.equal(error, 'INVALID_REQUEST')
 })
 
-test('an append wakes as many of a hundred consumers as it has records for', async () => {
+test('an append wakes only as many of a hundred consumers as it has records for', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const { partition } = fixture.source
   const waiting = Array.from({ length: 100 }, (_, i) => fixture.consumer(`m${i}`).send({ maxWaitMs: 1000 }))
@@ -308,7 +308,7 @@ test('an append wakes as many of a hundred consumers as it has records for', asy
   assert.deepEqual(delivered.slice(0, 3), [['0-2 x1'], ['3-5 x1'], []])
 })
 
-test('a group has limits of its own, and may forbid that locks are renewed', async () => {
+test('a group has its own limits, and may forbid lock renewal', async () => {
   const own = { 'share.delivery.count.limit': '2', 'share.renew.acknowledge.enable': 'false' }
   const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, ...own } })
   await fixture.produce({ count: 1 })
@@ -320,7 +320,7 @@ test('a group has limits of its own, and may forbid that locks are renewed', asy
   assert.equal(fixture.states.of(ID)!.startOffset, 1)
 })
 
-test('that a record was given up is stored later, if the share coordinator does not answer', async () => {
+test('the archiving of a record is stored later if the share coordinator does not respond', async () => {
   const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, 'share.delivery.count.limit': '2' } })
   await fixture.produce({ count: 1 })
   const a = fixture.consumer('a')
@@ -333,7 +333,7 @@ test('that a record was given up is stored later, if the share coordinator does 
   assert.equal(fixture.states.of(ID)!.startOffset, 1)
 })
 
-test('a record that is given up is written to the topic for dead letters, before it is finished', async () => {
+test('an archived record is written to the dead-letter topic before it is finished', async () => {
   const own = { 'errors.deadletterqueue.topic.name': 'dlq.t', 'errors.deadletterqueue.copy.record.enable': 'true' }
   const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, ...own, 'share.delivery.count.limit': '2' } })
   await fixture.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
@@ -356,7 +356,7 @@ test('a record that is given up is written to the topic for dead letters, before
   assert.equal(fixture.states.of(ID)!.startOffset, 5)
 })
 
-test('a record stays unfinished while its dead letter cannot be written, and the log says so', async () => {
+test('a record stays unfinished while its dead letter cannot be written, and the failure is logged', async () => {
   const fixture = await ShareFixture.open({
     group: { ...EARLIEST.group, 'errors.deadletterqueue.topic.name': 'dlq.t' },
   })
@@ -372,7 +372,7 @@ test('a record stays unfinished while its dead letter cannot be written, and the
   assert.deepEqual([fixture.states.of(ID)!.startOffset, fixture.letters!.partition.logEndOffset], [1, 1])
 })
 
-test('a dead letter that is too large for its topic comes by itself, or without the value, or if that cannot be read', async () => {
+test('a dead letter that is too large for its topic is sent alone or without its value, as is one whose value cannot be read', async () => {
   const own = { 'errors.deadletterqueue.topic.name': 'dlq.t', 'errors.deadletterqueue.copy.record.enable': 'true' }
   const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, ...own } })
   await fixture.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
@@ -420,7 +420,7 @@ test('the dead letters of scattered records read their batch once', async () => 
   assert.deepEqual([read.mock.callCount(), letters.map(({ value }) => value?.length)], [1, [10, 10, 10]])
 })
 
-test('a connection on which sessions begin again and again remembers the last one', async () => {
+test('a connection that opens sessions repeatedly tracks the last one', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const closed = new AbortController()
   const begin = (memberId: string) =>
@@ -434,7 +434,7 @@ test('a connection on which sessions begin again and again remembers the last on
   assert.equal(fixture.shares.sessions.count, 0, 'The connection has closed')
 })
 
-test('a group that reads what is committed waits for open transactions, and never gets records of aborted ones', async () => {
+test('a read_committed group waits for open transactions, and never receives records of aborted ones', async () => {
   const group = { ...EARLIEST.group, 'share.isolation.level': 'read_committed' }
   const fixture = await ShareFixture.open({ group })
   const { partition } = fixture.source
@@ -453,7 +453,7 @@ test('a group that reads what is committed waits for open transactions, and neve
   const a = fixture.consumer('a')
   assert.deepEqual((await a.fetch()).acquired, [])
   await end(7, 'abort')
-  assert.deepEqual((await a.fetch()).acquired, [], 'The first open transaction is behind what is aborted')
+  assert.deepEqual((await a.fetch()).acquired, [], 'The first open transaction starts after the aborted records')
   await end(8, 'commit')
   assert.deepEqual((await a.fetch()).acquired, ['2-5 x1'])
   await a.acknowledge([2, 5, ACCEPT])

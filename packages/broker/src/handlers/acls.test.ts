@@ -27,7 +27,7 @@ const ACL = {
   permissionType: 3,
 }
 
-test('without an authoriser ACLs are neither shown nor taken, and each is told that security is disabled', async () => {
+test('without an authorizer, every ACL request returns SECURITY_DISABLED', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   for (let version = 1; version <= 3; version++) {
@@ -76,7 +76,7 @@ async function shown(client: RawClient, filter: Partial<RequestInputOf<typeof De
   return resources.map(({ resourceName, acls }) => `${resourceName} ${acls.map(({ operation }) => operation)}`).sort()
 }
 
-test('an entry counts from its answer on, survives a restart, and ends with its deletion', async () => {
+test('an ACL takes effect with its response, survives a restart, and ends with its deletion', async () => {
   await using one = await guarded()
   const { admin, client, fixture } = one
   assert.equal(await produceError(client, batchOf()), 'TOPIC_AUTHORIZATION_FAILED')
@@ -105,7 +105,7 @@ test('an entry counts from its answer on, survives a restart, and ends with its 
   assert.equal(await produceError(await again.connect(), batchOf()), 'TOPIC_AUTHORIZATION_FAILED')
 })
 
-test('the log names the topic that a reader may not read, although other errors of a fetch are normal', async () => {
+test('a denied fetch is logged with its topic, although other fetch errors are not logged', async () => {
   await using one = await guarded()
   const before = one.fixture.logger.lines.length
   await fetchOne(one.admin, { topic: 'none' })
@@ -114,7 +114,7 @@ test('the log names the topic that a reader may not read, although other errors 
   assert.deepEqual(told, ['Rejected Fetch for "t-0": TOPIC_AUTHORIZATION_FAILED'])
 })
 
-test('filters find entries as Kafka’s do', async () => {
+test('filters match ACLs as in Kafka', async () => {
   await using one = await guarded()
   const { admin } = one
   await create(admin, [
@@ -130,7 +130,7 @@ test('filters find entries as Kafka’s do', async () => {
   assert.deepEqual(await shown(admin, { ...named, operation: 99 }), [])
 })
 
-test('wrong entries are refused each for itself, and the code 0 closes the connection', async () => {
+test('invalid ACLs are rejected individually, and the code 0 closes the connection', async () => {
   await using one = await guarded()
   const wrong = [
     { resourceType: CLUSTER, resourceName: 'mine' },
@@ -156,7 +156,7 @@ test('wrong entries are refused each for itself, and the code 0 closes the conne
   await assert.rejects(create(one.admin, [{ operation: 0 }]), /hung up/)
 })
 
-test('a reader that waits at a topic is told at once that it may not read any more', async () => {
+test('a waiting fetch fails immediately when its read permission is revoked', async () => {
   await using one = await guarded()
   const { admin, client } = one
   await create(admin, [{ resourceName: 't', principal: ANYBODY, operation: READ }])

@@ -54,7 +54,7 @@ async function described(
   ])
 }
 
-test('entities and limits come in the order in which Kafka answers', async () => {
+test('entities and quotas are returned in Kafka’s order', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   const limits = { producer_byte_rate: 1, consumer_byte_rate: 2, request_percentage: 3 }
@@ -66,7 +66,7 @@ test('entities and limits come in the order in which Kafka answers', async () =>
   )
 })
 
-test('what reading and answering costs counts for request_percentage', async () => {
+test('the time spent reading requests and writing responses is charged to request_percentage', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect({ clientId: 'busy' })
   // One millisecond in ten seconds.
@@ -76,7 +76,7 @@ test('what reading and answering costs counts for request_percentage', async () 
   assert.ok(asked > 10 && asked < 30, `${asked} requests`)
 })
 
-test('a producer over its quota gets its reply at once, and its next request is read after the pause', async () => {
+test('a producer over its quota receives its response immediately, and its next request is read after the throttle time', async () => {
   await using fixture = await BrokerFixture.start()
   const [slow, other] = [await fixture.connect({ clientId: 'slow' }), await fixture.connect({ clientId: 'other' })]
   await fixture.createTopic(other, 't')
@@ -89,12 +89,12 @@ test('a producer over its quota gets its reply at once, and its next request is 
   slow.send(Produce, 12, produceRequest(batchOf()))
   await fixture.time.run(reply.throttleTimeMs - 100)
   assert.equal(slow.takeFrame(), null)
-  assert.equal((await produceOne(other, batchOf())).errorCode, 0, 'others notice nothing')
+  assert.equal((await produceOne(other, batchOf())).errorCode, 0, 'other clients are not throttled')
   await fixture.time.run(200)
   assert.notEqual(slow.takeFrame(), null)
 })
 
-test('requests that a producer has sent ahead wait too, also while the first one waits for the disk', async () => {
+test('pipelined produce requests are throttled too, even while the first one waits for the disk', async () => {
   await using fixture = await BrokerFixture.start()
   const [slow, other] = [await fixture.connect({ clientId: 'slow' }), await fixture.connect({ clientId: 'other' })]
   await fixture.createTopic(other, 't')
@@ -108,7 +108,7 @@ test('requests that a producer has sent ahead wait too, also while the first one
   assert.equal(await stored(), 2)
 })
 
-test('a producer that sends far too much for its quota gets its reply, with the longest pause that fits into one', async () => {
+test('a producer that far exceeds its quota receives its response, with the largest throttle time that fits', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't', { partitions: 4 })
@@ -119,7 +119,7 @@ test('a producer that sends far too much for its quota gets its reply, with the 
   assert.equal((await client.ask(Produce, 12, request)).throttleTimeMs, 2 ** 31 - 1)
 })
 
-test('a fetch that waits while the first quota is set does not pay for its wait', async () => {
+test('a fetch that is waiting when the first quota is set is not charged for its wait', async () => {
   await using fixture = await BrokerFixture.start()
   const [admin, reader] = [await fixture.connect(), await fixture.connect()]
   await fixture.createTopic(admin, 't')
@@ -130,7 +130,7 @@ test('a fetch that waits while the first quota is set does not pay for its wait'
   assert.equal((await reader.receive(Fetch, 12))!.throttleTimeMs, 0)
 })
 
-test('with acks=0 there is no reply, and the producer pauses too', async () => {
+test('with acks=0 there is no response, but the producer is still throttled', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -143,7 +143,7 @@ test('with acks=0 there is no reply, and the producer pauses too', async () => {
   assert.notEqual(client.takeFrame(), null)
 })
 
-test('a consumer over its quota gets its records, and pauses afterwards; a reply never exceeds the quota for good', async () => {
+test('a consumer over its quota receives its records and is throttled afterwards, and the response size is bounded by the quota', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -155,7 +155,7 @@ test('a consumer over its quota gets its records, and pauses afterwards; a reply
   assert.ok(reply.throttleTimeMs < 7000, `${reply.throttleTimeMs}`)
 })
 
-test('quotas are found by exact name, default, any name, and exactly these types', async () => {
+test('quotas are matched by exact name, default, any name, and strict entity types', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   const [a, all, both] = [{ user: 'a/"ü' }, { user: null }, { user: 'a/"ü', 'client-id': 'c' }]
@@ -175,7 +175,7 @@ test('quotas are found by exact name, default, any name, and exactly these types
   assert.deepEqual(await described(client, [['user', 0, 'a/"ü']], true), [])
 })
 
-test('quotas stay over a restart of the broker, also the largest one', async () => {
+test('quotas survive a restart of the broker, including the largest value', async () => {
   await using fixture = await BrokerFixture.start()
   const limits = { consumer_byte_rate: 7, producer_byte_rate: 2 ** 63 }
   assert.deepEqual(await alter(await fixture.connect(), [{ user: 'a' }, limits]), ['ok'])
@@ -204,7 +204,7 @@ const addressOf = async (host: string): Promise<string> => {
   throw new Error('ENOTFOUND')
 }
 
-test('an unknown host gets no limit, and the others of the request do', async () => {
+test('the quota of an unknown host is rejected, and the other quotas in the request are set', async () => {
   const altered: string[] = []
   const controller = clientOf(async ({ args }) => {
     const alterations = args[0] as readonly AlterQuotas[]
@@ -223,7 +223,7 @@ test('an unknown host gets no limit, and the others of the request do', async ()
   assert.deepEqual(altered, ['app.example', '::1', 'null'])
 })
 
-test('a limit that is no finite number stays a wrong limit on its way to the controller, and removes nothing', async () => {
+test('a non-finite quota is still invalid when it reaches the controller, and removes nothing', async () => {
   const arrived: unknown[] = []
   const controller = clientOf(async (sent) => {
     const { args } = decodeCall(encodeCall(sent))
@@ -243,7 +243,7 @@ test('a limit that is no finite number stays a wrong limit on its way to the con
   for (const outcome of arrived) assert.ok(outcome instanceof ProtocolError, JSON.stringify(outcome))
 })
 
-test('a quota that cannot hold is refused with the reason, and the others of the request are set', async () => {
+test('an invalid quota is rejected with the reason, and the other quotas in the request are set', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   for (const [entity, limits, told] of REFUSED) {

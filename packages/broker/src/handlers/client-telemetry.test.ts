@@ -1,4 +1,4 @@
-/** GetTelemetrySubscriptions and PushTelemetry, and what becomes of pushed metrics (KIP-714). */
+/** Tests GetTelemetrySubscriptions and PushTelemetry, and how pushed metrics are exposed (KIP-714). */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
@@ -26,7 +26,7 @@ interface Value {
   readonly name: string
   readonly value: number
   readonly labels?: { readonly [name: string]: string }
-  /** Of a counter. Otherwise it is a gauge. */
+  /** Set for a counter. Otherwise the metric is a gauge. */
   readonly sum?: 'whole' | 'delta'
 }
 
@@ -110,7 +110,7 @@ function encoded(values: readonly Value[]): Buffer {
   return otlpMessage({ resourceMetrics: [{ resource, scopeMetrics: [{ metrics }] }] })
 }
 
-test('a client hears what it shall push, by all subscriptions that match it', async () => {
+test('a client receives the union of all subscriptions that match it', async () => {
   const fixture = new Fixture()
   const none = await fixture.ask('other', ZERO_UUID)
   assert.notEqual(none.clientInstanceId, ZERO_UUID)
@@ -128,10 +128,14 @@ test('a client hears what it shall push, by all subscriptions that match it', as
   )
   const other = new Fixture()
   other.subscribe({ producers: PRODUCERS, lag: { metrics: 'a.lag,a.b' } })
-  assert.equal((await other.ask()).subscriptionId, both.subscriptionId, 'Every broker names it alike')
+  assert.equal(
+    (await other.ask()).subscriptionId,
+    both.subscriptionId,
+    'Every broker computes the same subscription id',
+  )
 })
 
-test('pushed metrics are shown with the labels of their client, whatever names it has chosen', async () => {
+test('pushed metrics are exposed with the labels of their client, whatever names the client has chosen', async () => {
   const fixture = new Fixture()
   fixture.subscribe({ all: { metrics: '*', 'interval.ms': String(INTERVAL_MS) } })
   const { subscriptionId } = await fixture.ask()
@@ -162,7 +166,7 @@ test('pushed metrics are shown with the labels of their client, whatever names i
   ])
 })
 
-test('counters add up where a client pushes what is new, and gauges go when they are not pushed any more', async () => {
+test('delta counters accumulate, and gauges are removed when they are no longer pushed', async () => {
   const fixture = new Fixture()
   fixture.subscribe({ all: { metrics: '*', 'interval.ms': String(INTERVAL_MS) } })
   const { subscriptionId } = await fixture.ask()
@@ -176,7 +180,7 @@ test('counters add up where a client pushes what is new, and gauges go when they
   assert.equal(fixture.telemetry.pushed.count, 1)
 })
 
-test('a push comes at its time, for the right subscription, in a size and form that can be read', async () => {
+test('a push is validated for its timing, subscription id, size and format', async () => {
   const fixture = new Fixture()
   fixture.subscribe({ all: { metrics: '*', 'interval.ms': String(INTERVAL_MS) } })
   const { subscriptionId: id } = await fixture.ask()
@@ -185,7 +189,7 @@ test('a push comes at its time, for the right subscription, in a size and form t
   assert.equal(await fixture.push(id, []), 'THROTTLING_QUOTA_EXCEEDED')
   await next()
   assert.equal(await fixture.push(id + 1, []), 'UNKNOWN_SUBSCRIPTION_ID')
-  assert.equal((await fixture.ask()).error, 'NONE', 'It may ask at once')
+  assert.equal((await fixture.ask()).error, 'NONE', 'The client may request its subscription again immediately')
   await next()
   assert.equal(await fixture.push(id, Buffer.alloc(10), { codec: 9 }), 'UNSUPPORTED_COMPRESSION_TYPE')
   await next()
@@ -204,7 +208,7 @@ test('a push comes at its time, for the right subscription, in a size and form t
   assert.equal(fixture.shown().length, 2)
 })
 
-test('what a client has pushed stays for a minute after it has left, and silent clients are forgotten', async () => {
+test('a client’s metrics remain for a minute after it has left, and inactive clients expire', async () => {
   const fixture = new Fixture()
   fixture.subscribe({ all: { metrics: '*' } })
   const { subscriptionId } = await fixture.ask()
@@ -222,7 +226,7 @@ test('what a client has pushed stays for a minute after it has left, and silent 
   assert.deepEqual(fixture.shown(), [])
 })
 
-test('what a client pushes without a subscription is not kept', async () => {
+test('metrics pushed without a subscription are not stored', async () => {
   const fixture = new Fixture()
   const { subscriptionId } = await fixture.ask()
   assert.equal(await fixture.push(subscriptionId, [{ name: 'a', value: 1 }]), 'NONE')

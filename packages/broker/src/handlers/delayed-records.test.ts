@@ -1,4 +1,4 @@
-/** Records that share groups get later: the header `ottla-deliver-at`, and the topic's setting `share.delivery.delay.ms`. */
+/** Delayed delivery to share groups: the header `ottla-deliver-at`, and the topic setting `share.delivery.delay.ms`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TestBatch } from '@ottla/storage/testing/log-fixture.ts'
@@ -9,13 +9,13 @@ const GROUP = { 'share.auto.offset.reset': 'earliest' }
 const ID = { groupId: 'g', topicId: TOPIC, partition: 0 }
 const DAY_MS = 86_400_000
 
-/** A batch of a record for each time; null for one without the header. */
+/** A batch with one record per delivery time; null for a record without the header. */
 function batchOf(times: readonly (number | string | null)[], fields: TestBatch = {}): TestBatch {
   const headers = times.map((at) => (at === null ? [] : [{ key: 'ottla-deliver-at', value: String(at) }]))
   return { count: times.length, headers, ...fields }
 }
 
-test('a record comes when it is due, and holds back no other', async () => {
+test('a delayed record is delivered when it is due, and blocks no other record', async () => {
   for (const codec of ['none', 'lz4'] as const) {
     const fixture = await ShareFixture.open({ group: GROUP })
     const nowMs = fixture.time.wallMs()
@@ -36,7 +36,7 @@ test('a record comes when it is due, and holds back no other', async () => {
   }
 })
 
-test('a released record that compaction removes holds back none behind delayed ones', async () => {
+test('a released record that compaction removes does not block the records after delayed ones', async () => {
   const fixture = await ShareFixture.open({ group: GROUP })
   await fixture.produce(batchOf([null]), batchOf([fixture.time.wallMs() + DAY_MS]))
   const a = fixture.consumer('a')
@@ -51,7 +51,7 @@ test('a released record that compaction removes holds back none behind delayed o
   assert.equal(fixture.states.of(ID)!.startOffset, 1)
 })
 
-test('a header that names no time delays nothing', async () => {
+test('a header without a valid time causes no delay', async () => {
   const fixture = await ShareFixture.open({ group: GROUP })
   const nowMs = fixture.time.wallMs()
   const wrong = ['', 'soon', '-5', '1e15', `${nowMs + 5000},5`, `${(nowMs + 5000) * 1000}`, `${2 ** 70}`]
@@ -59,13 +59,13 @@ test('a header that names no time delays nothing', async () => {
   assert.deepEqual((await fixture.consumer('a').fetch()).acquired, ['0-7 x1'])
 })
 
-test('without a delay a record comes at once, also if the clock of its producer runs ahead', async () => {
+test('a record without a delay is delivered immediately, even if its producer’s clock is ahead', async () => {
   const fixture = await ShareFixture.open({ group: GROUP })
   await fixture.produce({ count: 1, timestampsMs: [fixture.time.wallMs() + DAY_MS / 48] })
   assert.deepEqual((await fixture.consumer('a').fetch()).acquired, ['0-0 x1'])
 })
 
-test("all records of a topic can be delayed, a record's own time counts first, and a new setting at once", async () => {
+test("a topic can delay all its records, a record's own time takes precedence, and a new setting applies immediately", async () => {
   const fixture = await ShareFixture.open({ group: GROUP, topic: { 'share.delivery.delay.ms': '60000' } })
   const nowMs = fixture.time.wallMs()
   const a = fixture.consumer('a')
@@ -77,7 +77,7 @@ test("all records of a topic can be delayed, a record's own time counts first, a
   assert.deepEqual((await a.fetch()).acquired, ['1-1 x1'])
 })
 
-test('a queue whose first 100,000 records are due tomorrow delivers what is due today, also after a change of the leader', async () => {
+test('a queue whose first 100,000 records are due tomorrow delivers those due today, even after a leader change', async () => {
   const image = { ...LEADER, replicas: [1, 2], isr: [1], leaderEpoch: 1 }
   const fixture = await ShareFixture.open({ group: GROUP, image })
   const dueMs = fixture.time.wallMs() + DAY_MS
@@ -104,7 +104,7 @@ test('a queue whose first 100,000 records are due tomorrow delivers what is due 
   assert.deepEqual((await b.fetch()).acquired, ['1-999 x1'])
 })
 
-test('a clock that is set is noticed, and a record that was released does not wait twice', async () => {
+test('a clock change is detected, and a released record is not delayed again', async () => {
   const fixture = await ShareFixture.open({ group: GROUP })
   const { time } = fixture
   await fixture.produce(batchOf([time.wallMs() + DAY_MS]))

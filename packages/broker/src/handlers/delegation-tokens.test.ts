@@ -47,7 +47,7 @@ interface Token {
   readonly hmac: Buffer
 }
 
-/** Null if the broker refuses the token. */
+/** Returns null if the broker rejects the token. */
 async function logInBy(fixture: BrokerFixture, token: Token, mechanism: ScramMechanism = 'SCRAM-SHA-256') {
   const client = await fixture.connect()
   const login = { username: token.tokenId, password: token.hmac.toString('base64'), nonce: 'n', tokenauth: true }
@@ -82,7 +82,7 @@ const describe = async (client: RawClient, owners: string[] | null = null) => {
   return errorCode === 0 ? tokens.map(({ tokenId }) => tokenId) : errorName(errorCode)
 }
 
-test('the owner of a token is logged in with it until it expires, and cannot create tokens then', async () => {
+test('a token authenticates as its owner until it expires, and cannot be used to create tokens', async () => {
   await using fixture = await startFixture()
   const ann = await connect(fixture, 'ann')
   const token = await create(ann)
@@ -106,7 +106,7 @@ test('the owner of a token is logged in with it until it expires, and cannot cre
   )
 })
 
-test('the owner and the renewers of a token change when it expires', async () => {
+test('the owner and the renewers of a token can change its expiry time', async () => {
   await using fixture = await startFixture()
   const [ann, bob, root] = [
     await connect(fixture, 'ann'),
@@ -137,7 +137,7 @@ test('an expired token cannot be renewed, and the controller removes it', async 
   assert.deepEqual(await renew(ann, token), ['DELEGATION_TOKEN_EXPIRED', 0])
   assert.deepEqual(await expire(ann, token, 5), ['DELEGATION_TOKEN_EXPIRED', 0])
   assert.deepEqual(await describe(ann), [token.tokenId])
-  // As in Kafka, it still logs in, but its session has ended.
+  // As in Kafka, the token still authenticates, but its session has expired.
   const late = (await logInBy(fixture, token))!
   assert.equal(late.sessionMs, 0)
   await fixture.time.run(1)
@@ -146,7 +146,7 @@ test('an expired token cannot be renewed, and the controller removes it', async 
   assert.deepEqual(await describe(await connect(fixture, 'ann')), [])
 })
 
-test('access control lists decide who creates and sees the tokens of others', async () => {
+test('ACLs determine who can create and describe the tokens of other users', async () => {
   await using fixture = await startFixture(ACLS)
   const [ann, bob, root] = [
     await connect(fixture, 'ann'),
@@ -170,7 +170,7 @@ test('access control lists decide who creates and sees the tokens of others', as
   assert.equal(errorName(wrong.errorCode), 'INVALID_PRINCIPAL_TYPE')
 })
 
-test('without a secret key, or a login, there are no tokens', async () => {
+test('tokens require a secret key and an authenticated client', async () => {
   await using fixture = await startFixture({ 'delegation.token.secret.key': '' })
   const ann = await connect(fixture, 'ann')
   const { errorCode, issueTimestampMs } = await create(ann)
@@ -185,7 +185,7 @@ test('without a secret key, or a login, there are no tokens', async () => {
   ])
 })
 
-test('thousands of tokens are described in many turns of the event loop, and each principal of a request is looked up once', async () => {
+test('thousands of tokens are described across many event loop turns, and each principal of a request is looked up once', async () => {
   const time = new FakeTime()
   let [nowMs, turns] = [0, 0]
   const tokens = Array.from({ length: 1_000 }, (_, i): [string, TokenImage] => {
@@ -198,7 +198,7 @@ test('thousands of tokens are described in many turns of the event loop, and eac
   const parts = {
     config: () => brokerConfig({ 'delegation.token.secret.key': 'hush' }),
     image: () => ({ ...emptyImage, tokens: new Map(tokens) }),
-    // Each look at the clock takes a millisecond.
+    // Each read of the clock advances it by a millisecond.
     clock: { wallMs: () => nowMs, monotonicMs: () => nowMs++ },
     timers: Object.assign(Object.create(time), {
       endOfTurn(run: () => void) {

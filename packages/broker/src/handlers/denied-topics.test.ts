@@ -68,7 +68,7 @@ test('a client that may not write to a topic does not learn whether it exists, b
   }
 })
 
-test('an unknown topic id gets its error before permissions are checked', async () => {
+test('an unknown topic id returns its error before authorization is checked', async () => {
   const denied: Denied = [
     ['write', 'topic', 't'],
     ['read', 'topic', 't'],
@@ -81,7 +81,7 @@ test('an unknown topic id gets its error before permissions are checked', async 
   assert.equal(await fetched(13, { topicId: KNOWN_ID }, denied), 'TOPIC_AUTHORIZATION_FAILED')
 })
 
-test('a transactional id needs its permission where the records are a transaction’s, and only there', async () => {
+test('a transactional id requires authorization only if the records are transactional', async () => {
   const denied: Denied = [['write', 'transactionalId', 'x']]
   const plain = { transactionalId: 'x' }
   assert.equal(await produced(12, { name: 't' }, denied, plain), 'UNKNOWN_TOPIC_OR_PARTITION')
@@ -98,7 +98,7 @@ test('a client that may not read a topic does not learn whether it exists, by na
   }
 })
 
-test('a follower needs only the permission for brokers', async () => {
+test('a follower needs only the ClusterAction permission', async () => {
   const read: Denied = [['read', 'topic', 't']]
   const follow: Denied = [['clusterAction', 'cluster', 'kafka-cluster']]
   for (const version of [12, 18]) {

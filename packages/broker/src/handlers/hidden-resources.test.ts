@@ -41,7 +41,7 @@ async function guarded(allowed: readonly number[]): Promise<BrokerFixture> {
   return fixture
 }
 
-/** The same with another name. */
+/** The same value with a different resource name. */
 function renamed<Value>(value: Value, from: string, to: string): Value {
   if (value === from) return to as Value
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value
@@ -56,7 +56,7 @@ function textOf(value: unknown): string {
 async function replyTo(fixture: BrokerFixture, api: AnyApi, version: number, request: RequestInputOf<AnyApi>) {
   using client = await fixture.connect({ host: CLIENT_HOST })
   client.send(api, version, request)
-  // A refusal may wait, as that of a login does.
+  // An error response may be delayed, as that of a failed authentication is.
   await fixture.time.run(200)
   return client.ended ? null : await client.receive(api, version)
 }
@@ -66,13 +66,13 @@ for (const [kind, name, allowed] of [
   ['group', 'g', [TOPIC, TRANSACTIONAL_ID, USER]],
   ['transactional id', 'x', [TOPIC, GROUP, USER]],
 ] as const) {
-  test(`no API tells a client without rights whether a ${kind} exists`, async () => {
+  test(`no API reveals to an unauthorized client whether a ${kind} exists`, async () => {
     await using fixture = await guarded(allowed)
     let compared = 0
     for (const { api, versions } of await loadedApis()) {
       for (const version of new Set(versions)) {
         const request = renamed(minimalRequest(api.key, version, { topics: true }), 'none', 't')
-        // The group is one of consumers, and share groups have other requests.
+        // The group is a group of consumers, and share groups use other requests.
         const there = kind === 'group' ? request : renamed(request, 'g', 'another')
         const missing = renamed(there, name, 'missing')
         if (textOf(missing) === textOf(there)) continue

@@ -1,6 +1,7 @@
 /**
- * A leader whose session is over, as far as it can know, because the store is out of its reach. While all who are in sync ask
- * it for more nobody else leads, and it goes on; once they do not, clients must not wait there for what will never be committed.
+ * Tests a leader that must assume that its session has expired, because the metadata store is unreachable. While all in-sync followers
+ * still fetch from it, no other broker leads, and it continues. Once they stop, clients must not wait there for records that will never be
+ * committed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -19,7 +20,7 @@ const BROKERS = [broker(1), broker(2)]
 
 const open = (image = REPLICATED) => FetchFixture.open({ image, brokers: BROKERS })
 
-/** Begins a produce with acks=all; its error once it is there. */
+/** Starts a produce with acks=all, and exposes its error once the response has arrived. */
 function producing(fixture: FetchFixture) {
   const topicData = [{ name: 't', partitionData: [{ index: 0, records: testBatch() }] }]
   const request = { transactionalId: null, acks: -1, timeoutMs: 30_000, topicData }
@@ -43,7 +44,7 @@ test('a leader without a session accepts and commits records as long as the in-s
   assert.equal(fixture.partition.highWatermark, 1)
 })
 
-test('a leader without a session accepts nothing if it alone is in sync, as it could lose the records', async () => {
+test('a leader without a session accepts nothing if it is the only in-sync replica, because it could lose the records', async () => {
   const fixture = await open({ ...REPLICATED, isr: [1] })
   const waiting = producing(fixture)
   assert.equal((await fixture.log.finished(waiting)).error, 'NONE')
@@ -51,7 +52,7 @@ test('a leader without a session accepts nothing if it alone is in sync, as it c
   assert.deepEqual(await fixture.log.finished(producing(fixture)), ELSEWHERE)
 })
 
-test('records that the only in-sync replica got without a session are committed once it has a session again', async () => {
+test('records that the only in-sync replica received without a session are committed once it has a session again', async () => {
   const fixture = await open({ ...REPLICATED, isr: [1] })
   await fixture.append(10)
   assert.equal(fixture.partition.highWatermark, 1)
@@ -63,7 +64,7 @@ test('records that the only in-sync replica got without a session are committed 
   assert.equal(fixture.partition.highWatermark, 2)
 })
 
-test('producers get NOT_LEADER_OR_FOLLOWER when the followers of a leader without a session stop fetching', async () => {
+test('producers receive NOT_LEADER_OR_FOLLOWER when the followers of a leader without a session stop fetching', async () => {
   const fixture = await open()
   const waiting = producing(fixture)
   await fixture.abandon()
@@ -83,7 +84,7 @@ test('a broker with a new session leads as before', async () => {
   assert.equal((await fixture.log.finished(waiting)).error, 'NONE')
 })
 
-test('while the session lasts, no producer is refused', async () => {
+test('no producer is rejected while the session lasts', async () => {
   const fixture = await open()
   const waiting = producing(fixture)
   await fixture.log.time.settle()
@@ -102,13 +103,13 @@ test('a consumer of a leader without a session reads committed records, and then
   fixture.hasSession = false
   fixture.partition.sessionExpired()
   await fixture.log.time.settle()
-  assert.equal(waiting.response, undefined, 'more may come here')
+  assert.equal(waiting.response, undefined, 'more records may still arrive here')
   await fixture.abandon()
   await fixture.log.time.settle()
   const told = waiting.response!.responses[0]!.partitions[0]!
   assert.deepEqual([errorName(told.errorCode), told.currentLeader], ['NOT_LEADER_OR_FOLLOWER', undefined])
   assert.equal(await fixture.errorOf({ offset: 0 }), 'NONE')
-  assert.equal(await fixture.errorOf({ version: 18, follower: 2, offset: 1 }), 'NONE', 'a follower fetches on')
+  assert.equal(await fixture.errorOf({ version: 18, follower: 2, offset: 1 }), 'NONE', 'a follower can still fetch')
 })
 
 test('a reader ahead of a leader without a session gets NOT_LEADER_OR_FOLLOWER, not OFFSET_OUT_OF_RANGE', async () => {
@@ -130,7 +131,7 @@ test('a partition without followers is served without a session too', async () =
   assert.deepEqual(await leadersOf(fixture), [1])
 })
 
-test('metadata names the next in-sync replica once the followers have left a leader without a session', async () => {
+test('metadata reports the next in-sync replica as the leader once the followers have left a leader without a session', async () => {
   const fixture = await open({ ...REPLICATED, replicas: [1, 3, 2] })
   fixture.hasSession = false
   await fixture.log.time.run(900)

@@ -12,7 +12,7 @@ import type { RawClient } from '../testing/raw-client.ts'
 
 const REFUSED = 'THROTTLING_QUOTA_EXCEEDED'
 
-/** A partition a second: 11 at once. */
+/** One partition per second, with a burst of 11. */
 async function limited(fixture: BrokerFixture): Promise<RawClient> {
   const client = await fixture.connect({ clientId: 'c' })
   const ops = [{ key: 'controller_mutation_rate', value: 1, remove: false }]
@@ -43,7 +43,7 @@ function about(ms: number, expectedMs: number): void {
   assert.ok(Math.abs(ms - expectedMs) <= 50, `${ms} ms, expected about ${expectedMs}`)
 }
 
-test('topics beyond the quota are refused one by one, and the client pauses', async () => {
+test('topics beyond the quota are rejected individually, and the client is throttled', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await limited(fixture)
   const { errors, throttleTimeMs } = await create(client, [
@@ -56,15 +56,19 @@ test('topics beyond the quota are refused one by one, and the client pauses', as
 
   client.send(ApiVersions, 3, { clientSoftwareName: 'c', clientSoftwareVersion: '1' })
   await fixture.time.run(throttleTimeMs - 100)
-  assert.equal(client.takeFrame(), null, 'the broker reads nothing from it')
+  assert.equal(client.takeFrame(), null, 'the broker reads nothing from the throttled client')
   const other = await fixture.connect({ clientId: 'other' })
-  assert.deepEqual(await create(other, [['c', 50]]), { errors: ['NONE'], throttleTimeMs: 0 }, 'others notice nothing')
+  assert.deepEqual(
+    await create(other, [['c', 50]]),
+    { errors: ['NONE'], throttleTimeMs: 0 },
+    'other clients are not throttled',
+  )
   await fixture.time.run(200)
   assert.notEqual(client.takeFrame(), null)
   assert.deepEqual((await create(client, [['b', 1]])).errors, ['NONE'])
 })
 
-test('a client of an older version gets its topics, and pauses afterwards', async () => {
+test('with an older request version, the topics are created and the client is throttled afterwards', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await limited(fixture)
   assert.deepEqual(await create(client, [['a', 11]], { version: 5 }), { errors: ['NONE'], throttleTimeMs: 0 })
@@ -73,14 +77,14 @@ test('a client of an older version gets its topics, and pauses afterwards', asyn
   about(throttleTimeMs, 3000)
 })
 
-test('a request that only validates counts too', async () => {
+test('a validate-only request is charged too', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await limited(fixture)
   assert.deepEqual((await create(client, [['a', 20]], { validateOnly: true })).errors, ['NONE'])
   assert.deepEqual((await create(client, [['a', 1]])).errors, [REFUSED])
 })
 
-test('deleted and added partitions count, and refusals for other reasons do not', async () => {
+test('deleted and added partitions are charged, and requests rejected for other reasons are not', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await limited(fixture)
   const admin = await fixture.connect({ clientId: 'admin' })
@@ -109,7 +113,7 @@ test('deleted and added partitions count, and refusals for other reasons do not'
   assert.equal(await grow(14), 'NONE')
 })
 
-test('a topic that a client only asks for is not created beyond the quota', async () => {
+test('a topic is not auto-created beyond the quota', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await limited(fixture)
   await create(client, [['a', 12]])

@@ -1,4 +1,4 @@
-/** The requests 83 to 87, by which brokers reach the share coordinator. */
+/** Tests the APIs 83 to 87, with which brokers reach the share coordinator. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type AnyApi, errorName, type ResponseInputOf } from '@ottla/protocol'
@@ -15,7 +15,7 @@ import { writeShareGroupState } from './85-write-share-group-state.ts'
 
 const BATCH = { firstOffset: 10, lastOffset: 12, deliveryState: 2, deliveryCount: 1 }
 
-/** A fixture with a topic of two partitions, whose coordinators of share partitions are found. */
+/** A fixture with a topic of two partitions, whose share coordinators have been discovered. */
 async function started() {
   const fixture = await BrokerFixture.start()
   const client = await fixture.connect()
@@ -32,7 +32,7 @@ async function started() {
   return { fixture, client, topicId }
 }
 
-/** The results of the two partitions, without the texts of errors. */
+/** The results of the two partitions, without error messages. */
 async function ask(client: RawClient, { api, topicId }: { api: AnyApi; topicId: string }, fields: object = {}) {
   const partitions = [0, 1].map((partition) => ({ partition, ...fields }))
   const reply = await client.ask(api, api.versions[1], { groupId: 'g', topics: [{ topicId, partitions }] })
@@ -40,7 +40,7 @@ async function ask(client: RawClient, { api, topicId }: { api: AnyApi; topicId: 
   return results[0]!.partitions.map(({ errorCode, ...rest }) => ({ ...rest, error: errorName(errorCode) }))
 }
 
-test('a state is initialized, written, read and deleted, also by the broker that starts next', async () => {
+test('a state is initialized, written, read and deleted, also across a broker restart', async () => {
   const { fixture, client, topicId } = await started()
   const both = (fields: object) =>
     [0, 1].map((partition) => ({ partition, errorMessage: null, ...fields, error: 'NONE' }))
@@ -66,7 +66,7 @@ test('a state is initialized, written, read and deleted, also by the broker that
   assert.equal(result!.error, 'INVALID_REQUEST')
 })
 
-test('a group without a name has no results', async () => {
+test('an empty group id returns no results', async () => {
   const { fixture, client, topicId } = await started()
   await using _ = fixture
   const topics = [{ topicId, partitions: [{ partition: 0 }] }]

@@ -1,4 +1,4 @@
-/** Share groups as clients and operators see them: the requests 16, 42, 76, 77 and 90 to 92. */
+/** Tests share groups as clients and operators see them: the APIs 16, 42, 76, 77 and 90 to 92. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'
@@ -35,7 +35,7 @@ async function beat(client: RawClient, memberEpoch: number, subscribedTopicNames
   return { ...reply, error: errorName(reply.errorCode) }
 }
 
-/** Topic, start and lag of each partition. */
+/** The topic, start offset and lag of each partition. */
 async function offsets(client: RawClient, topics: { topicName: string; partitions: number[] }[] | null = null) {
   const { groups } = await client.ask(DescribeShareGroupOffsets, 1, { groups: [{ groupId: GROUP, topics }] })
   return groups[0]!.topics.map(({ topicName, partitions }) =>
@@ -53,7 +53,7 @@ async function alter(client: RawClient, startOffset: number) {
   return [errorName(reply.errorCode), ...errors]
 }
 
-test('a member gets the partitions with its second heartbeat, and leaves a group that operators can see', async () => {
+test('a member receives its partitions with its second heartbeat, and the group remains visible after it leaves', async () => {
   const { fixture, client, topicId } = await started()
   await using _ = fixture
   assert.deepEqual((await beat(client, 0, ['t'])).assignment?.topicPartitions, [])
@@ -72,7 +72,7 @@ test('a member gets the partitions with its second heartbeat, and leaves a group
   assert.deepEqual(await offsets(client), ['t -1/-1 -1/-1'])
 })
 
-test('an operator sets, sees and deletes the offsets of a group without members', async () => {
+test('an operator alters, describes and deletes the offsets of an empty group', async () => {
   const { fixture, client } = await started()
   await using _ = fixture
   await client.ask(Produce, 12, produceRequest(batchOf({ records: [{}, {}, {}] }), { partition: 1 }))
@@ -107,7 +107,7 @@ test('a deleted group leaves no state behind', async () => {
   assert.equal(results[0]!.partitions[0]!.startOffset, -1)
 })
 
-test('a heartbeat that no member sends is refused', async () => {
+test('an invalid heartbeat is rejected', async () => {
   const { fixture, client } = await started()
   await using _ = fixture
   const errorOf = async (fields: object) => {

@@ -1,4 +1,4 @@
-/** Streams groups as clients and operators see them: the requests 16, 42, 47, 88 and 89. */
+/** Tests streams groups as clients and operators see them: the APIs 16, 42, 47, 88 and 89. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName, type RequestInputOf } from '@ottla/protocol'
@@ -13,7 +13,7 @@ import { BrokerFixture } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
 const GROUP = 'app'
-/** A new group waits for so long. */
+/** The initial rebalance delay of a new group. */
 const DELAY_MS = 3000
 
 type Beat = Partial<RequestInputOf<typeof StreamsGroupHeartbeat>>
@@ -76,7 +76,7 @@ test('a group that does not exist has no assignor', async () => {
   )
 })
 
-test('an internal topic that cannot be created is told to the members', async () => {
+test('a failure to create an internal topic is reported to the members', async () => {
   const { fixture, client } = await started()
   await using _ = fixture
   const topic = { ...internalTopic('log'), topicConfigs: [{ key: 'no.such.setting', value: '1' }] }
@@ -113,7 +113,7 @@ test('a group with members keeps the offsets of its topics, and is listed; witho
   assert.equal(await remove(), 'NONE')
 })
 
-test('a heartbeat that no member sends is refused', async () => {
+test('an invalid heartbeat is rejected', async () => {
   const { fixture, client } = await started()
   await using _ = fixture
   const errorOf = async (fields: Beat) => (await beat(client, { ...JOIN, ...fields })).error

@@ -11,7 +11,7 @@ function quotasOf(...limits: readonly (readonly [entity: QuotaEntity, limit: num
   return quotas
 }
 
-test('the most precise entity counts, in the order of Kafka', () => {
+test('the most specific entity takes precedence, in Kafka’s order', () => {
   const inOrder: QuotaEntity[] = [
     { user: 'a', 'client-id': 'c' },
     { user: 'a', 'client-id': null },
@@ -36,12 +36,12 @@ test('client ids of one user share its quota; a default quota gives each user it
   assert.equal(charge('a', '2'), 1000)
 })
 
-test('a client without an id has no quota for client ids', () => {
+test('client id quotas do not apply to a client with an empty id', () => {
   const quotas = quotasOf([{ 'client-id': null }, 1])
   assert.equal(quotas.burstOf(NAME, { user: 'a', clientId: '' }), Number.POSITIVE_INFINITY)
 })
 
-test('a changed quota counts at once, with what was used before', () => {
+test('a changed quota takes effect immediately, and preserves earlier usage', () => {
   const quotas = quotasOf([{ user: 'a' }, 1000])
   const client = { user: 'a', clientId: '' }
   assert.equal(quotas.charge(NAME, client, { amount: 1000, nowMs: 0 }), 0)
@@ -55,10 +55,10 @@ test('memory does not grow with the number of client ids', () => {
     quotas.charge(NAME, { user: 'a', clientId }, { amount: 200, nowMs })
   for (let i = 0; i < 12_000; i++) charge(`${i}`, i * 10)
   assert.ok(quotas.rates < 5000, `${quotas.rates} rates`)
-  assert.equal(charge('11999', 119_990), 3000, 'what a client used lately is not forgotten')
+  assert.equal(charge('11999', 119_990), 3000, 'recent usage is not evicted')
 })
 
-test('memory is bounded also if all client ids come at once', () => {
+test('memory is bounded even if all client ids arrive at once', () => {
   const quotas = quotasOf([{ 'client-id': null }, 100])
   for (let i = 0; i < 60_000; i++) {
     quotas.charge(NAME, { user: 'a', clientId: `${i}` }, { amount: 1, nowMs: 0 })
@@ -66,7 +66,7 @@ test('memory is bounded also if all client ids come at once', () => {
   }
 })
 
-test('long client ids are told apart', () => {
+test('long client ids remain distinct', () => {
   const long = 'x'.repeat(2000)
   const quotas = quotasOf([{ 'client-id': null }, 100], [{ 'client-id': `${long}1` }, 1])
   const charge = (clientId: string) => quotas.charge(NAME, { user: 'a', clientId }, { amount: 100, nowMs: 0 })

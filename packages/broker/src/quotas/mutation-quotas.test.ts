@@ -9,7 +9,7 @@ const WINDOWS = { windows: 11, windowMs: 1000 }
 const STRICT = { user: 'a', clientId: 'c', isStrict: true }
 const PATIENT = { ...STRICT, isStrict: false }
 
-/** Each client may create and delete this many partitions in a second. */
+/** Each client may create and delete this many partitions per second. */
 function fixture(perSecond: number, entity: QuotaEntity = { user: null }) {
   const time = new FakeTime()
   const quotas = new ClientQuotas({ windows: () => WINDOWS })
@@ -19,18 +19,18 @@ function fixture(perSecond: number, entity: QuotaEntity = { user: null }) {
   return { time, limit, mutations: new MutationQuotas({ quotas, windows: () => WINDOWS, clock: time }) }
 }
 
-test('the partition that breaks the quota is still created; the next one is refused until the client has paid', async () => {
+test('the partition that exceeds the quota is still created, and the next one is rejected until the throttle time has passed', async () => {
   const { time, mutations } = fixture(2)
   const bill = mutations.billOf(STRICT)
   assert.deepEqual([bill.take(22), bill.take(5), bill.pauseMs], [true, true, 0], '11 windows may be used at once')
   assert.deepEqual([bill.take(1), bill.pauseMs], [false, 2500])
   await time.run(1000)
-  assert.equal(bill.pauseMs, 1500, 'the time of the request counts')
+  assert.equal(bill.pauseMs, 1500, 'the duration of the request is deducted')
   await time.run(1500)
   assert.equal(mutations.billOf(STRICT).take(100), true)
 })
 
-test('a client that knows no such error always gets its partitions, and pauses', async () => {
+test('a client that does not support the quota error always has its partitions created, and is throttled', async () => {
   const { time, mutations } = fixture(2)
   const bill = mutations.billOf(PATIENT)
   assert.deepEqual([bill.take(22), bill.pauseMs], [true, 0])
@@ -38,18 +38,18 @@ test('a client that knows no such error always gets its partitions, and pauses',
   assert.deepEqual([bill.take(3), bill.pauseMs], [true, 3000])
   assert.equal(mutations.billOf(STRICT).take(1), false, 'both kinds of requests share one quota')
   await time.run(60_000)
-  assert.deepEqual([bill.take(22), bill.pauseMs], [true, 0], 'no more is saved than 11 windows')
+  assert.deepEqual([bill.take(22), bill.pauseMs], [true, 0], 'the bucket holds at most 11 windows')
   assert.deepEqual([bill.take(1), bill.pauseMs], [true, 500])
 })
 
-test('clients without a quota create as many partitions as they like', () => {
+test('clients without a quota can create any number of partitions', () => {
   const { mutations } = fixture(1, { user: 'b' })
   const bill = mutations.billOf(STRICT)
   for (let i = 0; i < 5; i++) assert.equal(bill.take(1_000_000), true)
   assert.equal(bill.pauseMs, 0)
 })
 
-test('a changed quota counts at once, with what was used before', () => {
+test('a changed quota takes effect immediately, and preserves earlier usage', () => {
   const { limit, mutations } = fixture(1)
   assert.equal(mutations.billOf(STRICT).take(16), true)
   limit(10)
@@ -57,7 +57,7 @@ test('a changed quota counts at once, with what was used before', () => {
   assert.deepEqual([bill.take(1), bill.pauseMs], [false, 500])
 })
 
-test('what a client owes is forgotten when it has changed nothing for an hour', async () => {
+test('a client’s debt expires after an hour without mutations', async () => {
   const { time, mutations } = fixture(1)
   assert.equal(mutations.billOf(STRICT).take(100_000), true)
   await time.run(3_600_000)

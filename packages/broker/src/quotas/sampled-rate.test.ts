@@ -4,13 +4,13 @@ import { SampledRate } from './sampled-rate.ts'
 
 const WINDOWS = { windows: 11, windowMs: 1000 }
 
-test('a first burst of 20,000 bytes with a limit of 1,000 a second costs 10 seconds, as in Kafka', () => {
+test('a first burst of 20,000 bytes with a quota of 1,000 per second is throttled for 10 seconds, as in Kafka', () => {
   const rate = new SampledRate()
   rate.record(20_000, WINDOWS, 5000)
   assert.equal(rate.waitMs(1000, WINDOWS, 5000), 10_000)
 })
 
-test('what the limit allows for the measured time costs no pause', () => {
+test('usage within the quota for the measured time is not throttled', () => {
   const rate = new SampledRate()
   rate.record(10_000, WINDOWS, 0)
   assert.equal(rate.waitMs(1000, WINDOWS, 0), 0)
@@ -18,7 +18,7 @@ test('what the limit allows for the measured time costs no pause', () => {
   assert.equal(rate.waitMs(1000, WINDOWS, 0), 1)
 })
 
-test('a client that pauses as long as it is told keeps the limit on average', () => {
+test('a client that honours its throttle times stays within the quota on average', () => {
   const rate = new SampledRate()
   let [nowMs, sent] = [0, 0]
   while (nowMs < 100_000) {
@@ -29,7 +29,7 @@ test('a client that pauses as long as it is told keeps the limit on average', ()
   assert.ok(sent / (nowMs / 1000) > 95_000 && sent / (nowMs / 1000) < 110_000, `${sent} bytes in ${nowMs} ms`)
 })
 
-test('what is older than all windows does not count', () => {
+test('usage older than all windows is ignored', () => {
   const rate = new SampledRate()
   rate.record(1_000_000, WINDOWS, 0)
   assert.ok(!rate.isOver(WINDOWS, 10_999))

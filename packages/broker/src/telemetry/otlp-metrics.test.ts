@@ -13,7 +13,7 @@ function pointsIn(message: Buffer): Point[] {
   return [...new OtlpReader().read(message)].filter((point) => point !== null)
 }
 
-test('values and attributes of all types are read, and what is not needed is left out', () => {
+test('values and attributes of all types are decoded, and unused fields are skipped', () => {
   const attributes = [
     { key: 'text', value: { stringValue: 'a' } },
     { key: 'bool', value: { boolValue: true } },
@@ -40,13 +40,13 @@ test('values and attributes of all types are read, and what is not needed is lef
   assert.deepEqual(rest, { name: 'm', kind: 'counter', isDelta: true, attributes: [...shared, ['own', '']] })
 })
 
-test('a message is read piece by piece, whatever it repeats', () => {
+test('a message is decoded incrementally, whichever field it repeats', () => {
   const reader = new OtlpReader()
   const gauge = { dataPoints: many(1_000, {}) }
-  // With all attributes at each point, this would be a million.
+  // If each point had all attributes, there would be a million.
   const points = pointsIn(messageOf({ name: 'm', gauge }, many(1_000, { key: 'a' })))
   assert.equal(points.length, 1_000)
   assert.equal(Math.max(...points.map(({ attributes }) => attributes.length)), 16)
   const empty = reader.read(Buffer.from('0a00'.repeat(100), 'hex'))
-  assert.equal(empty.toArray().length, 100, 'It can be left after each part')
+  assert.equal(empty.toArray().length, 100, 'The decoder yields after each part')
 })

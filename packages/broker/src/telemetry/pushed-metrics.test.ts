@@ -11,7 +11,7 @@ function keep(pushed: PushedMetrics, instanceId: string, values: readonly Point[
   pushed.push({ instanceId, clientId: 'c', endMs: 1000 }, values).toArray()
 }
 
-test('clients can keep so many values, each and together, and those that are left out are counted', () => {
+test('the number of series is limited per client and in total, and dropped values are counted', () => {
   const pushed = new PushedMetrics({ seriesMax: 25, seriesPerClientMax: 10 })
   const push = (instanceId: string, count: number, kind?: Point['kind']) =>
     keep(pushed, instanceId, points(count, kind))
@@ -26,7 +26,7 @@ test('clients can keep so many values, each and together, and those that are lef
   assert.deepEqual([pushed.count, [...pushed.texts()]], [0, []])
 })
 
-test('a name is in the text once, also where clients disagree on its kind', () => {
+test('a metric name appears once in the output, even if clients disagree on its type', () => {
   const pushed = new PushedMetrics()
   keep(pushed, 'a', points(1, 'counter'))
   keep(pushed, 'b', points(1, 'gauge'))
@@ -35,7 +35,7 @@ test('a name is in the text once, also where clients disagree on its kind', () =
   assert.equal(text.match(/client_instance_id="a"/g)!.length, 1)
 })
 
-test('clients that are beyond the limit, and texts of any length, take no memory', () => {
+test('clients beyond the limit, and overlong strings, use no memory', () => {
   const pushed = new PushedMetrics({ clientsMax: 2 })
   for (const id of ['a', 'b', 'a', 'c']) keep(pushed, id, points(1))
   assert.deepEqual([...pushed.texts()].join('').match(/(?<=instance_id=")\w/g), ['a', 'c'])
@@ -45,7 +45,7 @@ test('clients that are beyond the limit, and texts of any length, take no memory
   assert.deepEqual([pushed.count, pushed.leftOut], [1, 1])
 })
 
-test('the text has a piece for each name and each client that has it', () => {
+test('the output has one chunk for each metric name and each client that pushed it', () => {
   const pushed = new PushedMetrics()
   for (let client = 0; client < 50; client++) {
     const own = points(3).map((point) => ({ ...point, name: `${point.name}_${client}` }))

@@ -41,7 +41,7 @@ function told(offsets: Offsets, groupId: string): unknown {
   return [offsets.fetch(groupId, topics, false), all.sort()]
 }
 
-test('fetched offsets match the log below the high watermark, wherever that is', () => {
+test('fetched offsets match the log below the high watermark, for any high watermark', () => {
   fc.assert(
     fc.property(fc.array(batch, { maxLength: 30 }), fc.array(fc.nat(3), { maxLength: 30 }), (batches, steps) => {
       const live = new GroupOffsets()

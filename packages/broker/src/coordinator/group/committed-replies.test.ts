@@ -1,6 +1,6 @@
 /**
- * Random lives of groups whose members speak either protocol, over a log that commits late and loses at fail-overs what it has
- * not committed. Nothing is told that the committed log does not know, what was told stays, and partitions have one reader.
+ * A randomized model test of groups whose members use either protocol, over a log that commits with a delay and loses its uncommitted
+ * records on failover. Responses expose only committed state, exposed state is never reverted, and each partition has one consumer.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -31,14 +31,14 @@ const PARTITIONS = 6
 class Life {
   readonly random: Random
   readonly log: CommittedLog
-  /** What the committed log has shown at some time. */
+  /** Every state that the committed log has contained at some time. */
   readonly #facts = new Set<string>()
-  /** By group, the newest offset that somebody was told to be committed. */
+  /** For each group, the latest offset whose commit was acknowledged to a client. */
   readonly toldOffsets = new Map<string, number>()
   told = 0
-  /** Members do what they are told, and neither leave nor begin anew. */
+  /** Members follow the protocol, and neither leave nor restart. */
   isSteady = false
-  /** Those who were told that they are no members any more. */
+  /** The members that were notified of their removal from the group. */
   readonly thrownOut: string[] = []
 
   constructor(seed: number) {
@@ -51,10 +51,10 @@ class Life {
 
   isFact(fact: string): void {
     this.told++
-    assert.ok(this.#facts.has(fact), `Told, but not committed: ${fact}`)
+    assert.ok(this.#facts.has(fact), `Exposed to a client, but not committed: ${fact}`)
   }
 
-  /** Of members that the present coordinator knows. */
+  /** Considers only members that the current coordinator knows. */
   isMember(groupId: string, memberId: string): boolean {
     const { machine } = this.log
     const all = [...machine.describe(groupId, 5).reply.members, ...machine.describeConsumer(groupId).reply.members]
@@ -70,7 +70,7 @@ class Life {
       for (const { memberId, memberEpoch, assignment } of truth.describeConsumer(groupId).reply.members) {
         const partitions = assignment.topicPartitions.flatMap((topic) => topic.partitions)
         this.#facts.add(`${groupId} ${memberId} is in ${memberEpoch}`)
-        // The description also has what the member has to give up, and a heartbeat does not tell that.
+        // The description also contains the partitions that the member has to revoke, which a heartbeat response omits.
         for (const some of subsets(partitions)) {
           this.#facts.add(`${groupId} ${memberId} has ${some}`)
           this.#facts.add(`${groupId} ${memberId} in ${memberEpoch} has ${some}`)
@@ -166,7 +166,7 @@ class ConsumerClient implements Client {
   }
 }
 
-/** Eager: it gives everything up before it joins. */
+/** An eager member revokes all partitions before it joins. */
 class ClassicClient implements Client {
   readonly groupId: string
   memberId = ''
@@ -192,7 +192,7 @@ class ClassicClient implements Client {
     this.#beat()
   }
 
-  /** A new process, which knows its instance at most. */
+  /** Simulates a new process, which knows at most its instance id. */
   #restart(): void {
     this.#asked()
     this.reads = []
@@ -301,7 +301,7 @@ class ClassicClient implements Client {
   }
 
   #request = 0
-  /** Whether nothing else was asked since. */
+  /** Whether no other request was sent since. */
   #asked(): () => boolean {
     const request = ++this.#request
     return () => request === this.#request
@@ -327,7 +327,7 @@ function offsetIn({ topics }: FetchGroupReply): number {
   return topics[0]!.partitions[0]!.committedOffset
 }
 
-/** An administrator's, in the place of a member's: whether the group takes it depends on its members. */
+/** A commit from an admin client instead of a member. Whether the group accepts it depends on its members. */
 function commit(life: Life, groupId: string, committedOffset: number): void {
   const partitions = [{ partitionIndex: 0, committedOffset, committedLeaderEpoch: -1, committedMetadata: '' }]
   const request = {
@@ -365,7 +365,7 @@ function fetch(life: Life, groupId: string, requireStable: boolean): void {
       (reply) => {
         const offset = offsetIn(reply)
         life.isFact(`${groupId} offset ${offset}`)
-        assert.ok(offset >= before, `${groupId}: ${offset} is told, and ${before} was committed`)
+        assert.ok(offset >= before, `${groupId}: ${offset} is returned, but ${before} was committed`)
       },
       () => {},
     ),
@@ -417,15 +417,15 @@ function live(seed: number): number {
   return life.told
 }
 
-test('a fail-over takes back nothing that a client was told, and each partition has one reader', async () => {
+test('a failover reverts no state that a client has seen, and each partition has one consumer', async () => {
   let told = 0
   const isWhole = await eachSeed({ file: import.meta.url, count: SEEDS }, (seed) => {
     told += live(seed)
   })
-  if (isWhole) assert.ok(told > SEEDS * 20, `Only ${told} answers were judged`)
+  if (isWhole) assert.ok(told > SEEDS * 20, `Only ${told} responses were checked`)
 })
 
-test('a member that sends heartbeats stays in its group, however long nothing is committed', () => {
+test('a member that sends heartbeats stays in its group, however long the high watermark stalls', () => {
   const life = new Life(1)
   life.isSteady = true
   const clients = clientsOf(life)

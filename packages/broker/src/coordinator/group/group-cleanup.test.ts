@@ -4,9 +4,9 @@ import { errorName } from '@ottla/protocol'
 import { CHECK_INTERVAL_MS, GroupMachineFixture, WEEK_MS } from './testing/group-machine-fixture.ts'
 import { imageWith } from './testing/transcript.ts'
 
-/** The next look at what is old happens right after this. */
+/** The next expiry check runs right after this time. */
 const BEFORE_A_WEEK_MS = WEEK_MS - CHECK_INTERVAL_MS
-/** Well below what a batch may have. */
+/** Well below the maximum batch size. */
 const PIECE_BYTES_MAX = 300_000
 
 test('the offsets of a group without members expire by their commit time, and the last one removes the group', () => {
@@ -31,7 +31,7 @@ test('the offsets of a group without members expire by their commit time, and th
   assert.deepEqual([fixture.list(), fixture.machine.groups.size], [[], 0])
 })
 
-test('the retention time of a commit overrides the broker’s, also after a fail-over', () => {
+test('the retention time of a commit overrides the broker’s, even after a failover', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ retentionTimeMs: CHECK_INTERVAL_MS * 2, apiVersion: 4 })
   fixture.restart()
@@ -41,21 +41,21 @@ test('the retention time of a commit overrides the broker’s, also after a fail
   assert.deepEqual(fixture.fetch(), [])
 })
 
-test('an endless retention time never expires', () => {
+test('an offset with unlimited retention never expires', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ retentionTimeMs: Number.MAX_SAFE_INTEGER, apiVersion: 4 })
   fixture.transcript.advance(WEEK_MS * 10)
   assert.deepEqual(fixture.fetch(), ['t-0=5'])
 })
 
-test('no offset expires while the subscriptions of a member cannot be read', () => {
+test('no offset expires while the subscription of a member cannot be parsed', () => {
   const fixture = new GroupMachineFixture()
   fixture.environment.changedSettings = { offsetsRetentionMs: 60_000 }
   const { memberId, generationId } = fixture.joined()
   fixture.sync(memberId, generationId!)
   const commit = { memberId, generation: generationId! }
   fixture.commit(commit)
-  // Commits keep the member alive, past the next look at what is old.
+  // Commits keep the member alive past the next expiry check.
   for (let passedMs = 0; passedMs <= CHECK_INTERVAL_MS; passedMs += 5000) {
     assert.equal(fixture.commit({ ...commit, partition: 1 }), 'NONE')
     fixture.transcript.advance(5000)
@@ -63,19 +63,19 @@ test('no offset expires while the subscriptions of a member cannot be read', () 
   assert.deepEqual(fixture.fetch(), ['t-0=5', 't-1=5'])
 })
 
-test('the offsets of a group expire by the time at which it became empty', () => {
+test('the offsets of a group expire relative to the time at which it became empty', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.joined()
   fixture.transcript.advance(WEEK_MS - CHECK_INTERVAL_MS)
-  // Its silent member was dropped after ten seconds.
+  // The member's session expired after ten seconds.
   assert.deepEqual(fixture.list(), ['g classic Empty "consumer"'])
   assert.deepEqual(fixture.fetch(), ['t-0=5'])
   fixture.transcript.advance(CHECK_INTERVAL_MS * 2)
   assert.deepEqual([fixture.fetch(), fixture.list()], [[], []])
 })
 
-test('an open transaction keeps its offsets and their group', () => {
+test('an open transaction prevents its offsets and their group from expiring', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.commitInTransaction(70)
@@ -86,7 +86,7 @@ test('an open transaction keeps its offsets and their group', () => {
   assert.deepEqual([fixture.fetch(), fixture.list()], [[], []])
 })
 
-test('offsets of subscribed topics stay; the others expire', () => {
+test('offsets of subscribed topics are retained, and the others expire', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.commit({ topic: 'u' })
@@ -99,7 +99,7 @@ test('offsets of subscribed topics stay; the others expire', () => {
   assert.deepEqual(fixture.list(), ['g consumer Stable "consumer"'])
 })
 
-test('refused tombstones are written again in the next pass', () => {
+test('rejected tombstones are retried in the next pass', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.transcript.advance(WEEK_MS - 1)
@@ -110,7 +110,7 @@ test('refused tombstones are written again in the next pass', () => {
   assert.deepEqual(fixture.fetch(), [])
 })
 
-test('thousands of expired groups are removed in batches of allowed size', () => {
+test('thousands of expired groups are removed in batches within the size limit', () => {
   const fixture = new GroupMachineFixture(imageWith({ t: 4 }))
   const groups = Array.from({ length: 1200 }, (_, i) => `${i}${'x'.repeat(300)}`)
   for (const group of groups) for (const partition of [0, 1]) fixture.commit({ group, partition })
@@ -125,16 +125,16 @@ test('thousands of expired groups are removed in batches of allowed size', () =>
   assert.ok(pieces.filter((bytes) => bytes > 0).length >= 3, 'In pieces')
   assert.ok(
     pieces.every((bytes) => bytes < PIECE_BYTES_MAX),
-    'None is too large',
+    'No batch is too large',
   )
 })
 
-test('what is committed for a group that has long been empty is kept as long as any commit', () => {
+test('an offset committed for a long-empty group has the full retention period', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ partition: 1 })
   fixture.joined()
   fixture.transcript.advance(BEFORE_A_WEEK_MS)
-  // An operator resets the offsets, and the application starts again later.
+  // An operator resets the offsets, and the application restarts later.
   assert.equal(fixture.commit(), 'NONE')
   fixture.restart()
   fixture.transcript.advance(BEFORE_A_WEEK_MS)
@@ -143,7 +143,7 @@ test('what is committed for a group that has long been empty is kept as long as 
   assert.deepEqual(fixture.fetch(), [])
 })
 
-test('the old offset of a quiet partition outlives a restart of the only consumer', () => {
+test('the old offset of an idle partition survives a restart of the only consumer', () => {
   const fixture = new GroupMachineFixture()
   fixture.consumerHeartbeat()
   fixture.commit({ memberId: 'member', generation: 2 })
@@ -161,7 +161,7 @@ test('the old offset of a quiet partition outlives a restart of the only consume
   assert.deepEqual([fixture.fetch(), fixture.list()], [[], []])
 })
 
-test('no offset expires or is deleted while the topics of a new pattern are not known yet', () => {
+test('no offset expires or is deleted while a new regular expression is unresolved', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.transcript.advance(BEFORE_A_WEEK_MS)

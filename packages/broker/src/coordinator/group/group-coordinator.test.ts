@@ -14,14 +14,14 @@ import type { RawClient } from '../../testing/raw-client.ts'
 
 const ROUNDS_MAX = 1000
 
-/** The groups' topic is there, and all of it loaded. */
+/** A broker on which the offsets topic exists and is fully loaded. */
 async function loaded(fixture: BrokerFixture, client: RawClient): Promise<void> {
   await client.ask(FindCoordinator, 4, { coordinatorKeys: ['g'] })
   for (let rounds = 0; rounds < ROUNDS_MAX; rounds++) {
     if ((await listed(client)) !== 'COORDINATOR_LOAD_IN_PROGRESS') return
     await fixture.time.run(1)
   }
-  assert.fail('The groups are loaded in the end')
+  assert.fail('The groups are eventually loaded')
 }
 
 async function listed(client: RawClient): Promise<string> {
@@ -108,7 +108,7 @@ test('deleting a topic removes its offsets', async () => {
   assert.equal(await fetched(client), -1)
 })
 
-test('a commit that is never written to the disk is answered in time, and counts once it was', async () => {
+test('a commit whose disk write stalls fails in time, and takes effect once it is written', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')

@@ -1,4 +1,4 @@
-/** What the coordinator of groups tells while its log takes records and commits none, as below min.insync.replicas. */
+/** The group coordinator's responses while its log appends records but commits none, as below min.insync.replicas. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'
@@ -55,7 +55,7 @@ test('while nothing is committed, clients see the last committed offsets and gro
   sendCommit(consumer, 'new', 2)
   await fixture.time.settle()
   assert.deepEqual([await fetched(client, 'g'), await fetched(client, 'h'), await fetched(client, 'new')], [1, 1, -1])
-  assert.equal(await fetched(client, 'h', { requireStable: true }), 1, 'Nothing of h is under way')
+  assert.equal(await fetched(client, 'h', { requireStable: true }), 1, 'h has no commit in flight')
   const { groups } = await client.ask(ListGroups, 4, { statesFilter: [] })
   assert.deepEqual(groups.map(({ groupId }) => groupId).sort(), ['g', 'h'])
   const successor = await fixture.connect()
@@ -64,12 +64,12 @@ test('while nothing is committed, clients see the last committed offsets and gro
   await fixture.time.run(1000)
   fixture.disk.releaseSyncs()
   const taken = await successor.receive(OffsetFetch, 9)
-  assert.equal(taken!.groups[0]!.topics[0]!.partitions[0]!.committedOffset, 2, 'It has waited for the last commit')
+  assert.equal(taken!.groups[0]!.topics[0]!.partitions[0]!.committedOffset, 2, 'The fetch waited for the last commit')
   assert.deepEqual([await committed(consumer), await committed(consumer)], ['NONE', 'NONE'])
   assert.deepEqual([await fetched(client, 'g'), await fetched(client, 'new')], [2, 2])
 })
 
-test('a member of a consumer group may fetch and commit offsets before it is told of its next epoch', async () => {
+test('a member of a consumer group may fetch and commit offsets before it receives its next epoch', async () => {
   const { fixture, client } = await open()
   await using _ = fixture
   const join = { ...MEMBER, groupId: 'g', memberEpoch: 0, subscribedTopicNames: ['t'] }
@@ -90,7 +90,7 @@ test('a member of a consumer group may fetch and commit offsets before it is tol
   assert.equal(await fetched(client, 'g', { memberId: 'm', memberEpoch: 0 }), 'STALE_MEMBER_EPOCH')
 })
 
-test('a heartbeat that brings nothing new is answered while commits of offsets wait', async () => {
+test('an unchanged heartbeat receives its response while offset commits are waiting', async () => {
   const { fixture, client } = await open()
   await using _ = fixture
   const join = { ...MEMBER, groupId: 'g', memberEpoch: 0, subscribedTopicNames: ['t'] }

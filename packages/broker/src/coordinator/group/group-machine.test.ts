@@ -55,7 +55,7 @@ test('each API describes groups of its own protocol only', () => {
   assert.deepEqual(consumer('none'), ['', 'GROUP_ID_NOT_FOUND', 'Group none not found.'])
 })
 
-test('an empty group is deleted with its offsets, in this order; one with members is not', () => {
+test('an empty group is deleted with its offsets, in order, and a group with members is not', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.commitInTransaction(70)
@@ -77,7 +77,7 @@ test('an empty group is deleted with its offsets, in this order; one with member
   assert.deepEqual([fixture.fetch(), fixture.machine.groups.size], [[], 2])
 })
 
-test('an empty consumer group is deleted whole', () => {
+test('an empty consumer group is deleted completely', () => {
   const fixture = new GroupMachineFixture()
   fixture.consumerHeartbeat()
   fixture.consumerHeartbeat({ memberEpoch: -1 })
@@ -87,7 +87,7 @@ test('an empty consumer group is deleted whole', () => {
   assert.equal(fixture.machine.groups.size, 0)
 })
 
-test('a deleted group of an older Apache Kafka does not come back after compaction', () => {
+test('a deleted group from an older Apache Kafka does not reappear after compaction', () => {
   const fixture = new GroupMachineFixture()
   fixture.transcript.append(groupRecord('consumerGroupMetadata', { groupId: 'g' }, { epoch: 4 }))
   fixture.transcript.append(groupRecord('consumerGroupPartitionMetadata', { groupId: 'g' }, { topics: [] }))
@@ -98,7 +98,7 @@ test('a deleted group of an older Apache Kafka does not come back after compacti
   assert.deepEqual(fixture.list(), [])
 })
 
-test('the first join makes a group; if its record is refused there is none', () => {
+test('the first join creates a group, unless its record is rejected', () => {
   const fixture = new GroupMachineFixture()
   fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
   fixture.join()
@@ -107,13 +107,13 @@ test('the first join makes a group; if its record is refused there is none', () 
   assert.deepEqual(fixture.list(), ['g classic Empty ""'])
 })
 
-test('giving out a member id creates no group', () => {
+test('issuing a member id creates no group', () => {
   const fixture = new GroupMachineFixture()
   assert.equal(errorName(fixture.join('stranger').reply.errorCode), 'UNKNOWN_MEMBER_ID')
   assert.equal(fixture.machine.groups.size, 0)
 })
 
-test('an empty consumer group gives way to the first member of the classic protocol, and keeps its offsets', () => {
+test('an empty consumer group is replaced when the first classic member joins, and its offsets are retained', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.consumerHeartbeat()
@@ -125,7 +125,7 @@ test('an empty consumer group gives way to the first member of the classic proto
   assert.deepEqual([fixture.list(), fixture.fetch()], [['g classic Empty ""'], ['t-0=5']])
 })
 
-test('an empty consumer group stays if the log refuses its tombstones', () => {
+test('an empty consumer group remains if the log rejects its tombstones', () => {
   const fixture = new GroupMachineFixture()
   fixture.consumerHeartbeat()
   fixture.consumerHeartbeat({ memberEpoch: -1 })
@@ -135,20 +135,20 @@ test('an empty consumer group stays if the log refuses its tombstones', () => {
   assert.equal(fixture.consumerHeartbeat().reply.memberEpoch! > 0, true)
 })
 
-test('an empty classic group gives way to the first member of the consumer protocol, and keeps its offsets', () => {
+test('an empty classic group is replaced when the first consumer protocol member joins, and its offsets are retained', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   const { memberId } = fixture.join().reply
   const written = fixture.written(() => fixture.consumerHeartbeat())
   assert.deepEqual(types(written).slice(0, 2), ['-groupMetadata', '+consumerGroupMemberMetadata'])
   assert.deepEqual([fixture.list(), fixture.fetch()], [['g consumer Stable "consumer"'], ['t-0=5']])
-  // Whoever was given an id in the old group has no place in the new one, and no timer any more.
+  // A pending member id of the old group is not part of the new one, and its timer is cancelled.
   assert.ok([...fixture.transcript.timers.keys()].every((key) => !key.includes(memberId!)))
   fixture.restart()
   assert.deepEqual(fixture.list(), ['g consumer Stable "consumer"'])
 })
 
-test('a refused heartbeat neither creates nor removes a group', () => {
+test('a rejected heartbeat neither creates nor removes a group', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   assert.equal(fixture.consumerHeartbeat({ memberEpoch: 3 }).error, 'GROUP_ID_NOT_FOUND')
@@ -158,7 +158,7 @@ test('a refused heartbeat neither creates nor removes a group', () => {
   assert.deepEqual([fixture.list(), fixture.machine.groups.size], [['g classic Empty ""'], 1])
 })
 
-test('groups do not touch each other', () => {
+test('groups are independent of each other', () => {
   const fixture = new GroupMachineFixture()
   const { memberId, generationId } = fixture.joined({ group: 'a' })
   fixture.joined({ group: 'b' })
@@ -182,7 +182,7 @@ test('records of unknown types are ignored', () => {
   assert.equal(fixture.machine.groups.size, 0)
 })
 
-test('when the machine is unloaded, waiting requests get NOT_COORDINATOR', () => {
+test('when the machine is unloaded, pending requests fail with NOT_COORDINATOR', () => {
   const fixture = new GroupMachineFixture()
   const { memberId } = fixture.join().reply
   const waiting = fixture.join(memberId)
@@ -191,7 +191,7 @@ test('when the machine is unloaded, waiting requests get NOT_COORDINATOR', () =>
   assert.equal(errorName(waiting.reply.errorCode), 'NOT_COORDINATOR')
 })
 
-test('after a fail-over the sessions of all members start again', () => {
+test('after a failover, the sessions of all members restart', () => {
   const fixture = new GroupMachineFixture()
   fixture.consumerHeartbeat()
   fixture.restart()

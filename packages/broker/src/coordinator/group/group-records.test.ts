@@ -18,7 +18,7 @@ const MEMBER = {
 }
 const GROUP = { protocolType: 'consumer', generation: 1, protocol: 'range', leader: 'm', currentStateTimestamp: 5 }
 
-test('each type has its number, and its value the version that Kafka writes', () => {
+test('each record type has Kafka’s type number and value version', () => {
   const memberKey = { groupId: 'g', memberId: 'm' }
   const rows = [
     [groupRecord('offsetCommit', OFFSET_KEY, OFFSET), 1, 4],
@@ -38,7 +38,7 @@ test('each type has its number, and its value the version that Kafka writes', ()
   }
 })
 
-test('a record comes back as it was, and a tombstone with its key alone', () => {
+test('records and tombstones survive a round trip', () => {
   const value = { ...GROUP, members: [MEMBER] }
   const decoded = decodeGroupRecord(groupRecord('groupMetadata', { group: 'g' }, value))
   assert.deepEqual(decoded, { type: 'groupMetadata', key: { group: 'g' }, value })
@@ -54,7 +54,7 @@ test('a decoded record shares no memory with its bytes', () => {
   assert.equal(String(decoded.value!.members[0]!.subscription), 's')
 })
 
-test('offsets of the oldest form are offsets', () => {
+test('legacy offset records decode as offset commits', () => {
   const key = encodeKey(LegacyOffsetCommitKey, OFFSET_KEY)
   const value = encodeVersioned(LegacyOffsetCommitValue, 0, { offset: 7, metadata: 'm', commitTimestamp: 9 })
   const unknown = { leaderEpoch: -1, expireTimestamp: -1, topicId: ZERO_UUID }

@@ -21,7 +21,7 @@ function reader(settings: { readonly [name: string]: string } = {}, image: Metad
   return new GroupSettingsReader({ config: () => config, image: () => image })
 }
 
-test('without settings they are the defaults of Kafka', () => {
+test('the defaults are those of Kafka', () => {
   assert.deepEqual(reader().of('g'), {
     minSessionTimeoutMs: 6000,
     maxSessionTimeoutMs: 1_800_000,
@@ -75,7 +75,7 @@ test('settings of a group apply to that group alone', () => {
   assert.deepEqual([standbyReplicas, rackAwareTags], [1, ['zone', 'host']])
 })
 
-test('a new image and a new configuration count at once', () => {
+test('a new image and a new configuration take effect immediately', () => {
   let [config, image] = [brokerConfig(), withFeature(0)]
   const settings = new GroupSettingsReader({ config: () => config, image: () => image })
   assert.equal(settings.of('g').consumerProtocolEnabled, false)
@@ -87,7 +87,7 @@ test('a new image and a new configuration count at once', () => {
   assert.equal(settings.of('g').consumerProtocolEnabled, false)
 })
 
-test('assignors go by their names, also where a setting of Kafka names their classes', () => {
+test('assignors are identified by name, even if a Kafka setting lists their classes', () => {
   const prefix = 'org.apache.kafka.coordinator.group.assignor'
   const settings = reader({ 'group.consumer.assignors': `${prefix}.RangeAssignor,uniform` })
   assert.deepEqual(settings.of('g').consumerAssignors, ['range', 'uniform'])

@@ -4,7 +4,7 @@ import { ZERO_UUID } from '@ottla/protocol'
 import { GroupMachineFixture } from './testing/group-machine-fixture.ts'
 import { imageWith, START_MS, topicIdOf } from './testing/transcript.ts'
 
-test('a commit is one record, and what was committed is told', () => {
+test('a commit writes one record, and a fetch returns the committed offset', () => {
   const fixture = new GroupMachineFixture()
   const written = fixture.written(() =>
     assert.equal(fixture.commit({ partition: 2, offset: 9, leaderEpoch: 3, metadata: 'here' }), 'NONE'),
@@ -32,7 +32,7 @@ test('a commit is one record, and what was committed is told', () => {
   })
 })
 
-test('an offset that was never committed is -1 without an error, also in a missing group', () => {
+test('an offset that was never committed is -1 without an error, even in a missing group', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ partition: 1 })
   assert.deepEqual(fixture.fetch({ partitions: [0, 1, 99] }), ['t-0=-1', 't-1=5', 't-99=-1'])
@@ -40,7 +40,7 @@ test('an offset that was never committed is -1 without an error, also in a missi
   assert.deepEqual(fixture.fetch({ group: 'other' }), [])
 })
 
-test('commits survive a fail-over, and the newest counts', () => {
+test('commits survive a failover, and the latest one wins', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ offset: 5 })
   fixture.commit({ offset: 4 })
@@ -50,7 +50,7 @@ test('commits survive a fail-over, and the newest counts', () => {
   assert.equal(fixture.machine.offsetCount, 2)
 })
 
-test('metadata may have as many UTF-16 units as the setting says; none is the empty text', () => {
+test('the metadata limit is measured in UTF-16 code units, and null metadata becomes an empty string', () => {
   const fixture = new GroupMachineFixture()
   fixture.environment.changedSettings = { offsetMetadataBytesMax: 4 }
   assert.equal(fixture.commit({ metadata: 'äöü€' }), 'NONE')
@@ -60,13 +60,13 @@ test('metadata may have as many UTF-16 units as the setting says; none is the em
   assert.equal(record?.type === 'offsetCommit' && record.value?.metadata, '')
 })
 
-test('a commit whose metadata is too long writes nothing, makes no group and moves no offset', () => {
+test('a commit whose metadata is too long writes nothing, creates no group and changes no offset', () => {
   const fixture = new GroupMachineFixture()
   const written = fixture.written(() => fixture.commit({ metadata: 'x'.repeat(4097) }))
   assert.deepEqual([written, fixture.list()], [[], []])
 })
 
-test('a commit with a generation of a missing group is refused, with an error that depends on the version', () => {
+test('a commit with a generation for a missing group is rejected, with an error that depends on the version', () => {
   const fixture = new GroupMachineFixture()
   assert.equal(fixture.commit({ generation: 0, memberId: 'm', apiVersion: 8 }), 'ILLEGAL_GENERATION')
   assert.equal(fixture.commit({ generation: 0, memberId: 'm', apiVersion: 9 }), 'GROUP_ID_NOT_FOUND')
@@ -82,7 +82,7 @@ test('members commit in their generation; other clients cannot commit while ther
   assert.equal(fixture.commit({ memberId, generation: generationId! }), 'REBALANCE_IN_PROGRESS')
 })
 
-test('a commit that the log does not take is refused and changes nothing', () => {
+test('a commit that the log rejects fails and changes nothing', () => {
   const fixture = new GroupMachineFixture()
   fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
   const ticket = fixture.commitTicket()
@@ -90,7 +90,7 @@ test('a commit that the log does not take is refused and changes nothing', () =>
   assert.deepEqual([fixture.fetch({ partitions: [0] }), fixture.list()], [['t-0=-1'], []])
 })
 
-test('a new topic does not get the offsets of a deleted topic with the same name', () => {
+test('a new topic does not inherit the offsets of a deleted topic with the same name', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ topicId: topicIdOf('old') })
   assert.deepEqual(fixture.fetch({ partitions: [0], topicId: topicIdOf('new') }), ['t-0=-1'])
@@ -100,7 +100,7 @@ test('a new topic does not get the offsets of a deleted topic with the same name
   assert.deepEqual(fixture.fetch({ partitions: [0], topicId: topicIdOf('new') }), ['t-0=6'])
 })
 
-test('a new topic does not get the offsets that a transaction has committed for a deleted topic with the same name', () => {
+test('a new topic does not inherit the offsets that a transaction has committed for a deleted topic with the same name', () => {
   const fixture = new GroupMachineFixture()
   fixture.commitInTransaction(70, { topicId: topicIdOf('old') })
   fixture.machine.markerAppended({ producerId: 70, outcome: 'commit', endOffset: 0 })
@@ -108,7 +108,7 @@ test('a new topic does not get the offsets that a transaction has committed for 
   assert.deepEqual(fixture.fetch({ partitions: [0], topicId: topicIdOf('old') }), ['t-0=5'])
 })
 
-test('fetching all offsets leaves out those of deleted topics whose names are in use again', () => {
+test('fetching all offsets omits those of deleted topics whose names were reused', () => {
   const fixture = new GroupMachineFixture()
   for (const partition of [0, 1]) fixture.commit({ topicId: topicIdOf('old'), partition })
   assert.deepEqual(fixture.fetch(), [])
@@ -116,7 +116,7 @@ test('fetching all offsets leaves out those of deleted topics whose names are in
   assert.deepEqual(fixture.fetch(), ['t-1=6'])
 })
 
-test('offsets of a transaction count once it is committed, and never if it is aborted', () => {
+test('transactional offsets take effect when the transaction commits, and never if it aborts', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ offset: 1 })
   fixture.commitInTransaction(70, { offset: 2 })
@@ -183,7 +183,7 @@ test('offsets that a member may need are not deleted', () => {
   fixture.commit({ group: 'workers' })
   fixture.joined()
   fixture.joined({ group: 'workers', protocolType: 'connect' })
-  // The subscription cannot be read, so any topic may be in it.
+  // The subscription cannot be parsed, so it may contain any topic.
   assert.deepEqual(fixture.deleteOffsets([0]).topics, [
     { name: 't', partitions: [{ partitionIndex: 0, errorCode: 86 }] },
   ])
@@ -209,7 +209,7 @@ test('deleting a topic removes its offsets in all groups, also those of open tra
   assert.deepEqual([fixture.fetch(), fixture.fetch({ group: 'other' })], [['u-0=5'], []])
 })
 
-test('the offsets of a deleted topic are offered to the log again when it does not take it', () => {
+test('the tombstones for the offsets of a deleted topic are retried if the log rejects them', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
@@ -219,7 +219,7 @@ test('the offsets of a deleted topic are offered to the log again when it does n
   assert.deepEqual(fixture.fetch(), [])
 })
 
-test('offsets of a new topic stay when those of its deleted namesake are removed', () => {
+test('the offsets of a new topic are retained when those of a deleted topic with the same name are removed', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.commit({ partition: 1 })
@@ -231,14 +231,14 @@ test('offsets of a new topic stay when those of its deleted namesake are removed
   assert.deepEqual(fixture.fetch(), ['t-1=7'])
 })
 
-test('a late copy of a commit does not move a group back, and a client that asks again does', () => {
+test('a stale duplicate of a commit does not rewind the offsets, but a client that retries can', () => {
   for (const member of [false, true]) {
     const fixture = new GroupMachineFixture()
     if (member) fixture.consumerHeartbeat()
     const by = (connectionId: number) => ({ connectionId, ...(member ? { memberId: 'member', generation: 2 } : {}) })
     assert.equal(fixture.commit({ offset: 7, ...by(1) }), 'NONE')
     assert.equal(fixture.commit({ offset: 9, ...by(2) }), 'NONE')
-    assert.equal(fixture.commit({ offset: 10, ...by(1) }), 'NONE', 'Nothing goes back')
+    assert.equal(fixture.commit({ offset: 10, ...by(1) }), 'NONE', 'This commit rewinds no offset')
     assert.equal(fixture.commit({ offset: 8, ...by(1) }), 'COORDINATOR_LOAD_IN_PROGRESS')
     assert.deepEqual(fixture.fetch(), ['t-0=10'])
     assert.equal(fixture.commit({ offset: 8, ...by(1) }), 'NONE')
@@ -246,7 +246,7 @@ test('a late copy of a commit does not move a group back, and a client that asks
   }
 })
 
-test('a late copy of a commit does not move an open transaction back either', () => {
+test('a stale duplicate of a commit does not rewind the offsets of an open transaction', () => {
   const fixture = new GroupMachineFixture()
   fixture.commitInTransaction(70, { offset: 7, connectionId: 1 })
   fixture.commitInTransaction(70, { offset: 9, connectionId: 2 })

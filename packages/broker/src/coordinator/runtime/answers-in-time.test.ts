@@ -1,6 +1,6 @@
 /**
- * A coordinator that appends nothing without enough replicas in sync, as that of transactions, answers at once, whenever the replicas
- * come and go: its clients give up after the 30 seconds for which a commit may wait.
+ * A coordinator that appends nothing while under min ISR, such as the transaction coordinator, responds immediately however the ISR
+ * changes, because its clients time out after the 30 seconds for which a commit may wait.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -11,7 +11,7 @@ const SEEDS = 40
 const STEPS = 60
 const TOO_FEW = { replicas: [1, 2], minInSyncReplicas: 2 }
 
-test('no request waits while too few replicas are in sync, and what was answered stays', async () => {
+test('no request waits while the partition is under min ISR, and acknowledged state persists', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     const fixture = await CoordinatorFixture.open({ seed, appendsUnderMinIsr: false })
     const { random, disk } = fixture

@@ -23,7 +23,7 @@ function linesOf(time: FakeTime, network: MemoryNetwork, addressOf = () => PLACE
   })
 }
 
-test('a marker that waits for a slow replica does not hold up questions about other transactions', async () => {
+test('a marker that waits for a slow replica does not block requests for other transactions', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const broker = await FakeBroker.start(network.join('other'), 9092)
@@ -42,7 +42,7 @@ test('a marker that waits for a slow replica does not hold up questions about ot
   assert.deepEqual(order, ['partitions', 'markers'])
 })
 
-test('a marker that no replica confirms in time does not cost other transactions their answers', async () => {
+test('a marker that no replica confirms in time does not fail the requests of other transactions', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time, distanceMs: () => 1 })
   const broker = await FakeBroker.start(network.join('other'), 9092)
@@ -66,7 +66,7 @@ test('a marker that no replica confirms in time does not cost other transactions
   assert.deepEqual(outcomes, ['stuck: answered', 'next: answered'])
 })
 
-test('a marker that was given up does not arrive later, when the next transaction of its producer is open', async () => {
+test('an abandoned marker does not arrive later, when the next transaction of its producer is open', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time, distanceMs: () => 1 })
   const broker = await FakeBroker.start(network.join('other'), 9092)
@@ -82,7 +82,7 @@ test('a marker that was given up does not arrive later, when the next transactio
   assert.equal(broker.count(WriteTxnMarkers), 1)
 })
 
-test('a broker that was started again gets a new connection, also if the old one seems to go on', async () => {
+test('a restarted broker is contacted on a new connection, even if the old one appears alive', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const broker = await FakeBroker.start(network.join('other'), 9092)
@@ -98,7 +98,7 @@ test('a broker that was started again gets a new connection, also if the old one
   assert.equal(broker.count(ApiVersions), 2, 'the first request of each connection')
 })
 
-test('a coordinator that did not authenticate this connection refuses no transaction: the broker connects anew', async () => {
+test('if a coordinator treats this broker as a client, the broker reconnects and no transaction is rejected', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const broker = await FakeBroker.start(network.join('other'), 9092)

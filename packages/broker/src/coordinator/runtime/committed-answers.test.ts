@@ -6,7 +6,7 @@ import type { LeaderRole } from '../../partition/leader/leader-role.ts'
 import { CommittedAnswers, GIVEN_AT_ONCE_MAX } from './committed-answers.ts'
 import { answer } from './state-machine.ts'
 
-/** `sure.untilMs`: the broker knows that it led until then. */
+/** `sure.untilMs` is the time until which the broker knows that it was the leader. */
 function fixture() {
   const time = new FakeTime()
   const sure = { untilMs: Number.POSITIVE_INFINITY }
@@ -22,7 +22,7 @@ function fixture() {
   return { time, sure, committed, outcomes, answers }
 }
 
-test('the answers of one step are spread over several turns, also if the machine is unloaded meanwhile', () => {
+test('the responses of one step are spread over several event loop turns, even if the machine is unloaded meanwhile', () => {
   const { time, committed, outcomes, answers } = fixture()
   const names = Array.from({ length: 2 * GIVEN_AT_ONCE_MAX + 1 }, (_, member) => `m${member}`)
   committed.send(answers(...names))
@@ -39,7 +39,7 @@ test('the answers of one step are spread over several turns, also if the machine
   assert.equal(time.pendingTurn, false)
 })
 
-test('an answer waits until it is sure that no other broker was the coordinator', async () => {
+test('a response waits until it is certain that no other broker was the coordinator', async () => {
   const { time, sure, committed, outcomes, answers } = fixture()
   sure.untilMs = time.monotonicMs() - 1
   committed.send(answers('early'))
@@ -54,7 +54,7 @@ test('an answer waits until it is sure that no other broker was the coordinator'
   assert.equal(time.pendingTimers, 0)
 })
 
-test('answers that become sure together are spread over several turns', async () => {
+test('responses that are confirmed together are spread over several event loop turns', async () => {
   const { time, sure, committed, outcomes, answers } = fixture()
   sure.untilMs = time.monotonicMs() - 1
   for (let step = 0; step <= GIVEN_AT_ONCE_MAX; step++) committed.send(answers(`a${step}`))
@@ -65,7 +65,7 @@ test('answers that become sure together are spread over several turns', async ()
   assert.equal(outcomes.length, GIVEN_AT_ONCE_MAX + 1)
 })
 
-test('the client of an answer in doubt looks for the coordinator after a second', async () => {
+test('if leadership is not confirmed within a second, the client rediscovers the coordinator', async () => {
   const { time, sure, committed, outcomes, answers } = fixture()
   sure.untilMs = time.monotonicMs() - 1
   committed.send(answers('a'))

@@ -4,14 +4,14 @@ import type { ImageChange } from '@ottla/metadata'
 import { CoordinatorFixture, recordOf, type ToyMachine, textOf } from '../../testing/coordinator-fixture.ts'
 import { step } from './state-machine.ts'
 
-test('images reach the machines that are loaded, each with the one before it', async () => {
+test('loaded machines receive each image together with the previous one', async () => {
   const fixture = await CoordinatorFixture.open()
   const revisions = (machine: ToyMachine) => machine.events.filter((event) => event.startsWith('image'))
   fixture.machine().onImage = ({ image }) => step({ records: [recordOf('revision', String(image.revision))] })
   fixture.publish()
   fixture.publish({ partitions: 2 })
   assert.deepEqual(revisions(fixture.machine()), ['image 1 to 2', 'image 2 to 3'])
-  assert.equal(textOf(fixture.machine()), 'revision=3', 'they are events like any other')
+  assert.equal(textOf(fixture.machine()), 'revision=3', 'images are events like any other')
   await fixture.loaded()
   assert.deepEqual(revisions(fixture.machine(1)), [])
 })

@@ -1,4 +1,4 @@
-/** What becomes of a coordinator whose log fails, and comes back. */
+/** Tests a coordinator whose log fails and recovers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -12,16 +12,16 @@ import {
 } from '../../testing/coordinator-fixture.ts'
 import { answer, step } from './state-machine.ts'
 
-/** An operation that answers without a record. */
+/** An operation that responds without writing a record. */
 const look: ToyOperation = (machine, ticket) => step({ answers: [answer(ticket, textOf(machine))] })
 
-/** Waits in the machine until the machine is unloaded. */
+/** An operation that stays pending until the machine is unloaded. */
 const wait: ToyOperation = (machine, ticket) => {
   machine.waiting.push(ticket)
   return step()
 }
 
-test('if the log fails, the coordinator stops: waiting requests get NOT_COORDINATOR', async () => {
+test('if the log fails, the coordinator stops, and pending requests fail with NOT_COORDINATOR', async () => {
   const fixture = await CoordinatorFixture.open()
   const waiting = fixture.submit(wait)
   fixture.disk.failNext({ operation: 'sync', code: 'EIO' })
@@ -32,17 +32,17 @@ test('if the log fails, the coordinator stops: waiting requests get NOT_COORDINA
   const outcomes = [waiting, written, read, later].map(({ outcome }) => outcome)
   assert.deepEqual(outcomes, Array(4).fill('NOT_COORDINATOR'))
   assert.equal([...fixture.coordinator.machines()].length, 0)
-  assert.equal(fixture.machines.length, 1, 'it is not loaded again from a log that is offline')
+  assert.equal(fixture.machines.length, 1, 'the machine is not reloaded from an offline log')
   assert.equal(fixture.partitions.isOffline(fixture.partition().topicId, 0), true)
   await fixture.time.run(100_000)
-  assert.equal(fixture.machines.length, 2, 'it is loaded from the log that was opened anew')
+  assert.equal(fixture.machines.length, 2, 'the machine is reloaded from the reopened log')
   const again = fixture.read()
   await fixture.settle()
-  assert.match(again.outcome, /^(a=1)?$/, 'whichever of both, the log has decided')
+  assert.match(again.outcome, /^(a=1)?$/, 'either state is valid: the log decides')
   await fixture.stop()
 })
 
-test('a log that fails during its load is loaded again when it was reopened', async () => {
+test('a log that fails during its load is reloaded after it is reopened', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -69,13 +69,13 @@ test('the coordinator also stops if the log fails during an append', async () =>
   fixture.submit(put(['a', 'x'.repeat(1500)]))
   await fixture.settle()
   const waiting = fixture.submit(wait)
-  // The next batch needs a new segment, which is made at once.
+  // The next batch needs a new segment, which is created synchronously.
   fixture.disk.failNext({ operation: 'create', code: 'ENOSPC' })
   const written = fixture.submit<string>((_machine, ticket) =>
     step({
       records: [recordOf('b', 'x'.repeat(1500))],
       answers: [answer(ticket, 'written')],
-      refused: () => assert.fail('A machine that was unloaded is not asked'),
+      refused: () => assert.fail('An unloaded machine is not called'),
     }),
   )
   await fixture.settle()
@@ -88,7 +88,7 @@ test('the coordinator also stops if the log fails during an append', async () =>
   assert.equal(textOf(fixture.machine()).includes('b='), false, 'nothing was applied')
 })
 
-test('the event of a timer is repeated until the log accepts its records', async () => {
+test('the event of a timer is retried until the log accepts its records', async () => {
   const fixture = await CoordinatorFixture.open()
   let fired = 0
   const fire = () => {
@@ -108,7 +108,7 @@ test('the event of a timer is repeated until the log accepts its records', async
   assert.equal(fired, 5)
 })
 
-test('with too few in-sync replicas records are appended, but answers wait', async () => {
+test('under min ISR, records are appended but responses wait', async () => {
   const fixture = await CoordinatorFixture.open()
   const enough = fixture.partition().image
   fixture.submit(put(['a', '1']))
@@ -124,10 +124,10 @@ test('with too few in-sync replicas records are appended, but answers wait', asy
   assert.equal(read.outcome, 'waiting')
   partition.configure({ ...partition.rules, minInSyncReplicas: 1 }, partition.log.settings)
   await fixture.settle()
-  assert.equal(read.outcome, 'a=2', 'what was written counts once the replicas are back')
+  assert.equal(read.outcome, 'a=2', 'the appended records take effect once the replicas are back in sync')
 })
 
-test('a coordinator that appends nothing without enough replicas says so at once, also to requests that wait already', async () => {
+test('a coordinator that appends nothing under min ISR fails requests immediately, including those already waiting', async () => {
   const fixture = await CoordinatorFixture.open({ appendsUnderMinIsr: false })
   const inSync = { replicas: [1, 2], minInSyncReplicas: 2 }
   fixture.disk.holdSyncs()
@@ -149,7 +149,7 @@ test('a coordinator that appends nothing without enough replicas says so at once
   assert.equal(later.outcome, 'a=1')
 })
 
-test('a coordinator loads below min.insync.replicas too, and shows only committed state', async () => {
+test('a coordinator also loads under min ISR, and exposes only committed state', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -159,7 +159,7 @@ test('a coordinator loads below min.insync.replicas too, and shows only committe
   await fixture.settle()
   await fixture.stop()
   fixture.start()
-  // A log of an earlier life leads in a later epoch only.
+  // A log from before a restart can lead only in a later epoch.
   fixture.publish({ leaderEpoch: 1, ...few })
   await fixture.time.until(fixture.partitions.opened())
   fixture.publish({ leaderEpoch: 2, ...few })
@@ -170,7 +170,7 @@ test('a coordinator loads below min.insync.replicas too, and shows only committe
   assert.equal(read.outcome, 'waiting')
 })
 
-test('the time for a member’s next request starts when the answer can reach the member', async () => {
+test('the timeout for a member’s next request starts when the response can be sent', async () => {
   const fixture = await CoordinatorFixture.open()
   const fired: string[] = []
   const timer = (key: string, startsOnceCommitted: boolean) => {

@@ -14,13 +14,13 @@ import { PARKED_STEPS_MAX } from './parked-answers.ts'
 import { answer, step } from './state-machine.ts'
 
 const random = seededRandom('text')
-/** Compression leaves half of it. */
+/** Compresses to about half its size. */
 const RANDOM_TEXT = Buffer.from(Array.from({ length: 2000 }, () => random.below(256))).toString('hex')
 
-/** An operation that answers without a record. */
+/** An operation that responds without writing a record. */
 const look: ToyOperation = (machine, ticket) => step({ answers: [answer(ticket, textOf(machine))] })
 
-/** Waits in the machine until the machine is unloaded. */
+/** An operation that stays pending until the machine is unloaded. */
 const wait: ToyOperation = (machine, ticket) => {
   machine.waiting.push(ticket)
   return step()
@@ -30,7 +30,7 @@ function fail(message: string): never {
   throw new Error(message)
 }
 
-test('a step is decided and applied in the turn of its request, and answered when it is durable', async () => {
+test('a step is decided and applied in the event loop turn of its request, and its response is sent when it is durable', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   const asked = fixture.submit(put(['a', '1'], ['b', '2']))
@@ -40,10 +40,10 @@ test('a step is decided and applied in the turn of its request, and answered whe
   assert.equal(asked.outcome, 'waiting')
   fixture.disk.releaseSyncs()
   await fixture.settle()
-  assert.equal(asked.outcome, '', 'the state as it was decided on')
+  assert.equal(asked.outcome, '', 'the response reflects the state at the time of the decision')
 })
 
-test('records that the machine can repeat wait for no sync, and what follows them makes them durable', async () => {
+test('repeatable records wait for no fsync, and become durable with the following records', async () => {
   const fixture = await CoordinatorFixture.open()
   const repeatable: ToyOperation = (machine, ticket) => ({
     ...put(['a', '1'])(machine, ticket, 0),
@@ -52,7 +52,7 @@ test('records that the machine can repeat wait for no sync, and what follows the
   fixture.disk.holdSyncs()
   const first = fixture.submit(repeatable)
   await fixture.settle()
-  assert.equal(first.outcome, '', 'answered without a sync')
+  assert.equal(first.outcome, '', 'the response is sent without an fsync')
   const next = fixture.submit(put(['b', '2']))
   await fixture.settle()
   assert.equal(next.outcome, 'waiting')
@@ -64,7 +64,7 @@ test('records that the machine can repeat wait for no sync, and what follows the
   assert.equal(textOf(fixture.machine()), 'a=1 b=2')
 })
 
-test('a machine can be read without a wait while everything that it shows is committed', async () => {
+test('a machine can be read synchronously while its whole state is committed', async () => {
   const fixture = await CoordinatorFixture.open()
   assert.equal(fixture.coordinator.committedMachine('k'), fixture.machine())
   fixture.disk.holdSyncs()
@@ -75,10 +75,10 @@ test('a machine can be read without a wait while everything that it shows is com
   await fixture.settle()
   assert.equal(fixture.coordinator.committedMachine('k'), fixture.machine())
   fixture.publish({ leader: 2, leaderEpoch: 1 })
-  assert.equal(fixture.coordinator.committedMachine('k'), null, 'not led here')
+  assert.equal(fixture.coordinator.committedMachine('k'), null, 'this broker is not the leader')
 })
 
-test('a step without records is answered at once while nothing is uncommitted', async () => {
+test('a step without records responds immediately while everything is committed', async () => {
   const fixture = await CoordinatorFixture.open()
   let given = ''
   const resolve = (reply: string): void => {
@@ -86,10 +86,10 @@ test('a step without records is answered at once while nothing is uncommitted', 
   }
   const ticket = { resolve, reject: () => {} }
   void fixture.coordinator.ask<void>('k', () => step({ answers: [answer(ticket, 'now')] }))
-  assert.equal(given, 'now', 'in this turn, without a promise between')
+  assert.equal(given, 'now', 'the response is sent synchronously')
 })
 
-test('records of a transaction that has lost its marker do not count with the next one of its producer', async () => {
+test('the records of a transaction that has lost its marker are not committed with the next transaction of its producer', async () => {
   const fixture = await CoordinatorFixture.open()
   const putIn =
     (epoch: number, key: string): ToyOperation =>
@@ -108,7 +108,7 @@ test('records of a transaction that has lost its marker do not count with the ne
   assert.equal(textOf(fixture.machine()), 'a=1')
 })
 
-test('a reply that shows uncommitted state waits for it', async () => {
+test('a response that reflects uncommitted state waits for the commit', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   const written = fixture.submit(put(['a', '1']))
@@ -127,7 +127,7 @@ test('a reply that shows uncommitted state waits for it', async () => {
   )
 })
 
-test('many steps of one turn share one write and one sync, and are answered in order', async () => {
+test('the steps of one event loop turn share one write and one fsync, and respond in order', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['n', 'first']))
   await fixture.settle()
@@ -162,7 +162,7 @@ test('with LogAppendTime live records have the same timestamps as in a replay', 
   assert.deepEqual(fixture.machine().origins, origins)
 })
 
-test('records are stored in the codec that was asked for', async () => {
+test('records are stored with the configured codec', async () => {
   const fixture = await CoordinatorFixture.open({ codec: 'gzip' })
   fixture.submit(put(['a', 'x'.repeat(10_000)]))
   await fixture.settle()
@@ -171,7 +171,7 @@ test('records are stored in the codec that was asked for', async () => {
   assert.equal(textOf(fixture.machine()).length, 10_002)
 })
 
-test('records that are larger than a message may be are compressed, as those of thousands of members', async () => {
+test('records that exceed the maximum message size, such as those of thousands of members, are compressed', async () => {
   const fixture = await CoordinatorFixture.open({ configs: { 'max.message.bytes': '1000' } })
   const asked = fixture.submit(put(['a', 'x'.repeat(10_000)]))
   await fixture.settle()
@@ -180,7 +180,7 @@ test('records that are larger than a message may be are compressed, as those of 
   assert.equal(textOf(fixture.machine()).length, 10_002)
 })
 
-test('a request for a partition that is led elsewhere or still loading gets the right error', async () => {
+test('a request for a partition that another broker leads, or that is still loading, returns the right error', async () => {
   const fixture = new CoordinatorFixture()
   fixture.start()
   const early = fixture.submit(look)
@@ -199,7 +199,7 @@ test('a request for a partition that is led elsewhere or still loading gets the 
   )
 })
 
-test('a leader whose session expired refuses requests that another broker may handle by now', async () => {
+test('a leader whose session expired rejects requests that another broker may be handling by now', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.publish({ replicas: [1, 2] })
   const known = fixture.submit(look)
@@ -209,7 +209,7 @@ test('a leader whose session expired refuses requests that another broker may ha
   assert.deepEqual([known.outcome, stale.outcome], ['', 'NOT_COORDINATOR'])
 })
 
-test('a leader without a session answers nothing from memory that another broker may know better', async () => {
+test('a leader without a session serves no in-memory state that another broker may have superseded', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.publish({ replicas: [1, 2], isr: [1, 2] })
   await fixture.time.run(10)
@@ -225,7 +225,7 @@ test('a leader without a session answers nothing from memory that another broker
   assert.equal(known.outcome, '')
 })
 
-test('refused records are not applied, and the callers get the error', async () => {
+test('rejected records are not applied, and the callers receive the error', async () => {
   const fixture = await CoordinatorFixture.open({ configs: { 'max.message.bytes': '1000' } })
   const tooLarge = fixture.submit(put(['a', RANDOM_TEXT]))
   await fixture.settle()
@@ -233,16 +233,16 @@ test('refused records are not applied, and the callers get the error', async () 
   assert.deepEqual([fixture.partition().logEndOffset, textOf(fixture.machine())], [0, ''])
   const fits = fixture.submit(put(['a', '1']))
   await fixture.settle()
-  assert.equal(fits.outcome, '', 'the coordinator goes on')
+  assert.equal(fits.outcome, '', 'the coordinator continues')
 })
 
-test('a machine can decide again after a refusal', async () => {
+test('a machine can return a fallback step after a rejection', async () => {
   const fixture = await CoordinatorFixture.open({ configs: { 'max.message.bytes': '1000' } })
   const asked = fixture.submit<string>((_machine, ticket) =>
     step({
       records: [recordOf('a', RANDOM_TEXT)],
       answers: [answer(ticket, 'dropped')],
-      timers: [{ key: 'dropped', afterMs: 1, fire: () => fail('A refused step starts no timer') }],
+      timers: [{ key: 'dropped', afterMs: 1, fire: () => fail('A rejected step starts no timer') }],
       refused: (error) => step({ records: [recordOf('refused', error)], answers: [answer(ticket, error)] }),
     }),
   )
@@ -251,7 +251,7 @@ test('a machine can decide again after a refusal', async () => {
   assert.equal(textOf(fixture.machine()), 'refused=UNKNOWN_SERVER_ERROR')
 })
 
-test('an answer that is not committed in time is rejected, and the state can still be committed later', async () => {
+test('a request that is not committed in time fails, and the state can still be committed later', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   const written = fixture.submit(put(['a', '1']))
@@ -261,16 +261,16 @@ test('an answer that is not committed in time is rejected, and the state can sti
   assert.equal(written.outcome, 'COORDINATOR_NOT_AVAILABLE')
   const read = fixture.read()
   await fixture.settle()
-  assert.equal(read.outcome, 'waiting', 'it shows what may be lost yet')
+  assert.equal(read.outcome, 'waiting', 'the read reflects state that may still be lost')
   fixture.disk.releaseSyncs()
   await fixture.settle()
   assert.equal(read.outcome, 'a=1')
-  assert.equal(fixture.time.pendingTimers, 1, 'of the parked answers: the deadline of one that was given')
+  assert.equal(fixture.time.pendingTimers, 1, 'the timer of the parked responses, set for one that was already sent')
   await fixture.time.run(COMMIT_TIMEOUT_MS)
   assert.equal(fixture.machine().events.includes('unloaded'), false)
 })
 
-test('after a pause the process sends the answers whose sync has finished', async () => {
+test('after a process pause, responses whose fsync has finished are sent', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   const written = fixture.submit(put(['a', '1']))
@@ -282,7 +282,7 @@ test('after a pause the process sends the answers whose sync has finished', asyn
   assert.equal(written.outcome, '')
 })
 
-test('if another broker may have led, waiting requests are rejected and the log is loaded again', async () => {
+test('if another broker may have led, pending requests are rejected and the log is reloaded', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -295,16 +295,16 @@ test('if another broker may have led, waiting requests are rejected and the log 
   assert.deepEqual(fixture.machine().events, ['apply a=1', 'apply a=2', 'loaded at 0'])
   const read = fixture.read()
   await fixture.settle()
-  assert.equal(read.outcome, 'waiting', 'nobody is told of what is not committed yet')
+  assert.equal(read.outcome, 'waiting', 'uncommitted state is not exposed')
   fixture.disk.releaseSyncs()
   await fixture.settle()
   assert.equal(read.outcome, 'a=2')
   fixture.publish({ leaderEpoch: 2 })
   await fixture.settle()
-  assert.equal(fixture.machines.length, 2, 'the same epoch is the same life')
+  assert.equal(fixture.machines.length, 2, 'the same epoch is the same tenure')
 })
 
-test('if this broker leads in the next epoch too, waiting requests stay and nothing is loaded again', async () => {
+test('if this broker also leads in the next epoch, pending requests remain and nothing is reloaded', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   const [written, waiting] = [fixture.submit(put(['a', '1'])), fixture.submit(wait)]
@@ -321,7 +321,7 @@ test('if this broker leads in the next epoch too, waiting requests stay and noth
   assert.equal(waiting.outcome, 'NOT_COORDINATOR')
 })
 
-test('a partition that is led elsewhere is unloaded, and loaded when it comes back', async () => {
+test('a partition is unloaded when its leadership moves away, and reloaded when it returns', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -337,7 +337,7 @@ test('a partition that is led elsewhere is unloaded, and loaded when it comes ba
   assert.equal(textOf(fixture.machine()), 'a=1')
 })
 
-test('a topic that was deleted and created again starts empty', async () => {
+test('a topic that was deleted and recreated starts empty', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -374,7 +374,7 @@ test('timers of an earlier tenure do not fire', async () => {
   assert.equal(textOf(fixture.machine()), 'a=fired')
 })
 
-test('background work runs between turns, and newer work replaces older work with the same key', async () => {
+test('background work runs between event loop turns, and newer work replaces older work with the same key', async () => {
   const fixture = await CoordinatorFixture.open()
   const ran: string[] = []
   const work = (name: string, jobs: number): ToyOperation => {
@@ -400,7 +400,7 @@ test('background work runs between turns, and newer work replaces older work wit
   assert.equal(ran.includes('lost'), false)
 })
 
-test('an error in a machine fails one request, and the machine is loaded again from the log', async () => {
+test('an error in a machine fails one request, and the machine is reloaded from the log', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -450,7 +450,7 @@ function* failingWork(): Generator<void, never> {
   return fail('a bug')
 }
 
-test('a record that cannot be applied is not acknowledged, and the partition is refused until it can be loaded', async () => {
+test('a record that cannot be applied is not acknowledged, and the partition rejects requests until it can be loaded', async () => {
   const makeMachine = () => new ToyMachine({ onApply: (key) => void (key === 'poison' && fail('a bug')) })
   const fixture = await CoordinatorFixture.open({ makeMachine })
   const poisoned = fixture.submit(put(['poison', '1']))
@@ -466,10 +466,10 @@ test('a record that cannot be applied is not acknowledged, and the partition is 
     'Failed to load a coordinator partition; its groups or transactions are unavailable. Check the disk, or move leadership to another replica',
   ])
   await fixture.time.run(60_000)
-  assert.equal(fixture.machines.length, 2, 'what fails in replay would fail again')
+  assert.equal(fixture.machines.length, 2, 'a failed replay is not retried')
 })
 
-test('a machine that fails at its start is not loaded again and again', async () => {
+test('a machine that fails right after loading is not reloaded in a loop', async () => {
   const makeMachine = () => new ToyMachine({ onLoaded: () => fail('a bug') })
   const fixture = await CoordinatorFixture.open({ makeMachine })
   await fixture.time.run(60_000)
@@ -478,7 +478,7 @@ test('a machine that fails at its start is not loaded again and again', async ()
   assert.deepEqual([asked.outcome, fixture.machines.length], ['NOT_COORDINATOR', 1])
 })
 
-test('a machine that repeats refused records without end is unloaded', async () => {
+test('a machine that endlessly retries rejected records is unloaded', async () => {
   const fixture = await CoordinatorFixture.open({ configs: { 'max.message.bytes': '1000' } })
   let refusals = 0
   const asked = fixture.submit<string>((_machine, ticket) => {
@@ -493,7 +493,7 @@ test('a machine that repeats refused records without end is unloaded', async () 
   assert.ok(refusals < 10)
 })
 
-test('an error during unloading does not affect other waiting requests', async () => {
+test('an error during unloading does not affect other pending requests', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.machine().unloaded = () => fail('a bug')
   fixture.disk.holdSyncs()
@@ -506,7 +506,7 @@ test('an error during unloading does not affect other waiting requests', async (
   ])
 })
 
-test('the number of waiting answers is bounded while nothing is committed', async () => {
+test('the number of parked responses is bounded while nothing is committed', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   fixture.submit(put(['a', '1']))
@@ -525,7 +525,7 @@ test('the number of waiting answers is bounded while nothing is committed', asyn
   assert.equal(later.outcome, 'a=1')
 })
 
-test('while too many answers wait, a request still keeps its member alive, and is answered if it needs no commit', async () => {
+test('while too many responses are parked, a request still keeps its member alive, and succeeds if it needs no commit', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   fixture.submit(put(['a', '1']))
@@ -547,7 +547,7 @@ test('while too many answers wait, a request still keeps its member alive, and i
   assert.equal(fixture.partition().logEndOffset, logEndOffset)
 })
 
-test('after dispose every request is answered and no timer is left', async () => {
+test('after dispose, every request is completed and no timer is left', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   const startTimer: ToyOperation = (_machine, ticket) =>

@@ -1,6 +1,6 @@
 /**
- * Crashes, elections and slow disks at random moments against a model that knows every state there ever was: no answer,
- * of a write or of a read, is given that a crash takes back, and what is loaded is a state that live machines had.
+ * Injects crashes, elections and slow disks at random times, and compares with a model that records every past state. A crash never reverts
+ * the state in a response to a write or a read, and a loaded state is always one that a live machine had.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,11 +14,11 @@ const CRASH_POINTS = 60
 const ACTS = 150
 const KEYS = 5
 
-/** The states that one life can have: those of the log it found, and one for each step since. */
+/** The possible states between two crashes: that of the log at startup, and one for each step since. */
 class Model {
-  /** Of each number of steps, what the machine says then. */
+  /** The machine's state after each number of steps. */
   #states: string[] = ['']
-  /** The number of steps that somebody was told of. */
+  /** The number of steps that were exposed to a client. */
   #toldOf = 0
   writes = 0
   reads = 0
@@ -35,11 +35,14 @@ class Model {
     this.#toldOf = Math.max(this.#toldOf, steps)
   }
 
-  /** Nothing that was told is missing, and nothing is there that never was. */
+  /** No exposed step is missing, and the state is one that has existed. */
   loaded(text: string, seed: number): void {
     const steps = this.#states.lastIndexOf(text)
-    assert.ok(steps >= 0, `seed ${seed}: the machine never was in the state "${text}"`)
-    assert.ok(steps >= this.#toldOf, `seed ${seed}: ${steps} steps are there, somebody was told of ${this.#toldOf}`)
+    assert.ok(steps >= 0, `seed ${seed}: the machine was never in the state "${text}"`)
+    assert.ok(
+      steps >= this.#toldOf,
+      `seed ${seed}: ${steps} steps survived, but ${this.#toldOf} were exposed to a client`,
+    )
     this.#states = this.#states.slice(0, steps + 1)
   }
 }
@@ -65,7 +68,7 @@ class Run {
     this.model.loaded(textOf(this.fixture.machine()), this.seed)
   }
 
-  /** One to three records in one step, some of them tombstones; every state differs from all others by its count. */
+  /** Writes one to three records in one step, some of them tombstones. A counter makes every state unique. */
   write(): void {
     const count = this.model.steps + 1
     const records = Array.from({ length: this.random.below(3) }, () => {
@@ -75,7 +78,7 @@ class Run {
     const submitted = this.fixture.coordinator.ask<number>('k', (_machine, ticket) =>
       step({ records: [...records, recordOf('count', `${count}`)], answers: [answer(ticket, count)] }),
     )
-    // Refused while the machine loads: then it was not applied.
+    // A write that was rejected while the machine was loading was not applied.
     if (textOf(this.#served()).includes(`count=${count}`)) this.model.applied(textOf(this.#served()))
     this.#note(submitted, () => this.model.writes++)
   }
@@ -98,7 +101,7 @@ class Run {
     await this.begin()
   }
 
-  /** The lead goes on in the next epoch, or another broker may have had it in between. */
+  /** Leadership either continues in the next epoch, or another broker may have held it in between. */
   async elect(): Promise<void> {
     this.#epoch += 1 + this.random.below(2)
     this.fixture.publish({ leaderEpoch: this.#epoch })
@@ -118,13 +121,13 @@ class Run {
     else await this.crash()
   }
 
-  /** The machine that decides at the moment; an empty one while none is loaded. */
+  /** The currently active machine, or an empty one while none is loaded. */
   #served(): { readonly values: ReadonlyMap<string, string> } & ToyMachine {
     const [machine] = this.fixture.coordinator.machines()
     return machine ?? this.fixture.makeMachine(0)
   }
 
-  /** What an earlier life is told after its crash, nobody hears. */
+  /** Responses from before a crash that complete after it reach no client. */
   #note(promise: Promise<number>, count: () => void): void {
     const life = this.#life
     promise.then(
@@ -138,7 +141,7 @@ class Run {
   }
 }
 
-test('a crash takes back no state that a client was told, and a replay restores an earlier state', async () => {
+test('a crash reverts no state that a client has seen, and a replay restores an earlier state', async () => {
   let [writes, reads] = [0, 0]
   const isWhole = await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     const run = new Run(seed)
@@ -148,7 +151,7 @@ test('a crash takes back no state that a client was told, and a replay restores 
     writes += run.model.writes
     reads += run.model.reads
   })
-  if (isWhole) assert.ok(writes > SEEDS * 10 && reads > SEEDS * 5, `${writes} writes and ${reads} reads were answered`)
+  if (isWhole) assert.ok(writes > SEEDS * 10 && reads > SEEDS * 5, `${writes} writes and ${reads} reads completed`)
 })
 
 test('acknowledged records survive a crash at any disk operation', async () => {

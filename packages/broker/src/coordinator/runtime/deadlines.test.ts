@@ -11,7 +11,7 @@ const SESSION_MS = 45_000
 
 class Fixture {
   readonly time = new FakeTime()
-  /** Real timers that were made. */
+  /** The number of real timers that were created. */
   realTimers = 0
   readonly fired: string[] = []
   onDue = (timer: TimerStart): void => void this.fired.push(`${timer.key} at ${this.time.monotonicMs()}`)
@@ -51,7 +51,7 @@ test('each deadline fires once, at its time, in order', async () => {
   assert.deepEqual([one.deadlines.count, one.time.pendingTimers], [0, 0])
 })
 
-test('starting under the same key moves the deadline, back and forth', async () => {
+test('starting a timer with the same key moves the deadline earlier or later', async () => {
   const one = new Fixture()
   one.start('moved on', 100)
   one.start('moved up', 1000)
@@ -86,7 +86,7 @@ test('10,000 live sessions need few real timers, and expire when the heartbeats 
   }
   one.deadlines.verify()
   assert.deepEqual(one.fired, [])
-  assert.ok(one.realTimers < 40, `2,000,000 heartbeats made ${one.realTimers} timers`)
+  assert.ok(one.realTimers < 40, `2,000,000 heartbeats created ${one.realTimers} timers`)
   await one.time.run(SESSION_MS)
   assert.equal(one.fired.length, 10_000)
 })
@@ -97,11 +97,11 @@ test('after a pause the process reads its input and waits for the grace period b
   one.start('comes back', 10_000)
   one.start('gone', 10_000)
   one.time.stall(60_000)
-  // The first thing that runs is the timer; only then the sockets are read.
+  // The timer runs first, before the sockets are read.
   one.time.advance(0)
   one.start('reads', 10_000)
   await one.time.run(1500)
-  assert.deepEqual(one.fired, [], 'the grace lasts')
+  assert.deepEqual(one.fired, [], 'the grace period is still running')
   one.start('comes back', 10_000)
   await one.time.run(600)
   assert.deepEqual(one.fired, ['gone at 62000'])
@@ -126,13 +126,13 @@ test('a heartbeat that waited in the socket keeps its session alive', async () =
   const one = new Fixture()
   one.start('member', 1000)
   one.time.advance(1000)
-  assert.deepEqual(one.fired, [], 'not before the end of the turn')
+  assert.deepEqual(one.fired, [], 'nothing fires before the end of the event loop turn')
   one.start('member', 1000)
   await one.time.run(900)
   assert.deepEqual(one.fired, [])
 })
 
-test('many deadlines at the same time are spread over several turns', () => {
+test('many simultaneous deadlines are spread over several event loop turns', () => {
   let nowMs = 0
   const one = new Fixture({ monotonicMs: () => nowMs })
   for (let index = 0; index < 10; index++) one.start(`member ${index}`, 0)
@@ -161,7 +161,7 @@ test('an event may start, cancel and clear deadlines', async () => {
   assert.equal(one.time.pendingTimers, 0)
 })
 
-test('after random starts, moves and cancellations each deadline fires at its last time', async () => {
+test('after random starts, moves and cancellations, each deadline fires at the time that was set last', async () => {
   await eachSeed({ file: import.meta.url, count: 50 }, async (seed) => {
     const random = seededRandom(seed)
     const one = new Fixture()

@@ -43,7 +43,7 @@ test('the topic is created once for all concurrent callers, with Kafka’s setti
   assert.equal(commands.length, 1)
 })
 
-test('a configured replication factor is not lowered: the creation fails, and the log names the reason', async () => {
+test('a configured replication factor is not lowered: the creation fails, and the reason is logged', async () => {
   const { broker, topic, commands, logger } = await offsetsTopic({ 'offsets.topic.replication.factor': '2' })
   await using _ = broker
   assert.equal(await topic.createdPartitionOf('g'), undefined)

@@ -21,7 +21,7 @@ function fixture() {
   return { time, parked, outcomes, answers }
 }
 
-test('answers are sent in order, when the state that they show is committed', () => {
+test('responses are sent in order, when the state that they reflect is committed', () => {
   const { parked, outcomes, answers } = fixture()
   parked.park(answers('a'), 5, 100)
   parked.park(answers('b', 'c'), 7, 100)
@@ -35,7 +35,7 @@ test('answers are sent in order, when the state that they show is committed', ()
   assert.equal(parked.count, 0)
 })
 
-test('parked answers expire in order with one timer, also after the timeout was lowered', async () => {
+test('parked responses expire in order with one timer, even after the timeout was lowered', async () => {
   const { time, parked, outcomes, answers } = fixture()
   parked.park(answers('a'), 1, 500)
   await time.run(100)
@@ -51,7 +51,7 @@ test('parked answers expire in order with one timer, also after the timeout was 
   assert.equal(time.pendingTimers, 0)
 })
 
-test('a rejected answer is not sent later', async () => {
+test('a response that has timed out is not sent later', async () => {
   const { time, parked, outcomes, answers } = fixture()
   parked.park(answers('a', 'b'), 1, 100)
   parked.rejectAll('NOT_COORDINATOR')
@@ -60,7 +60,7 @@ test('a rejected answer is not sent later', async () => {
   assert.deepEqual(outcomes, ['a NOT_COORDINATOR', 'b NOT_COORDINATOR'])
 })
 
-test('each answer of a long queue is sent once', () => {
+test('each response in a long queue is sent once', () => {
   const { parked, outcomes, answers } = fixture()
   for (let index = 0; index < 5000; index++) {
     parked.park(answers(String(index)), index, 100)

@@ -31,14 +31,14 @@ test('a log of many segments, read in many slices, is applied once and in order'
   assert.equal(fixture.machine().events.length, 4001)
 })
 
-test('records of transactions come with their producer, and their ends in place', async () => {
+test('transactional records are applied with their producer, and their markers in log order', async () => {
   const fixture = await CoordinatorFixture.open()
   await fixture.appendBatch(transactionBatch('kept'))
   await fixture.appendBatch(transactionBatch('open', { producerId: 8, producerEpoch: 1 }))
   await fixture.appendBatch(marker(true))
   await fixture.appendBatch(transactionBatch('dropped', { baseSequence: 1 }))
   await fixture.appendBatch(marker(false))
-  // An idempotent batch is no transaction.
+  // An idempotent batch is not transactional.
   await fixture.appendBatch(batchOf([recordOf('plain', '1')], { producerId: 9, producerEpoch: 0, baseSequence: 0 }))
   await fixture.restart()
   const machine = fixture.machine()
@@ -59,7 +59,7 @@ test('records of transactions come with their producer, and their ends in place'
   )
 })
 
-test('a machine may keep the bytes of its records', async () => {
+test('a machine may retain the bytes of its records', async () => {
   const kept: Buffer[] = []
   class Keeper extends ToyMachine {
     override apply(...[record, origin]: Parameters<ToyMachine['apply']>): void {
@@ -77,7 +77,7 @@ test('a machine may keep the bytes of its records', async () => {
   assert.deepEqual(texts, Array.from({ length: 50 }, (_, index) => [`k${index}`, `v${index}`]).flat())
 })
 
-test('records below the log start are not applied, even if their batch is still there', async () => {
+test('records below the log start offset are not applied, even if their batch still exists', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1'], ['b', '1'], ['c', '1']))
   await fixture.settle()
@@ -87,7 +87,7 @@ test('records below the log start are not applied, even if their batch is still 
   assert.equal(textOf(fixture.machine()), 'c=1')
 })
 
-test('a batch whose bytes have changed fails the load, and the error says where', async () => {
+test('a corrupt batch fails the load, and the error reports its offset', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   fixture.submit(put(['b', '1']))
@@ -105,12 +105,12 @@ test('a batch whose bytes have changed fails the load, and the error says where'
   assert.deepEqual([fields['topic'], fields['partition']], ['__toy_state', 0])
   const asked = fixture.read()
   await fixture.settle()
-  assert.equal(asked.outcome, 'NOT_COORDINATOR', 'never half a state')
+  assert.equal(asked.outcome, 'NOT_COORDINATOR', 'a partial state is never served')
   assert.equal([...fixture.coordinator.machines()].length, 0)
-  assert.deepEqual(fixture.machine().events, ['apply a=1'], 'it was never told that it is loaded')
+  assert.deepEqual(fixture.machine().events, ['apply a=1'], 'the machine was never notified that it is loaded')
   fixture.publish({ leaderEpoch: 1 })
   await fixture.settle()
-  assert.equal(fixture.errors().length, 2, 'the next tenure tries again')
+  assert.equal(fixture.errors().length, 2, 'the next tenure retries')
 })
 
 test('a record without a key fails the load', async () => {
@@ -120,7 +120,7 @@ test('a record without a key fails the load', async () => {
   assert.deepEqual(fixture.errors(), [LOAD_FAILED])
 })
 
-test('a log that cannot be read is tried again until it can', async () => {
+test('an unreadable log is retried until it is readable', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -142,7 +142,7 @@ test('a log that cannot be read is tried again until it can', async () => {
   assert.deepEqual(fixture.errors(), [LOAD_FAILED, LOAD_FAILED])
 })
 
-test('a resignation during a load drops the load, and the next tenure loads from the start', async () => {
+test('a resignation during a load aborts the load, and the next tenure loads from the start', async () => {
   const fixture = await CoordinatorFixture.open()
   for (let index = 0; index < 300; index++) fixture.submit(put([`k${index}`, '1'], [`l${index}`, '1']))
   await fixture.settle()
@@ -156,7 +156,7 @@ test('a resignation during a load drops the load, and the next tenure loads from
     })
   await fixture.restart()
   const [first] = fixture.machines
-  assert.ok(first!.machine.events.length < 330, `${first!.machine.events.length} events after it had resigned`)
+  assert.ok(first!.machine.events.length < 330, `${first!.machine.events.length} events after the resignation`)
   assert.deepEqual(
     first!.machine.events.filter((event) => !event.startsWith('apply')),
     [],
@@ -182,7 +182,7 @@ test('the failure of an abandoned load is not logged', async () => {
   assert.deepEqual([fixture.errors(), fixture.coordinator.ledPartitions()], [[], []])
 })
 
-test('two elections while the log is not open yet load once', async () => {
+test('two elections before the log is open cause only one load', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -196,7 +196,7 @@ test('two elections while the log is not open yet load once', async () => {
   assert.deepEqual(fixture.machine().events, ['apply a=1', 'loaded at 0'])
 })
 
-test('many partitions load, each its own log', async () => {
+test('many partitions each load their own log', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.publish({ partitions: 30 })
   await fixture.time.until(fixture.partitions.opened())

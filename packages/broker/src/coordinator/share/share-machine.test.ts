@@ -19,7 +19,7 @@ interface Logged {
   readonly endOffset: number
 }
 
-/** A machine whose records are replicated at once, and a log from which the next one is loaded. */
+/** A machine whose records are replicated immediately, and a log from which the next machine is loaded. */
 class Fixture {
   readonly partitionCounts = new Map([[TOPIC, 2]])
   readonly log: Logged[] = []
@@ -105,7 +105,7 @@ function idOf(partition: number) {
   return { groupId: 'g', topicId: TOPIC, partition }
 }
 
-test('a written state is there after a fail-over', () => {
+test('a written state survives a failover', () => {
   const fixture = new Fixture()
   fixture.initialize(1)
   fixture.read(7)
@@ -120,7 +120,7 @@ test('a written state is there after a fail-over', () => {
   })
 })
 
-test('a leader that reads the state keeps the writes of earlier leaders out, also after a fail-over', () => {
+test('a leader that reads the state fences the writes of earlier leaders, even after a failover', () => {
   const fixture = new Fixture()
   fixture.initialize(1)
   fixture.read(7)
@@ -132,7 +132,7 @@ test('a leader that reads the state keeps the writes of earlier leaders out, als
   }
 })
 
-test('after a new initialization the leader has to read the state again', () => {
+test('after a reinitialization, the leader has to read the state again', () => {
   const fixture = new Fixture()
   fixture.initialize(1)
   fixture.read(7)
@@ -144,7 +144,7 @@ test('after a new initialization the leader has to read the state again', () => 
   assert.deepEqual([startOffset, stateEpoch, batches, deliveryCompleteCount], [100, 2, [], 0])
 })
 
-test('a late copy of the request that has made a state does not reset it', () => {
+test('a stale duplicate of the request that created a state does not reset it', () => {
   const fixture = new Fixture()
   fixture.initialize(1, -1)
   fixture.write({ startOffset: 3, batches: [ACCEPTED] })
@@ -154,7 +154,7 @@ test('a late copy of the request that has made a state does not reset it', () =>
   assert.equal((fixture.read(9) as SharePartitionState).startOffset, -1)
 })
 
-test('a state that was never initialized can be neither read nor written, and its summary says that nothing is known', () => {
+test('an uninitialized state can be neither read nor written, and its summary has unknown values', () => {
   const fixture = new Fixture()
   assert.deepEqual([fixture.read(0), fixture.write({})], ['INVALID_REQUEST', 'INVALID_REQUEST'])
   assert.equal(fixture.summary(), NO_STATE)
@@ -162,7 +162,7 @@ test('a state that was never initialized can be neither read nor written, and it
   assert.equal(fixture.log.length, 0)
 })
 
-test('requests for a partition that no topic has are refused', () => {
+test('requests for a nonexistent partition are rejected', () => {
   const fixture = new Fixture()
   for (const [partition, error] of [
     [-1, 'INVALID_REQUEST'],
@@ -175,7 +175,7 @@ test('requests for a partition that no topic has are refused', () => {
   }
 })
 
-test('requests with a negative epoch are refused', () => {
+test('requests with a negative epoch are rejected', () => {
   const fixture = new Fixture()
   fixture.initialize(1)
   assert.deepEqual(
@@ -184,25 +184,25 @@ test('requests with a negative epoch are refused', () => {
   )
 })
 
-test('a batch of records that ends before it begins is refused', () => {
+test('a state batch that ends before its first offset is rejected', () => {
   const fixture = new Fixture()
   fixture.initialize(1)
   assert.equal(fixture.write({ batches: [{ ...RELEASED, firstOffset: 9 }] }), 'INVALID_REQUEST')
   assert.equal(fixture.write({ batches: [{ ...RELEASED, firstOffset: -1 }] }), 'INVALID_REQUEST')
 })
 
-test('records in front of the oldest snapshot that is needed are deleted', () => {
+test('records before the oldest required snapshot are deleted', () => {
   const fixture = new Fixture()
   fixture.initialize(1, 0)
   for (let startOffset = 1; startOffset <= 4; startOffset++) fixture.write({ startOffset })
-  // The fourth write made a snapshot.
+  // The fourth write created a snapshot.
   fixture.fire('old records')
   assert.equal(fixture.log.length, 1)
   fixture.load()
   assert.equal((fixture.read(0) as SharePartitionState).startOffset, 4)
 })
 
-test('a share partition without writes does not keep the records of the others', () => {
+test('an idle share-partition does not prevent the pruning of other records', () => {
   const fixture = new Fixture()
   fixture.initialize(1, 50, 1)
   fixture.initialize(1, 0)
@@ -217,7 +217,7 @@ test('a share partition without writes does not keep the records of the others',
   assert.equal(fixture.endOffset, endOffset, 'nothing is written while there is nothing to delete')
 })
 
-test('the states of a deleted topic are deleted, also if it was deleted while another broker took over', () => {
+test('the states of a deleted topic are deleted, even if the topic was deleted during a failover', () => {
   const fixture = new Fixture()
   fixture.initialize(1)
   fixture.initialize(1, 5, 1)
@@ -265,12 +265,12 @@ test('after any history, a machine that is loaded from the remaining log has the
   })
 })
 
-test('a state that no record could hold is stored in slices, and survives pruning and failovers', () => {
+test('a state that is too large for one record is stored in slices, and survives pruning and failovers', () => {
   const fixture = new Fixture()
   fixture.initialize(1, 0)
   const [writes, runs] = [40, 5_000]
   for (let write = 0; write < writes; write++) {
-    // Each write finishes records all over the partition.
+    // Each write finishes records scattered across the partition.
     const offsets = Array.from({ length: runs }, (_, i) => 1 + 2 * (i * writes + write))
     fixture.write({ startOffset: 0, batches: offsets.map((at) => ({ ...ACCEPTED, firstOffset: at, lastOffset: at })) })
     assert.ok(fixture.log.every(({ record }) => record.value!.length < 600_000))

@@ -7,7 +7,7 @@ import { ShareStates, type ShareStatesOptions } from './share-states.ts'
 
 const ID = { groupId: 'g', topicId: 'A'.repeat(22), partition: 1 }
 
-/** Broker 1 asks. `answers`: the outcomes of its questions, in their order. */
+/** Broker 1 sends the requests. `answers` contains their outcomes, in order. */
 function fixture(leaders: readonly (number | undefined)[], answers: readonly (ErrorName | Error)[]) {
   const time = new FakeTime()
   const asked: string[] = []
@@ -42,7 +42,7 @@ function fixture(leaders: readonly (number | undefined)[], answers: readonly (Er
   return { time, asked, states }
 }
 
-test('a coordinator that moves is asked again, wherever it is then', async () => {
+test('a request is retried on the new coordinator after the coordinator moves', async () => {
   const { time, asked, states } = fixture(
     [undefined, 2, 3, 1],
     ['NOT_COORDINATOR', new Error('The connection was closed')],
@@ -53,7 +53,7 @@ test('a coordinator that moves is asked again, wherever it is then', async () =>
   assert.deepEqual(asked, ['DeleteShareGroupState 2', 'DeleteShareGroupState 3', 'here'])
 })
 
-test('what a group asks in one turn goes in one request, and each partition has its own answer', async () => {
+test('the operations of a group in one event loop turn share one request, and each partition has its own result', async () => {
   const time = new FakeTime()
   const asked: string[] = []
   const lines = {
@@ -92,7 +92,7 @@ test('what a group asks in one turn goes in one request, and each partition has 
   ])
 })
 
-test('a refusal is final', async () => {
+test('a non-retriable error is not retried', async () => {
   const { time, asked, states } = fixture([2], ['FENCED_STATE_EPOCH'])
   const refused = assert.rejects(states.initialize(ID, { stateEpoch: 1, startOffset: 0 }), {
     error: 'FENCED_STATE_EPOCH',
@@ -102,7 +102,7 @@ test('a refusal is final', async () => {
   assert.equal(asked.length, 1)
 })
 
-test('a question that no coordinator answers is given up, as are all when the broker stops', async () => {
+test('a request fails if no coordinator responds, and all requests fail when the broker stops', async () => {
   const { time, states } = fixture([undefined], [])
   const givenUp = assert.rejects(states.delete(ID), { error: 'COORDINATOR_NOT_AVAILABLE' })
   await time.run(20_000)

@@ -23,17 +23,17 @@ test('a higher delivery count wins over any state', () => {
   ])
 })
 
-test('records below the start are dropped, and neighbours with the same state are joined', () => {
+test('records below the start offset are dropped, and adjacent batches with the same state are coalesced', () => {
   const known = [batch(0, 4, 2), batch(5, 7, 2), batch(9, 9, 4)]
   assert.deepEqual(mergedBatches(known, [batch(8, 8, 2)], 3), [batch(3, 8, 2), batch(9, 9, 4)])
   assert.deepEqual(mergedBatches(known, [], 10), [])
 })
 
-test('a batch whose end is before its begin says nothing', () => {
+test('a batch that ends before its first offset is ignored', () => {
   assert.deepEqual(mergedBatches([], [batch(5, 4)], -1), [])
 })
 
-test('every offset gets the highest of all states that were written for it', async () => {
+test('every offset has the highest of all states that were written for it', async () => {
   await eachSeed({ file: import.meta.url, count: 300 }, (seed) => {
     const random = seededRandom(seed)
     const some = (): StateBatch[] =>

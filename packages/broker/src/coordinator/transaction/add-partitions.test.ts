@@ -4,7 +4,7 @@ import { errorName } from '@ottla/protocol'
 import { clusterImage } from '../../testing/plan-image.ts'
 import { enlist } from './add-partitions.ts'
 
-test('a partition that the coordinator does not know yet is refused alone', async () => {
+test('a partition that the coordinator does not know yet is rejected individually', async () => {
   const added: string[] = []
   const transactions = {
     addPartitions: async ({ partitions }: { partitions: ReadonlyMap<string, ReadonlySet<number>> }) => {

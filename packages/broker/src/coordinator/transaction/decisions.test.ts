@@ -41,7 +41,7 @@ function transaction(parts: Partial<Transaction> = {}): Transaction {
   }
 }
 
-/** In short: the error, or the state that follows with its producer id and epoch, and what the client is told. */
+/** Summarizes a decision: the error, or the next state with its producer id and epoch, and the response to the client. */
 function outcome<Reply>(decision: Decision<Reply>): string {
   if (decision.kind === 'refused') return decision.error
   if (decision.kind === 'needs producer id' || decision.kind === 'markers under way') return decision.kind
@@ -55,7 +55,7 @@ function outcome<Reply>(decision: Decision<Reply>): string {
 const end = (present: Transaction | undefined, { version = 2, ...request }: Partial<Parameters<typeof decideEnd>[1]>) =>
   outcome(decideEnd(present, { producerId: PID, epoch: 5, outcome: 'commit', version, ...request }, context))
 
-test('a client of version 2 ends a transaction by its epoch: the epoch before is a repeat', () => {
+test('with transaction version 2, EndTxn is matched by epoch, and the previous epoch is a retry', () => {
   const rows: [TransactionState, 'commit' | 'abort', current: string, repeat: string][] = [
     ['Ongoing', 'commit', 'PrepareCommit 7/6, told 7/6', 'PRODUCER_FENCED'],
     ['Ongoing', 'abort', 'PrepareAbort 7/6, told 7/6', 'PRODUCER_FENCED'],
@@ -81,7 +81,7 @@ test('a client of version 2 ends a transaction by its epoch: the epoch before is
   assert.equal(end(transaction(), { epoch: 6 }), 'PRODUCER_FENCED')
 })
 
-test('the epoch before is no repeat after a transaction of version 1, which kept its epoch: it is a fenced producer', () => {
+test('after a version 1 transaction, which kept its epoch, the previous epoch is a fenced producer and not a retry', () => {
   for (const [state, asked] of [
     ['CompleteCommit', 'commit'],
     ['CompleteAbort', 'abort'],
@@ -94,7 +94,7 @@ test('the epoch before is no repeat after a transaction of version 1, which kept
   }
 })
 
-test('a client of version 1 ends a transaction by its state, and keeps its epoch', () => {
+test('with transaction version 1, EndTxn is matched by state, and the epoch is unchanged', () => {
   const rows: [TransactionState, commit: string, abort: string][] = [
     ['Ongoing', 'PrepareCommit 7/5, told 7/5', 'PrepareAbort 7/5, told 7/5'],
     ['PrepareCommit', '7/5', 'CONCURRENT_TRANSACTIONS'],
@@ -110,7 +110,7 @@ test('a client of version 1 ends a transaction by its state, and keeps its epoch
   }
 })
 
-test('when the epochs are used up the next transaction has a new producer id, also for a repeated request', () => {
+test('when the epochs are exhausted, the next transaction has a new producer id, also on a retry', () => {
   const last = transaction({ epoch: EPOCH_MAX })
   const request = { producerId: PID, epoch: EPOCH_MAX, outcome: 'commit', version: 2 } as const
   assert.equal(outcome(decideEnd(last, request, context)), 'needs producer id')
@@ -123,7 +123,7 @@ test('when the epochs are used up the next transaction has a new producer id, al
   assert.equal(outcome(decideEnd(completed, request, context)), `${NEW_PID}/0`)
 })
 
-test('the epoch that fenced a producer is never given to a client', () => {
+test('the epoch that fenced a producer is never issued to a client', () => {
   const aborted = complete(timedOut(transaction({ epoch: EPOCH_MAX }), context), 200)
   assert.equal(aborted.epoch, EPOCH_MAX + 1)
   const request = { producerId: PID, epoch: EPOCH_MAX, outcome: 'abort', version: 2 } as const
@@ -136,7 +136,7 @@ test('the epoch that fenced a producer is never given to a client', () => {
   assert.equal(outcome(begun), `Empty ${NEW_PID}/0, told ${NEW_PID}/0`)
 })
 
-test('a new producer raises the epoch, so that the one before is fenced', () => {
+test('a new producer bumps the epoch, which fences the previous producer', () => {
   const init = (
     present: Transaction | undefined,
     expected: [number, number] | null,
@@ -155,7 +155,7 @@ test('a new producer raises the epoch, so that the one before is fenced', () => 
     const present = transaction({ state, lastEpoch: 4 })
     assert.equal(init(present, null), 'Empty 7/6, told 7/6')
     assert.equal(init(present, [PID, 5]), 'Empty 7/6, told 7/6')
-    // A late copy must not hide that the producer has committed since.
+    // A stale duplicate must not hide that the producer has committed since.
     assert.equal(init(present, [PID, 4]), state === 'CompleteCommit' ? '7/5' : 'Empty 7/5, told 7/5', 'a repeat')
     assert.equal(init(present, [PID, 3]), 'PRODUCER_FENCED')
     assert.equal(init(present, [OLD_PID, 5]), 'PRODUCER_FENCED')
@@ -165,10 +165,10 @@ test('a new producer raises the epoch, so that the one before is fenced', () => 
   const exhausted = transaction({ state: 'Empty', epoch: EPOCH_MAX, lastEpoch: EPOCH_MAX - 1 })
   assert.equal(init(exhausted, null), 'needs producer id')
   assert.equal(init(exhausted, null, NEW_PID), 'Empty 8/0, told 8/0')
-  assert.equal(init(exhausted, [PID, EPOCH_MAX - 1]), 'Empty 7/32766, told 7/32766', 'a repeat needs no new id')
+  assert.equal(init(exhausted, [PID, EPOCH_MAX - 1]), 'Empty 7/32766, told 7/32766', 'a retry needs no new id')
 })
 
-test('a producer whose epoch a new producer has raised gets no epoch any more, and one that asks for itself does', () => {
+test('a producer that a new producer has fenced receives no new epoch, but one that bumps its own epoch does', () => {
   const init = (present: Transaction, expected: [number, number] | null) => {
     const identity = expected && { producerId: expected[0], epoch: expected[1] }
     return decideInitProducerId(present, { transactionalId: 'app', timeoutMs: 60_000, expected: identity }, context)
@@ -185,7 +185,7 @@ test('a producer whose epoch a new producer has raised gets no epoch any more, a
   assert.equal(outcome(init(transaction(), [PID, 4])), 'PRODUCER_FENCED', "it cannot abort its successor's transaction")
 })
 
-test('partitions are added to the transaction of the producer that has the newest epoch', () => {
+test('partitions are added only for the producer with the latest epoch', () => {
   const add = (
     present: Transaction | undefined,
     partitions = new Map([['t', new Set([1])]]),
@@ -196,7 +196,7 @@ test('partitions are added to the transaction of the producer that has the newes
   assert.equal(outcome(add(transaction({ state: 'PrepareCommit' }), undefined, 0, NEW_PID)), 'markers under way')
   assert.equal(outcome(add(transaction(), undefined, 5, NEW_PID)), 'INVALID_PRODUCER_ID_MAPPING')
   for (const epoch of [4, 6]) assert.equal(outcome(add(transaction(), undefined, epoch)), 'PRODUCER_FENCED')
-  assert.equal(outcome(add(transaction())), 'ok', 'it has them already')
+  assert.equal(outcome(add(transaction())), 'ok', 'the transaction already contains the partitions')
   const more = add(
     transaction(),
     new Map([
@@ -218,7 +218,7 @@ test('partitions are added to the transaction of the producer that has the newes
   assert.deepEqual([begun.next.state, begun.next.startMs, begun.next.partitions.get('t')?.size], ['Ongoing', 100, 1])
 })
 
-test('a partition is in no transaction once that has ended', () => {
+test('a partition fails verification once the transaction has ended', () => {
   const asked = { producerId: PID, epoch: 5 }
   const ongoing = verifyPartitions(transaction(), asked)
   assert.ok(typeof ongoing === 'function')
@@ -230,7 +230,7 @@ test('a partition is in no transaction once that has ended', () => {
   assert.equal(verifyPartitions(undefined, asked), 'INVALID_PRODUCER_ID_MAPPING')
 })
 
-test('a decision that no rule allows is a bug, and is not stored', () => {
+test('an invalid state transition is a bug, and is not stored', () => {
   const present = transaction()
   const wrong: [Transaction | undefined, Transaction][] = [
     [undefined, present],

@@ -25,7 +25,7 @@ function fixture() {
     requests.map(({ transactions = [] }) =>
       transactions.map(({ transactionalId, topics }) => `${transactionalId} ${JSON.stringify(topics)}`),
     )
-  /** Partition 1 is refused. */
+  /** Partition 1 is rejected. */
   const answerFirst = () => {
     const { transactions = [] } = requests[answers.length - 1]!
     const resultsByTransaction = transactions.map(({ transactionalId, topics }) => ({
@@ -43,7 +43,7 @@ function fixture() {
   return { enlistments, rows, answers, answerFirst }
 }
 
-test('questions of one turn go in one request, and each gets the answer for its partition', async () => {
+test('the checks of one event loop turn share one request, and each receives the result for its partition', async () => {
   const { enlistments, rows, answerFirst } = fixture()
   const asked = [enlistments.ask(QUESTION), enlistments.ask({ ...QUESTION, index: 1 }), enlistments.ask(QUESTION)]
   const other = enlistments.ask({ ...QUESTION, transactionalId: 'b' })
@@ -53,7 +53,7 @@ test('questions of one turn go in one request, and each gets the answer for its 
   assert.deepEqual(await Promise.all([...asked, other]), ['NONE', 'PRODUCER_FENCED', 'NONE', 'NONE'])
 })
 
-test('a producer does not wait for the answer of another, and a request has each transaction once', async () => {
+test('a producer does not wait for the response to another, and a request contains each transaction once', async () => {
   const { enlistments, rows, answers, answerFirst } = fixture()
   const first = enlistments.ask(QUESTION)
   await time.settle()
@@ -71,7 +71,7 @@ test('a producer does not wait for the answer of another, and a request has each
   assert.deepEqual(await Promise.all([first, ...later]), ['NONE', 'NONE', 'NONE'])
 })
 
-test('while ten requests are under way further questions wait, and go together', async () => {
+test('while ten requests are in flight, further checks are queued and batched', async () => {
   const { enlistments, rows, answerFirst } = fixture()
   for (let i = 0; i < 10; i++) {
     void enlistments.ask({ ...QUESTION, transactionalId: `under way ${i}` })
@@ -87,7 +87,7 @@ test('while ten requests are under way further questions wait, and go together',
   assert.deepEqual(await Promise.all(asked), ['NONE', 'NONE'])
 })
 
-test('without a coordinator, and without an answer, a producer is told to try again', async () => {
+test('without a coordinator or a response, the producer receives a retriable error', async () => {
   const { enlistments, answers } = fixture()
   assert.equal(await enlistments.ask({ ...QUESTION, transactionalId: 'nowhere' }), 'COORDINATOR_NOT_AVAILABLE')
   const asked = enlistments.ask(QUESTION)

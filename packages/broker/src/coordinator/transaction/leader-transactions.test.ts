@@ -4,10 +4,10 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { LeaderTransactions, type TransactionalWrite } from './leader-transactions.ts'
 
-test('a late batch cannot begin a transaction again that a newer coordinator has ended', async () => {
+test('a delayed batch cannot reopen a transaction that a newer coordinator has ended', async () => {
   let coordinatorEpoch = 3
   const transactions = new LeaderTransactions({
-    // The coordinator that this broker knows has not heard yet that another one has taken over.
+    // The coordinator that this broker knows has not yet learned that another one has taken over.
     enlistments: { ask: async () => 'NONE' },
     isKnownIn: () => true,
     coordinatorEpochOf: () => coordinatorEpoch,

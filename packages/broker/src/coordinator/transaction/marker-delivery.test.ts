@@ -42,7 +42,7 @@ function fixture(topics: Record<string, number[]>) {
     begun: [] as string[],
     /** The partitions where the producer's next transaction is open. */
     next: new Set<string>(),
-    /** By partition; a broker that is down answers nothing. */
+    /** The result for each partition. A broker that is down does not respond. */
     errors: new Map<string, ErrorName>(),
     down: new Set<number>(),
   }
@@ -80,7 +80,7 @@ function fixture(topics: Record<string, number[]>) {
   return { time, state, deliver, delivery }
 }
 
-test('each leader gets the markers of its partitions, and the transaction is over when all have answered', async () => {
+test('each leader receives the markers for its partitions, and the transaction completes when all have responded', async () => {
   const { time, state, deliver } = fixture({ t: [1, 2], u: [1] })
   const transaction = ended('a', { t: [0, 1], u: [0] })
   deliver(transaction)
@@ -90,7 +90,7 @@ test('each leader gets the markers of its partitions, and the transaction is ove
   assert.deepEqual(state.delivered, ['a'])
 })
 
-test('a transaction does not wait for the markers of another, unless ten requests are under way', async () => {
+test('a transaction does not wait for the markers of another, unless ten requests are in flight', async () => {
   const { time, state, deliver } = fixture({ t: [1] })
   const ids = Array.from({ length: 12 }, (_, i) => `id ${i}`)
   for (const id of ids) {
@@ -104,7 +104,7 @@ test('a transaction does not wait for the markers of another, unless ten request
   assert.deepEqual(state.delivered, ids)
 })
 
-test('a partition whose leader has moved, has died or is not elected gets its marker from the next leader', async () => {
+test('if a leader has moved, has died or is not elected yet, the marker is sent to the next leader', async () => {
   const { time, state, deliver } = fixture({ t: [1, -1, 2] })
   state.errors.set('t-0', 'NOT_LEADER_OR_FOLLOWER')
   state.down.add(2)
@@ -118,7 +118,7 @@ test('a partition whose leader has moved, has died or is not elected gets its ma
   assert.deepEqual(state.delivered, ['a'])
 })
 
-test('partitions that are gone, or know a later transaction of the producer, hold nothing up', async () => {
+test('deleted partitions, and partitions with a later transaction of the producer, do not block the delivery', async () => {
   const { time, state, deliver } = fixture({ t: [1] })
   state.errors.set('t-0', 'INVALID_PRODUCER_EPOCH')
   deliver(ended('a', { t: [0, 7], gone: [0] }))
@@ -135,7 +135,7 @@ test('a coordinator that was replaced leaves the transaction to the next one', a
   assert.deepEqual([state.sent.length, state.delivered], [2, []])
 })
 
-test('a coordinator that was replaced does not wait for partitions that are away', async () => {
+test('a coordinator that was replaced does not wait for unavailable partitions', async () => {
   const { time, state, deliver, delivery } = fixture({ t: [-1] })
   deliver(ended('a', { t: [0] }))
   await time.run(1_000)
@@ -157,7 +157,7 @@ test('the partitions where the next transaction is open are reported with the la
   assert.deepEqual([state.begun, state.delivered], [['t-0'], ['a']])
 })
 
-test('a request can wait for markers, though not for long', async () => {
+test('a request can wait for markers for a limited time', async () => {
   const { time, state, deliver, delivery } = fixture({ t: [1, -1] })
   const over: string[] = []
   const waitFor = (id: string) => void delivery.delivered(id, 20).then((isOver) => over.push(`${id} ${isOver}`))

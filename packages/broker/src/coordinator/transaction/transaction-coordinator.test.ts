@@ -23,7 +23,7 @@ function topic(id: string, name: string, leader: number): TopicImage {
   return { id: id.padEnd(22, 'x'), name, internal: false, revision: 1, configs: new Map(), partitions }
 }
 
-/** A coordinator with one partition. Broker 2 leads the topic `t`, and answers to markers when the test lets it. */
+/** A coordinator with one partition. Broker 2 leads the topic `t`, and responds to markers when the test allows it. */
 async function fixture({ probes }: WithProbes = {}) {
   const time = new FakeTime({ wallMs: 1_700_000_000_000 })
   const disk = new MemoryDisk({ random: seededRandom(1), clock: time })
@@ -80,7 +80,7 @@ async function fixture({ probes }: WithProbes = {}) {
   return { time, disk, coordinator, answers, done, stateOf }
 }
 
-test('a transaction is complete once its markers are written, although the disk cannot store that', async () => {
+test('a transaction is complete once its markers are written, even if the completion cannot be stored', async () => {
   const { time, disk, coordinator, answers, done, stateOf } = await fixture()
   const identity = await done(coordinator.initProducerId({ transactionalId: ID, timeoutMs: 60_000, expected: null }))
   const request = { transactionalId: ID, ...identity, version: 0 } as const
@@ -92,12 +92,12 @@ test('a transaction is complete once its markers are written, although the disk 
   await time.run(1)
   assert.equal(await stateOf(), 'CompleteCommit')
   await time.run(10_000)
-  assert.equal(answers.length, 1, 'no marker is written again: it could end the next transaction')
+  assert.equal(answers.length, 1, 'no marker is resent, because it could end the next transaction')
   disk.releaseSyncs()
   await done(coordinator[Symbol.asyncDispose]())
 })
 
-test('a new producer that meets the markers of the last transaction waits for them, and fences the producer before', async () => {
+test('a new producer waits for the markers of the previous transaction, and fences the previous producer', async () => {
   const { time, coordinator, answers, done } = await fixture()
   const asked = { transactionalId: ID, timeoutMs: 60_000, expected: null }
   const old = { transactionalId: ID, ...(await done(coordinator.initProducerId(asked))), version: 2 } as const

@@ -15,7 +15,7 @@ import { TransactionMachine } from './transaction-machine.ts'
 
 const SETTINGS = { finalized: 2, timeoutCheckMs: 10_000, expiryCheckMs: 3_600_000, expirationMs: 1_000_000 } as const
 
-/** A machine whose records are replicated at once, and a log from which the next one is loaded. */
+/** A machine whose records are replicated immediately, and a log from which the next machine is loaded. */
 class Fixture {
   readonly prepared: Transaction[] = []
   readonly log: Step['records'][number][] = []
@@ -91,7 +91,7 @@ class Fixture {
   }
 }
 
-test('a transaction is begun, ended, marked and complete, and the next one has the next epoch', () => {
+test('a transaction begins, is prepared, has its markers written and completes, and the next one has the next epoch', () => {
   const fixture = new Fixture()
   assert.equal(fixture.init(), 'needs producer id')
   assert.deepEqual(fixture.init(9), { producerId: 9, epoch: 0 })
@@ -107,7 +107,7 @@ test('a transaction is begun, ended, marked and complete, and the next one has t
   assert.equal(fixture.add(1), null)
 })
 
-test('the record of a complete transaction is left out if the next one has written its own', () => {
+test('the completion record is skipped if the next transaction has written its own record', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0)
@@ -133,7 +133,7 @@ test('a transaction that an earlier release began without a record is stored, an
   assert.deepEqual(fixture.prepared[0]!.partitions, openAt)
 })
 
-test('a transaction that an earlier release decided to abort gets markers, whatever the partitions report', () => {
+test('markers are sent for a transaction that an earlier release decided to abort, whatever the partitions report', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0)
@@ -147,7 +147,7 @@ test('a transaction that an earlier release decided to abort gets markers, whate
   assert.deepEqual(fixture.end(1, 'abort'), { producerId: 9, epoch: 2 })
 })
 
-test('a producer whose epochs are used up gets its new id once the markers are written', () => {
+test('a producer whose epochs are exhausted receives its new id once the markers are written', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0)
@@ -158,7 +158,7 @@ test('a producer whose epochs are used up gets its new id once the markers are w
   assert.deepEqual([fixture.state, fixture.machine.transactions.get('app')!.producerId], ['CompleteCommit 0', 10])
 })
 
-test('a state that is loaded again waits for its own markers', () => {
+test('a reloaded state waits for its own markers', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0)
@@ -169,7 +169,7 @@ test('a state that is loaded again waits for its own markers', () => {
   assert.equal(fixture.state, 'PrepareCommit 1')
 })
 
-test('nobody has the epoch that fenced a producer whose epochs were used up', () => {
+test('no client owns the epoch that fenced a producer whose epochs were exhausted', () => {
   const fixture = new Fixture()
   fixture.run(fixture.machine.loaded())
   fixture.init(9)
@@ -183,7 +183,7 @@ test('nobody has the epoch that fenced a producer whose epochs were used up', ()
   assert.deepEqual([fixture.add(epoch), fixture.end(epoch, 'abort')], ['PRODUCER_FENCED', 'PRODUCER_FENCED'])
 })
 
-test('a coordinator that takes over has the markers of a prepared transaction written, and knows repeated requests', () => {
+test('a new coordinator sends the markers of a prepared transaction, and recognizes retries', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0)
@@ -197,7 +197,7 @@ test('a coordinator that takes over has the markers of a prepared transaction wr
   assert.deepEqual([fixture.prepared.length, fixture.state], [0, 'CompleteCommit 1'])
 })
 
-test('a producer whose answer was lost repeats its request after the data of Apache Kafka has moved here', () => {
+test('a producer whose response was lost can retry after a migration from Apache Kafka', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0)
@@ -209,7 +209,7 @@ test('a producer whose answer was lost repeats its request after the data of Apa
   assert.deepEqual(fixture.end(0), { producerId: 9, epoch: 1 })
 })
 
-test('late news of markers does not complete a later transaction', () => {
+test('a stale marker completion does not complete a later transaction', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0)
@@ -222,7 +222,7 @@ test('late news of markers does not complete a later transaction', () => {
   assert.equal(fixture.state, 'PrepareCommit 2')
 })
 
-test('late news of markers does not complete a later transaction that has the same epoch', () => {
+test('a stale marker completion does not complete a later transaction with the same epoch', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0, 1)
@@ -236,12 +236,12 @@ test('late news of markers does not complete a later transaction that has the sa
   assert.equal(fixture.state, 'PrepareAbort 0')
 })
 
-test('the markers of a complete transaction are not written again: they would end the next one', () => {
+test('the markers of a complete transaction are not resent, because they would end the next one', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0, 1)
   fixture.end(0, 'commit', 1)
-  // Its answers wait for the replicas, and come when the transaction is complete.
+  // The step's responses wait for replication, and are sent when the transaction is complete.
   const late = fixture.timers.get('prepared app')!.fire(0)
   fixture.markersWritten()
   fixture.nowMs = 1
@@ -250,7 +250,7 @@ test('the markers of a complete transaction are not written again: they would en
   assert.deepEqual(fixture.prepared, [])
 })
 
-test('a transaction whose time is over is aborted, and its producer is fenced until it has heard of it', () => {
+test('a transaction that times out is aborted, and its producer is fenced until it learns of the abort', () => {
   const fixture = new Fixture()
   fixture.run(fixture.machine.loaded())
   fixture.init(9)
@@ -266,12 +266,12 @@ test('a transaction whose time is over is aborted, and its producer is fenced un
   assert.deepEqual(fixture.end(0, 'abort'), { producerId: 9, epoch: 1 })
 })
 
-test('once a new producer has asked for its epoch no earlier producer is obeyed, whatever it tries', async () => {
+test('once a new producer has requested its epoch, no request from an earlier producer succeeds', async () => {
   await eachSeed({ file: import.meta.url, count: 200 }, (seed) => {
     const random = seededRandom(seed)
     const fixture = new Fixture()
     fixture.run(fixture.machine.loaded())
-    // The epoch that each producer was given last; null while it still asks for its first one.
+    // The epoch last issued to each producer; null while it is still requesting its first one.
     const epochs: (number | null)[] = [null]
     let newest = 0
     const epoch = () => fixture.machine.transactions.get('app')?.epoch
@@ -291,7 +291,7 @@ test('once a new producer has asked for its epoch no earlier producer is obeyed,
       const told = ask(producer)
       if (isNew && epoch() !== before) newest = producer
       if (typeof told === 'string') return
-      assert.equal(producer, newest, `producer ${producer} is obeyed, and ${newest} has taken over`)
+      assert.equal(producer, newest, `a request of producer ${producer} succeeded after ${newest} took over`)
       if (told !== null) epochs[producer] = (told as ProducerIdAndEpoch).epoch
     }
     for (let step = 0; step < 60; step++) {
@@ -306,14 +306,14 @@ test('once a new producer has asked for its epoch no earlier producer is obeyed,
   })
 })
 
-test('an abort in which nothing was written needs no markers', () => {
+test('aborting a transaction without partitions needs no markers', () => {
   const fixture = new Fixture()
   fixture.init(9)
   assert.deepEqual(fixture.end(0, 'abort'), { producerId: 9, epoch: 1 })
   assert.deepEqual([fixture.state, fixture.prepared.length], ['CompleteAbort 1', 0])
 })
 
-test('an id that nobody has used for long is removed, one with an open transaction is not', () => {
+test('a long-unused transactional id expires, unless it has an open transaction', () => {
   const fixture = new Fixture()
   fixture.run(fixture.machine.loaded())
   fixture.init(9)
@@ -330,7 +330,7 @@ test('an id that nobody has used for long is removed, one with an open transacti
   assert.equal(fixture.machine.transactions.size, 0)
 })
 
-test('the record of an id says all that the coordinator knows of it', () => {
+test('the record of a transactional id contains its whole state', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.init()
@@ -340,7 +340,7 @@ test('the record of an id says all that the coordinator knows of it', () => {
   assert.deepEqual(fixture.machine.transactions.get('app'), before)
 })
 
-test('transactions that time out together are aborted in steps that fit into a batch each', () => {
+test('transactions that time out together are aborted in steps that each fit into one batch', () => {
   const fixture = new Fixture()
   fixture.init(9)
   const { transactions } = fixture.machine

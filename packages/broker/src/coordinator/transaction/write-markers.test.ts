@@ -8,7 +8,7 @@ import { type MarkingParts, markPartitions } from './write-markers.ts'
 
 const PRODUCER = { producerId: 7, producerEpoch: 1 }
 
-test('a leader that was elected while it cuts its log confirms no transaction that it is about to cut', async () => {
+test('a leader that was elected during a truncation confirms no transaction that it is about to truncate', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', replicas: [2, 1], isr: [2] }])
   const partition = one.find('T')
@@ -27,7 +27,7 @@ test('a leader that was elected while it cuts its log confirms no transaction th
   await one.until(cutting)
 })
 
-/** Sends a marker of transaction version 2 to the fixture's topic. The outcome is null until the response has come. */
+/** Sends a marker of transaction version 2 to the fixture's topic. The outcome is null until the response arrives. */
 function sendMarker(one: PartitionsFixture, producerEpoch: number): { outcome: string | null } {
   const image = () => ({ topicsByName: new Map([['t', { id: one.find('T').topicId }]]) })
   const parts = { image, partitions: one.partitions } as unknown as MarkingParts

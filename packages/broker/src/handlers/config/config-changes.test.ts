@@ -47,7 +47,7 @@ async function replace(broker: ControllerFixture, resources: ReturnType<typeof r
 const configs = (broker: ControllerFixture) => Object.fromEntries(broker.image().topicsByName.get('a')!.configs)
 
 for (const version of [0, 1]) {
-  test(`IncrementalAlterConfigs version ${version} changes only what is named`, async () => {
+  test(`IncrementalAlterConfigs version ${version} changes only the listed settings`, async () => {
     await using broker = await withTopic()
     assert.deepEqual(
       await change(broker, [resource(2, 'a', ['flush.ms', '1'], ['cleanup.policy', 'compact', 2])], { version }),
@@ -63,7 +63,7 @@ for (const version of [0, 1]) {
 }
 
 for (const version of [0, 1, 2]) {
-  test(`AlterConfigs version ${version} removes what is not named`, async () => {
+  test(`AlterConfigs version ${version} removes the settings that are not listed`, async () => {
     await using broker = await withTopic()
     assert.deepEqual(await replace(broker, [resource(2, 'a', ['flush.ms', '1'])], { version }), ['NONE'])
     assert.deepEqual(configs(broker), { 'flush.ms': '1' })
@@ -84,7 +84,7 @@ const REFUSED = [
   ['INVALID_CONFIG', resource(2, 'a', ['flush.ms', 'x'])],
   ['INVALID_REQUEST', resource(32, '', ['share.isolation.level', 'read_committed'])],
 ] as const
-test('blanks around a value do not belong to it, whatever its type', async () => {
+test('whitespace around a value is trimmed, whatever its type', async () => {
   await using broker = await withTopic()
   const changed = resource(2, 'a', ['compression.type', 'gzip '], ['flush.ms', ' 1'])
   const ofAll = resource(4, '', ['compression.type', ' gzip'])
@@ -96,13 +96,13 @@ test('blanks around a value do not belong to it, whatever its type', async () =>
   assert.equal(broker.image().topicsByName.get('b')?.configs.get('compression.type'), 'lz4')
 })
 
-test('changes of read-only settings are refused', async () => {
+test('changes to read-only settings are rejected', async () => {
   await using broker = await withTopic()
   for (const [error, refused] of REFUSED)
     assert.deepEqual(await change(broker, [refused]), [error], JSON.stringify(refused))
 })
 
-test('a value with which a broker would not start cannot be set while it runs', async () => {
+test('a value that would prevent a broker from starting cannot be set dynamically', async () => {
   await using broker = await controllerFixture()
   const refused = ['log.retention.ms=0', 'max.connections=0', 'max.connections.per.ip=0', 'log.roll.ms=0']
   for (const setting of refused) {
@@ -116,7 +116,7 @@ test('a value with which a broker would not start cannot be set while it runs', 
   assert.deepEqual(await change(broker, [resource(4, '', ...together)]), ['NONE'])
 })
 
-test('a limit of 0 for all brokers needs exceptions that all of them know', async () => {
+test('a cluster-wide limit of 0 requires cluster-wide overrides', async () => {
   await using broker = await controllerFixture({ settings: { 'max.connections.per.ip.overrides': '10.0.0.1:5' } })
   const limit = ['max.connections.per.ip', '0'] as const
   assert.deepEqual(await change(broker, [resource(4, '', limit)]), ['INVALID_REQUEST'])
@@ -124,7 +124,7 @@ test('a limit of 0 for all brokers needs exceptions that all of them know', asyn
   assert.deepEqual(await change(broker, [resource(4, '', limit, named)]), ['INVALID_REQUEST'])
 })
 
-test('a resource that is named twice is refused twice, and the others are changed', async () => {
+test('both entries of a duplicate resource are rejected, and the other resources are changed', async () => {
   await using broker = await withTopic()
   const twice = resource(2, 'a', ['flush.ms', '1'])
   const outcome = await change(broker, [twice, resource(4, '', ['log.retention.ms', '5']), twice])
@@ -144,7 +144,7 @@ test('accepted settings without effect are logged, for brokers and topics', asyn
   assert.deepEqual(told, ['num.replica.fetchers', 'preallocate'])
 })
 
-test('validation changes nothing', async () => {
+test('validateOnly changes nothing', async () => {
   await using broker = await withTopic()
   const { revision } = broker.image()
   assert.deepEqual(await change(broker, [resource(2, 'a', ['flush.ms', '1'])], { validateOnly: true }), ['NONE'])
@@ -154,7 +154,7 @@ test('validation changes nothing', async () => {
   assert.equal(broker.image().revision, revision)
 })
 
-test('a change needs the permission of its resource', async () => {
+test('a change requires a permission on its resource', async () => {
   await using broker = await withTopic()
   const denied: Denied = [
     ['alterConfigs', 'topic', 'a'],

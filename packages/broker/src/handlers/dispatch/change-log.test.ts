@@ -14,7 +14,7 @@ function open() {
   return { log, logger, client }
 }
 
-test('who changes something is in the log, with what was changed, and without values of settings', () => {
+test('a change is logged with its client and its resources, but without the values of settings', () => {
   const { log, logger, client } = open()
   const acl = { principal: 'User:bob', host: '*', permissionType: 3, operation: 3, resourceName: 'orders' }
   const resource = { resourceType: 4, resourceName: '' }
@@ -81,7 +81,7 @@ test('who changes something is in the log, with what was changed, and without va
   assert.doesNotMatch(JSON.stringify(logger.lines), /hunter2/)
 })
 
-test('what was refused or only tried has changed nothing', () => {
+test('rejected and validate-only requests are not logged as changes', () => {
   const { log, logger, client } = open()
   log.note('CreateTopics', client, { request: {}, reply: { topics: [{ name: 'a', errorCode: 36 }] } })
   const topics = [{ name: 'a', errorCode: 0 }]
@@ -92,7 +92,7 @@ test('what was refused or only tried has changed nothing', () => {
   assert.equal(isChange('Produce'), false)
 })
 
-test('of thousands of changes the first are named', () => {
+test('only the first of thousands of changes are listed', () => {
   const { log, logger, client } = open()
   const topics = Array.from({ length: 5_000 }, () => ({ name: 'x'.repeat(30_000), errorCode: 0 }))
   log.note('CreateTopics', client, { request: {}, reply: { topics } })

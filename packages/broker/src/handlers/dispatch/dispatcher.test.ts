@@ -30,7 +30,7 @@ import { LINES_MAX } from './limited-lines.ts'
 
 const APIS = await loadedApis()
 
-/** What a broker serves, with handlers that do as the test says. */
+/** The APIs that a broker serves, with handlers that the test controls. */
 function dispatcherWith(
   handle: () => Handled<ResponseInputOf<AnyApi>>,
   options: Partial<ConstructorParameters<typeof RequestDispatcher>[0]> = {},
@@ -45,7 +45,7 @@ function dispatcherWith(
   const who = { listener: 'PLAINTEXT', address: '10.0.0.1', connectionId: 1, authorizer: allowAll }
   const client = new ClientIdentity(who)
   const dispatch = (request: Buffer, then?: (read: Buffer) => void) => {
-    // The frame lies somewhere inside what was read.
+    // Places the frame in the middle of a larger read buffer.
     const buffer = Buffer.concat([Buffer.alloc(3, 0xee), request.subarray(4), Buffer.alloc(3, 0xee)])
     const dispatched = requests.handle(client, { buffer, start: 3, end: buffer.length - 3 }, 0)
     then?.(buffer)
@@ -73,7 +73,7 @@ function header(apiKey: number, version: number): Buffer {
   return bytes
 }
 
-/** The errors that a reply names, wherever they stand; fields that its version does not carry are read as 0. */
+/** The errors in a response, at any depth. Fields that the version does not have are read as 0. */
 function errorsIn(reply: unknown): Set<number> {
   return new Set(errorCodesIn(reply).filter((code) => code !== 0))
 }
@@ -90,7 +90,7 @@ const never = (): never => {
   throw new Error('out of order')
 }
 
-test('request_percentage counts the encoding of a reply, and what the connection needed', async () => {
+test('request_percentage includes the encoding of a response, and the time spent by the connection', async () => {
   const quotas = new ClientQuotas({ windows: () => ({ windows: 11, windowMs: 1000 }) })
   quotas.publish(new Map([['', { entity: { user: null }, values: new Map([['request_percentage', 1]]) }]]))
   const time = new FakeTime()
@@ -105,10 +105,10 @@ test('request_percentage counts the encoding of a reply, and what the connection
   client.uncountedMs = 50
   // One percent of ten seconds is 100 ms.
   assert.equal((await call(Fetch, 12, fetchRequest())).throttleTimeMs, 1000)
-  assert.equal(client.uncountedMs, 60, 'the reply was encoded again, with the pause')
+  assert.equal(client.uncountedMs, 60, 'the response was encoded again, with the throttle time')
 })
 
-test('a handler that throws is answered with UNKNOWN_SERVER_ERROR in every version of every API, and logged once', async () => {
+test('a handler that throws returns UNKNOWN_SERVER_ERROR in every version of every API, and is logged once', async () => {
   for (const late of [false, true]) {
     const failing = () => dispatcherWith(() => (late ? Promise.reject(new Error('late')) : never()))
     for (const { api, versions } of failing().served) {
@@ -116,7 +116,7 @@ test('a handler that throws is answered with UNKNOWN_SERVER_ERROR in every versi
       for (let version = versions[0]; version <= versions[1]; version++) {
         logger.lines.length = 0
         const reply = await call(api, version, minimalRequest(api.key, version, { topics: true }))
-        // In Kafka too these two versions have no place for an error: the reply is empty.
+        // As in Kafka, these two versions have no error field, so the response is empty.
         const isMute = api === DescribeLogDirs && version < 3
         assert.deepEqual(errorsIn(reply), new Set(isMute ? [] : [-1]), `${api.name} v${version}`)
         assert.deepEqual(
@@ -133,7 +133,7 @@ test('a handler that throws is answered with UNKNOWN_SERVER_ERROR in every versi
   }
 })
 
-test('a client that sends the same wrong request again and again does not fill the disk with errors', async () => {
+test('a client that repeats the same bad request does not flood the log with errors', async () => {
   const { logger, call } = dispatcherWith(never)
   for (let i = 0; i < LINES_MAX + 5; i++) await call(Fetch, 12, fetchRequest())
   assert.equal(logger.lines.length, LINES_MAX)
@@ -151,7 +151,7 @@ test('a handler’s protocol error is sent to the client and logged in one line'
   }
 })
 
-/** Their errors are part of how clients work. */
+/** The errors of these APIs are part of normal operation. */
 const ORDINARY = new Set([
   ...['Fetch', 'ShareFetch', 'ShareAcknowledge', 'OffsetCommit', 'OffsetFetch', 'TxnOffsetCommit'],
   ...['JoinGroup', 'SyncGroup', 'Heartbeat', 'LeaveGroup', 'ConsumerGroupHeartbeat', 'ShareGroupHeartbeat'],
@@ -165,7 +165,7 @@ test('failures are counted, per API', async () => {
   assert.deepEqual([counters.requests.value, counters.failures.value, counters.latencyMs.count], [1, 1, 1])
 })
 
-test('unserved APIs and versions are refused without a reply', () => {
+test('unsupported APIs and versions are rejected without a response', () => {
   const { served, dispatch } = dispatcherWith(never)
   const keys = new Set(served.map(({ api }) => api.key))
   for (let key = -2; key < 100; key++) {
@@ -179,7 +179,7 @@ test('unserved APIs and versions are refused without a reply', () => {
   }
 })
 
-test('an unknown version of ApiVersions is answered as version 0, whatever else the request holds', async () => {
+test('an unknown version of ApiVersions receives a version 0 response, whatever else the request contains', async () => {
   const { dispatch } = dispatcherWith(never)
   const [first, last] = ApiVersions.versions
   for (const version of [last + 1, last + 2, 0x7fff, -1]) {
@@ -193,14 +193,14 @@ test('an unknown version of ApiVersions is answered as version 0, whatever else 
   }
 })
 
-test('a truncated frame is refused wherever it ends, and one with extra bytes is served', async () => {
+test('a frame truncated at any position is rejected, and a frame with extra bytes is served', async () => {
   const { dispatch } = dispatcherWith(() => ({ responses: [] }))
   const whole = requestBytes(Fetch, 12, fetchRequest())
   for (let end = 4; end < whole.length; end++) assert.throws(() => dispatch(whole.subarray(0, end)), `ends at ${end}`)
   assert.ok(await dispatch(Buffer.concat([whole, Buffer.alloc(9, 0xaa)])).reply)
 })
 
-test('a null client id is an empty one, and the last one is remembered', async () => {
+test('a null client id is treated as empty, and the last client id is retained', async () => {
   const { client, dispatch } = dispatcherWith(() => ({ responses: [] }))
   await dispatch(requestBytes(Fetch, 12, fetchRequest(), { correlationId: 1, clientId: 'someone' })).reply
   assert.equal(client.clientId, 'someone')
@@ -208,7 +208,7 @@ test('a null client id is an empty one, and the last one is remembered', async (
   assert.equal(client.clientId, '')
 })
 
-test('a refused request closes its own connection with one line in the log; others go on', async () => {
+test('a request that cannot be served closes only its own connection, with one log line', async () => {
   await using fixture = await BrokerFixture.start()
   const [good, bad] = [await fixture.connect(), await fixture.connect()]
   for (const bytes of [
@@ -228,7 +228,7 @@ test('a refused request closes its own connection with one line in the log; othe
   assert.equal(reply.errorCode, 0)
 })
 
-test('the first request of an API whose code comes late keeps its bytes, and later requests of the connection wait', async () => {
+test('the first request to a lazily loaded API retains its bytes, and later requests on the connection wait', async () => {
   const renewal = APIS.find(({ api }) => api === RenewDelegationToken)!
   const code = deferred<ServedApi>()
   let loads = 0
@@ -256,10 +256,10 @@ test('the first request of an API whose code comes late keeps its bytes, and lat
   }
   assert.deepEqual([received, loads], [['one', 'two'], 1])
   const { hold } = dispatch(requestBytes(RenewDelegationToken, 2, { hmac: Buffer.from('three'), renewPeriodMs: 0 }))
-  assert.deepEqual([hold, received.at(-1)], [null, 'three'], 'now the code is there')
+  assert.deepEqual([hold, received.at(-1)], [null, 'three'], 'the handler is loaded now')
 })
 
-test('if the code of an API cannot be loaded, the connection is closed, and the next request tries again', async () => {
+test('if the handler of an API fails to load, the connection is closed, and the next request retries the load', async () => {
   const renewal = APIS.find(({ api }) => api === RenewDelegationToken)!
   const outcomes = [Promise.reject(new Error('the file is gone')), Promise.resolve(renewal)]
   const { call, logger } = dispatcherWith(never, {

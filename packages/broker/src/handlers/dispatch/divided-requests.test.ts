@@ -15,9 +15,9 @@ import { ClientIdentity } from '../request/client-identity.ts'
 import type { ServedApi } from '../request/served-api.ts'
 import { RequestDispatcher } from './dispatcher.ts'
 
-/** What a handler may get at once: names and numbers of partitions, in any array. */
+/** The most that a handler may receive at once: names and partition numbers, in any array. */
 const AT_ONCE_MAX = 4_000
-/** More of these may come at once. They take a microsecond or less each, or need a right for the whole cluster. */
+/** These APIs may receive more at once, because each item takes at most a microsecond, or they require a cluster permission. */
 const CHEAP = new Set([
   'OffsetFetch groups.topics',
   'OffsetFetch groups.topics.partitionIndexes',
@@ -29,7 +29,7 @@ const CHEAP = new Set([
   'AlterPartitionReassignments topics.partitions.replicas',
   'AlterClientQuotas entries.entity',
   'AlterClientQuotas entries.ops',
-  // The handlers refuse more partitions than there can be, and a partition takes no more records than it has in flight.
+  // The handlers reject more partitions than can exist, and a partition accepts no more records than it has in flight.
   ...['ShareFetch', 'ShareAcknowledge'].flatMap((name) =>
     ['topics', 'topics.partitions', 'topics.partitions.acknowledgementBatches'].map((path) => `${name} ${path}`),
   ),
@@ -39,7 +39,7 @@ const CHEAP = new Set([
 
 const APIS = await loadedApis()
 
-/** Handlers that answer everything at once, without an error. `turns` has what they got in each turn. */
+/** Handlers that respond immediately, without an error. `turns` records what they received in each event loop turn. */
 function fixture({ partitions = 0 } = {}) {
   const time = new FakeTime()
   const turns: number[] = []
@@ -60,7 +60,7 @@ function fixture({ partitions = 0 } = {}) {
     const frame = { buffer: bytes, start: 4, end: bytes.length }
     return requests.handle(new ClientIdentity(who), frame, 0)
   }
-  /** The bytes of the reply. */
+  /** The bytes of the response. */
   const ask = async (api: AnyApi, request: unknown) => {
     const { reply } = send(api, request)
     let parts: readonly Buffer[] | undefined
@@ -84,7 +84,7 @@ function elementsIn(value: unknown): number {
   return Object.values(value).reduce<number>((sum, field) => sum + elementsIn(field), 0)
 }
 
-test('no handler gets very many things in one turn, whatever a request names', async () => {
+test('no handler receives very many items in one event loop turn, whatever the request contains', async () => {
   const { served, turns, ask } = fixture()
   for (const { api, versions } of served) {
     const plain = minimalRequest(api.key, versions[1], { topics: true })
@@ -101,7 +101,7 @@ test('no handler gets very many things in one turn, whatever a request names', a
   }
 })
 
-test('a request that is handled in pieces has one reply, as if it were handled at once', async () => {
+test('a request that is handled in pieces has the same response as if it were handled whole', async () => {
   const { served, turns, ask } = fixture()
   let divided = 0
   for (const { api, versions, failedReply } of served) {
@@ -122,7 +122,7 @@ test('a request that is handled in pieces has one reply, as if it were handled a
   assert.ok(divided >= 25, `${divided}`)
 })
 
-test('a client may name more in a cluster that has more', async () => {
+test('the size limit of a request grows with the cluster', async () => {
   const topics = Array.from({ length: 150_000 }, (_, i) => ({ name: `t${i}` }))
   assert.throws(() => fixture().send(Metadata, { topics }), /Metadata request: it has more than 100000 array elements/)
   const { turns, ask } = fixture({ partitions: 10_000 })
@@ -137,7 +137,7 @@ test('a group may have more members than the cluster has partitions', async () =
   assert.deepEqual(turns, [50_000])
 })
 
-test('no request is pipelined behind a divided one, because it would overtake pieces', () => {
+test('no request is pipelined after a split request, because it would overtake pieces', () => {
   const { send } = fixture()
   const marker = { producerId: 1, producerEpoch: 0, transactionResult: true, coordinatorEpoch: 0, topics: [] }
   const admitsNext = (length: number) =>

@@ -14,7 +14,7 @@ const client = new ClientIdentity({
   authorizer: allowAll,
 })
 
-test('errors are found at every level of a reply, with the topic or resource that they concern', () => {
+test('errors are found at every level of a response, with the topic or resource that they concern', () => {
   assert.deepEqual(refusalsIn({ errorCode: 0, topics: [{ name: 'a', errorCode: 0 }] }), [])
   assert.deepEqual(refusalsIn({ errorCode: 42, apiKeys: [] }), [{ subject: '', code: 42, message: null }])
   const produce = {
@@ -31,7 +31,7 @@ test('errors are found at every level of a reply, with the topic or resource tha
   assert.deepEqual(refusalsIn(produce), [{ subject: 't-3', code: 2, message: 'bad' }])
 })
 
-test('a topic is logged by its name, also where the reply has only its id', () => {
+test('a topic is logged by name, even if the response has only its id', () => {
   const logger = new MemoryLogger()
   const topicName = (id: string) => (id === 'V5oZNrKddKHZeIPcRL9rnQ' ? 'orders' : null)
   const log = new RefusalLog({ logger, clock: new FakeTime(), topicName })
@@ -43,7 +43,7 @@ test('a topic is logged by its name, also where the reply has only its id', () =
   assert.match(unknown!, /"gone-2"/)
 })
 
-test('a refused request is one line, whatever it was refused for', () => {
+test('a rejected request is logged in one line, however many errors it has', () => {
   const logger = new MemoryLogger()
   const log = new RefusalLog({ logger, clock: new FakeTime() })
   log.note('CreateTopics', client, {
@@ -57,7 +57,7 @@ test('a refused request is one line, whatever it was refused for', () => {
   assert.match(logger.lines[0]!.message, /Rejected CreateTopics for "a": INVALID_TOPIC_EXCEPTION/)
 })
 
-test('of a request for very many topics, the first refusals are looked at', () => {
+test('only the first errors of a request for very many topics are examined', () => {
   let looked = 0
   const topics = Array.from({ length: 10_000 }, (_, i) => ({
     name: `t${i}`,
@@ -72,7 +72,7 @@ test('of a request for very many topics, the first refusals are looked at', () =
   assert.ok(looked <= 1000, `${looked}`)
 })
 
-test('the names that a client chooses are cut', () => {
+test('client-supplied names are truncated', () => {
   const logger = new MemoryLogger()
   const named = new ClientIdentity({ listener: 'SSL', address: '10.0.0.1', connectionId: 1, authorizer: allowAll })
   named.clientId = 'c'.repeat(32_000)
@@ -81,7 +81,7 @@ test('the names that a client chooses are cut', () => {
   assert.ok(JSON.stringify(logger.lines).length < 1000)
 })
 
-test('beyond the limit refusals are counted, and the count is logged later', () => {
+test('rejections beyond the rate limit are counted, and the count is logged later', () => {
   const logger = new MemoryLogger()
   const time = new FakeTime()
   const log = new RefusalLog({ logger, clock: time })
@@ -96,7 +96,7 @@ test('beyond the limit refusals are counted, and the count is logged later', () 
   ])
 })
 
-test('a client that has authenticated is named', () => {
+test('the principal of an authenticated client is logged', () => {
   const logger = new MemoryLogger()
   const alice = new ClientIdentity({ listener: 'SSL', address: '10.0.0.1', connectionId: 1, authorizer: allowAll })
   alice.principal = 'User:alice'

@@ -9,7 +9,7 @@ import { RequestQuotas } from './request-quotas.ts'
 
 const APIS = await loadedApis()
 
-/** The pause after a request that took a minute, and whose size is a gigabyte. */
+/** The throttle time after a request that took a minute and is a gigabyte in size. */
 function pauseMs(
   key: number,
   request: object,
@@ -49,27 +49,27 @@ const OF_BROKERS: readonly (readonly [name: string, key: number, request: object
 ]
 
 for (const [name, key, request] of OF_BROKERS) {
-  test(`${name}: a broker never pauses, and a client without the right to ask this does`, () => {
+  test(`${name}: a broker is never throttled, but an unauthorized client is`, () => {
     assert.equal(pauseMs(key, request), 0)
     assert.equal(pauseMs(key, request, { rules: NO_RIGHTS }), 1000)
   })
 }
 
-test('a client does not pay for its question for versions before a login', () => {
+test('ApiVersions before authentication is not charged to a quota', () => {
   assert.equal(pauseMs(18, {}, { rules: NO_RIGHTS, isLoggingIn: true }), 0)
 })
 
-test('clients pause for the same requests', () => {
+test('clients are throttled for the same requests', () => {
   assert.equal(pauseMs(1, { replicaId: -1, replicaState: { replicaId: -1 } }), 1000)
   assert.equal(pauseMs(2, { replicaId: -1 }), 1000)
   assert.equal(pauseMs(24, { transactions: [] }), 1000)
 })
 
-test('for processor time a client pauses for one window at most', () => {
+test('the throttle time for request time is at most one window', () => {
   assert.equal(pauseMs(3, {}, { windowMs: 3000 }), 3000)
 })
 
-test('the longer pause counts: that known before the reply, or that for the request', () => {
+test('the longer throttle time applies: the one known before the response, or the one for the request', () => {
   assert.equal(pauseMs(19, {}, { owedMs: 500 }), 1000)
   assert.equal(pauseMs(19, {}, { owedMs: 7000 }), 7000)
   assert.equal(pauseMs(19, {}, { owedMs: 1e12 }), 2 ** 31 - 1)

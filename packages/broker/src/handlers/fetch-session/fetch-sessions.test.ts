@@ -50,7 +50,7 @@ function partitionsOf(start: SessionStart) {
   return started(start).partitions.due()
 }
 
-test('a full request makes a session, whose first incremental epoch is 1', () => {
+test('a full request creates a session, whose first incremental epoch is 1', () => {
   const { sessions, start, begin } = fixture()
   const session = begin(0, 1)
   assert.ok(session.sessionId > 0)
@@ -60,7 +60,7 @@ test('a full request makes a session, whose first incremental epoch is 1', () =>
   assert.equal(sessions.count, 1)
 })
 
-test('a request of the final epoch gets no session, and ends the one that it names', () => {
+test('a request with the final epoch creates no session, and closes the one whose id it carries', () => {
   const { sessions, start, begin } = fixture()
   assert.equal(started(start(0, -1, { partitions: [partition(0)] })).sessionId, 0)
   assert.equal(sessions.count, 0)
@@ -71,7 +71,7 @@ test('a request of the final epoch gets no session, and ends the one that it nam
   assert.equal(refusal(start(sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
 })
 
-test('a full request that names a session ends it and begins another', () => {
+test('a full request with a session id closes that session and creates another', () => {
   const { sessions, start, begin } = fixture()
   const { sessionId } = begin(0)
   const second = started(start(sessionId, 0, { partitions: [partition(1)] }))
@@ -80,7 +80,7 @@ test('a full request that names a session ends it and begins another', () => {
   assert.equal(refusal(start(sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
 })
 
-test('an unknown session, the epoch before, the epoch after and a change of names are refused', () => {
+test('an unknown session, the previous epoch, a later epoch and a switch between topic names and ids are rejected', () => {
   const { start, begin } = fixture()
   assert.equal(refusal(start(12_345, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
   assert.equal(refusal(start(0, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
@@ -94,7 +94,7 @@ test('an unknown session, the epoch before, the epoch after and a change of name
   started(start(sessionId, 2))
 })
 
-test('the epoch after the largest is 1', () => {
+test('the largest epoch wraps to 1', () => {
   assert.deepEqual([0, 1, INT32_MAX - 1, INT32_MAX].map(epochAfter), [1, 2, INT32_MAX, 1])
 })
 
@@ -111,7 +111,7 @@ test('an incremental request adds, changes and forgets partitions, and keeps the
   assert.deepEqual(indexesOf(start(sessionId, 3, { forgotten: [partition(9), partition(55)] })), [1, 2])
 })
 
-test('the last reply for a partition is remembered if it is named again, and not if it is added again', () => {
+test('the last response for a partition is retained if it is updated, but not if it is removed and added again', () => {
   const { start, begin } = fixture()
   const session = begin(0, 1)
   partitionsOf(session)[0]!.highWatermark = 10
@@ -135,7 +135,7 @@ test('a session without partitions is dropped', () => {
   assert.deepEqual([last.sessionId, last.partitions.count, sessions.count], [0, 0, 0])
 })
 
-test('a partition that got records is served after the others', () => {
+test('a partition that returned records is served after the others', () => {
   const { start, begin } = fixture()
   const session = begin(0, 1, 2)
   session.partitions.served(partitionsOf(session)[0]!)
@@ -145,7 +145,7 @@ test('a partition that got records is served after the others', () => {
   assert.deepEqual(indexesOf(start(session.sessionId, 3)), [1, 0, 2])
 })
 
-test('a partition that was removed from the session during a read does not come back', () => {
+test('a partition that was removed from the session during a read does not reappear', () => {
   const { start, begin } = fixture()
   const session = begin(0, 1)
   const [first] = partitionsOf(session)
@@ -154,10 +154,10 @@ test('a partition that was removed from the session during a read does not come 
   assert.deepEqual(indexesOf(start(session.sessionId, 2)), [1])
 })
 
-test('without a free slot a client gets no session while all others are young, and later that of the least used', () => {
+test('without a free slot, no session is created while all others are young, and later the least recently used one is evicted', () => {
   const { time, sessions, start, begin } = fixture(2)
   const [first, second] = [begin(0), begin(0)]
-  assert.equal(begin(0, 1, 2).sessionId, 0, 'a young session gives way to nobody')
+  assert.equal(begin(0, 1, 2).sessionId, 0, 'a young session is not evicted')
   time.advance(100_000)
   started(start(first.sessionId, 1))
   time.advance(20_001)
@@ -183,7 +183,7 @@ test('a used session is evicted for a larger one once it is old, but not for an 
   started(start(large.sessionId, 4))
 })
 
-test('a follower’s session evicts the smallest consumer’s at once, and is evicted only for followers', () => {
+test('a follower’s session immediately evicts the smallest consumer session, and is evicted only for followers', () => {
   const { time, start, begin } = fixture(3)
   const follow = (...indexes: number[]) =>
     started(start(0, 0, { isFollower: true, partitions: indexes.map((index) => partition(index)) }))
@@ -195,7 +195,7 @@ test('a follower’s session evicts the smallest consumer’s at once, and is ev
   assert.equal(refusal(start(middle.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
   const third = follow(0, 1, 2)
   assert.equal(refusal(start(large.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
-  // A follower evicts no young session of another follower: it exceeds the slots.
+  // A follower does not evict another follower's young session; it exceeds the slot limit instead.
   start(follow(0, 1, 2, 3).sessionId, -1)
   for (const epoch of [1, 2]) {
     time.advance(70_000)
@@ -205,10 +205,10 @@ test('a follower’s session evicts the smallest consumer’s at once, and is ev
   assert.ok(follow(0, 1).sessionId > 0)
   assert.equal(refusal(start(first.sessionId, 3)), 'FETCH_SESSION_ID_NOT_FOUND')
   time.advance(120_001)
-  assert.ok(begin(0).sessionId > 0, 'nobody has used one of them for long')
+  assert.ok(begin(0).sessionId > 0, 'one of the sessions has been idle for long')
 })
 
-test('no slots, no sessions', () => {
+test('no session is created with zero slots', () => {
   const { sessions, begin } = fixture(0)
   assert.equal(begin(0).sessionId, 0)
   assert.equal(sessions.count, 0)
@@ -224,7 +224,7 @@ test('a session cannot grow beyond what a client needs in this cluster', () => {
   assert.equal(started(start(0, 0, { partitions: some(0, 4_001) })).sessionId, 0)
 })
 
-test('all sessions together have a bounded number of partitions, and room again when one ends', () => {
+test('the total number of partitions in all sessions is bounded, and capacity is freed when a session ends', () => {
   const { sessions, start } = fixture(1_000)
   const partitions = Array.from({ length: 4_000 }, (_, i) => partition(i))
   const begun = Array.from({ length: 30 }, () => started(start(0, 0, { partitions })).sessionId)
@@ -234,7 +234,7 @@ test('all sessions together have a bounded number of partitions, and room again 
   assert.notEqual(started(start(0, 0, { partitions })).sessionId, 0)
 })
 
-test('a follower gets a session although no slots are configured, and a consumer does not', () => {
+test('with zero slots configured, a follower is granted a session and a consumer is not', () => {
   const { start, begin } = fixture(0)
   assert.notEqual(started(start(0, 0, { isFollower: true, partitions: [partition(0)] })).sessionId, 0)
   assert.equal(begin(0).sessionId, 0)

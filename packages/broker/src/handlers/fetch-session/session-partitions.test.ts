@@ -15,7 +15,7 @@ function asked(index: number): FetchPartition {
   return { topicId: ZERO_UUID, topicName: 't', partition: index, maxBytes: 100, ...offsets, ...epochs }
 }
 
-/** Sessions whose partitions all lie at one real partition, which tells how many listen there. */
+/** Sessions whose partitions all map to one real partition, which reports its number of listeners. */
 async function fixture() {
   const { partition } = await FetchFixture.open()
   const time = new FakeTime()
@@ -37,7 +37,7 @@ async function fixture() {
   }
   const begin = (...indexes: number[]) => start(0, 0, { partitions: indexes.map(asked) })
   const fetching = { wakes: 0, wake: () => void fetching.wakes++ }
-  /** A fetch that finds nothing new, and is still under way. */
+  /** A fetch that finds nothing new, and is still in flight. */
   const look = (partitions: SessionPartitions, reader = CONSUMER) => {
     partitions.begin(fetching, { reader, nowMs: time.monotonicMs() })
     for (const one of partitions.due()) {
@@ -53,7 +53,7 @@ async function fixture() {
   return { partition, time, start, begin, fetching, look, fetch }
 }
 
-test('a resting partition is read again after a change or a new request, and wakes a waiting fetch', async () => {
+test('an idle partition is read again after a change or a new request, and wakes a waiting fetch', async () => {
   const { partition, start, begin, fetching, look } = await fixture()
   const { sessionId, partitions } = begin(0, 1, 2)
   look(partitions)
@@ -65,7 +65,7 @@ test('a resting partition is read again after a change or a new request, and wak
   assert.deepEqual([partitions.due().length, fetching.wakes], [3, 3])
 })
 
-test('a change without new records makes a resting partition due, and wakes no fetch', async () => {
+test('a change without new records makes an idle partition due, and wakes no fetch', async () => {
   const { partition, begin, fetching, look } = await fixture()
   const { partitions } = begin(0)
   look(partitions)
@@ -89,7 +89,7 @@ test('a session that has ended leaves no waiters at its partitions, nor does a r
   assert.equal(w.partition.waiters.count, 0, 'gave way')
   w.fetch(third.partitions)
   w.fetch(w.start(third.sessionId, -1, { partitions: [asked(0)] }).partitions)
-  assert.equal(w.partition.waiters.count, 0, 'ended, and the last request has no session')
+  assert.equal(w.partition.waiters.count, 0, 'the session has ended, and the last request is sessionless')
 })
 
 test('a fetch whose session ends meanwhile is still woken, and leaves no waiters', async () => {
@@ -117,14 +117,14 @@ test('a partition that is removed from the session during a read leaves no waite
   assert.equal(partition.waiters.count, 0)
 })
 
-test('a partition notifies the session of a client that has gone only once', async () => {
+test('a partition notifies the session of a departed client only once', async () => {
   const { partition, begin, fetch } = await fixture()
   fetch(begin(0, 1).partitions)
   partition.resign()
   assert.equal(partition.waiters.count, 0)
 })
 
-test('each fetch of the session confirms that a resting follower has everything, until the partition changes', async () => {
+test('each fetch of the session confirms that an idle follower is caught up, until the partition changes', async () => {
   const { partition, time, begin, fetch } = await fixture()
   const { partitions } = begin(0)
   const [one] = partitions.due()
@@ -140,7 +140,7 @@ test('each fetch of the session confirms that a resting follower has everything,
   assert.equal(one!.caughtUpMs, movedMs)
 })
 
-test('another reader in the same session gets everything that is new to it', async () => {
+test('a different reader in the same session receives everything that is new to it', async () => {
   const { begin, fetch, fetching } = await fixture()
   const { partitions } = begin(0, 1)
   fetch(partitions)

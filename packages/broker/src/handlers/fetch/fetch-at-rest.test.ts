@@ -1,4 +1,4 @@
-/** Fetch sessions whose partitions are quiet: nobody looks at those, and whatever happens to one is told all the same. */
+/** Fetch sessions with idle partitions: fetches skip them, but still report every change to them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PartitionImage } from '@ottla/metadata'
@@ -12,7 +12,7 @@ const LED_ELSEWHERE: PartitionImage = { ...REPLICATED, leader: 2 }
 const CONSUMER: Asked = { version: 16 }
 const FOLLOWER: Asked = { version: 18, follower: 2 }
 
-/** A session that has read to the end of the log, and been told so. */
+/** A session that has read to the end of the log, and has received the current offsets. */
 async function atRest(fixture: FetchFixture, reader: Asked) {
   const offset = reader.follower === undefined ? fixture.partition.highWatermark : fixture.partition.logEndOffset
   const { response } = await fixture.fetch({ ...reader, offset, sessionEpoch: 0 })
@@ -24,7 +24,7 @@ async function atRest(fixture: FetchFixture, reader: Asked) {
   const fetch = async (rest: Asked = {}) => {
     const running = next(rest)
     await fixture.log.time.settle()
-    assert.ok(running.response, 'answered at once')
+    assert.ok(running.response, 'the fetch returns immediately')
     return answerOf(running)
   }
   await fetch()
@@ -59,7 +59,7 @@ test('a fetch that confirms new records reads its partition once, and then waits
   assert.deepEqual([waiting.response, fixture.looks, fixture.partition.highWatermark], [undefined, 1, 1])
 })
 
-test('a follower in a new epoch gets all values again, as it may have ignored the last reply', async () => {
+test('a follower in a new epoch receives all values again, because it may have ignored the last response', async () => {
   const fixture = await FetchFixture.open({ image: REPLICATED })
   await fixture.append(10, 2)
   await fixture.fetch({ ...FOLLOWER, offset: 2 })
@@ -72,7 +72,7 @@ test('a follower in a new epoch gets all values again, as it may have ignored th
   assert.equal(await fetch(anew), undefined)
 })
 
-test('every change of a resting partition is in the next reply', async () => {
+test('every change to an idle partition is in the next response', async () => {
   const rows: [
     what: string,
     image: PartitionImage,
@@ -80,20 +80,20 @@ test('every change of a resting partition is in the next reply', async () => {
     change: (one: FetchFixture) => unknown,
     told: string,
   ][] = [
-    ['its start moves', LEADER, CONSUMER, ({ partition }) => partition.logStart.advance(1), 'start 1'],
+    ['its log start offset advances', LEADER, CONSUMER, ({ partition }) => partition.logStart.advance(1), 'start 1'],
     [
-      'its start moves, to a follower',
+      'its log start offset advances, for a follower',
       REPLICATED,
       FOLLOWER,
       ({ partition }) => partition.logStart.advance(1),
       'start 1',
     ],
     ['a new epoch', LEADER, { ...CONSUMER, currentLeaderEpoch: 0 }, newEpoch, 'FENCED_LEADER_EPOCH'],
-    ['the follower is no replica any more', REPLICATED, FOLLOWER, withoutFollower, 'NOT_LEADER_OR_FOLLOWER'],
-    ['it is gone', LEADER, CONSUMER, gone, 'NOT_LEADER_OR_FOLLOWER'],
+    ['the follower is no longer a replica', REPLICATED, FOLLOWER, withoutFollower, 'NOT_LEADER_OR_FOLLOWER'],
+    ['it is removed', LEADER, CONSUMER, gone, 'NOT_LEADER_OR_FOLLOWER'],
     ['its leader may have been replaced', REPLICATED, CONSUMER, (one) => one.abandon(), 'NOT_LEADER_OR_FOLLOWER'],
     ['its log fails', LEADER, CONSUMER, failed, 'KAFKA_STORAGE_ERROR'],
-    ['it is cut below its reader', LED_ELSEWHERE, CONSUMER, cut, 'NOT_LEADER_OR_FOLLOWER'],
+    ['it is truncated below its reader', LED_ELSEWHERE, CONSUMER, cut, 'NOT_LEADER_OR_FOLLOWER'],
   ]
   for (const [what, image, reader, change, told] of rows) {
     const fixture = await FetchFixture.open({ image })
@@ -102,7 +102,7 @@ test('every change of a resting partition is in the next reply', async () => {
     if (image === REPLICATED) await fixture.fetch({ ...FOLLOWER, offset: 2 })
     const { fetch } = await atRest(fixture, reader)
     fixture.looks = 0
-    assert.deepEqual([await fetch(), fixture.looks], [undefined, 0], `at rest before ${what}`)
+    assert.deepEqual([await fetch(), fixture.looks], [undefined, 0], `idle before ${what}`)
     await change(fixture)
     await fixture.log.time.settle()
     const answer = await fetch()
@@ -134,7 +134,7 @@ function cut(one: FetchFixture): Promise<void> {
   return one.log.finished(one.partition.followerRole.truncateToShared({ epoch: 0, endOffset: 1 }))
 }
 
-test('a consumer that reads outside of its rack is sent back once the replica there is online, even without new records', async () => {
+test('a consumer that reads outside its rack is redirected once the replica in its rack is online, even without new records', async () => {
   const settings = { 'replica.selector.class': 'org.apache.kafka.common.replica.RackAwareReplicaSelector' }
   const [here, away] = [broker(1, { rack: 'a' }), broker(2, { rack: 'b', fenced: true })]
   const fixture = await FetchFixture.open({ image: REPLICATED, settings, brokers: [here, away] })
@@ -146,7 +146,7 @@ test('a consumer that reads outside of its rack is sent back once the replica th
   assert.equal((await fetch())?.preferredReadReplica, 2)
 })
 
-test('a follower of a quiet partition is not late at the next append, unless it has stopped fetching', async () => {
+test('a follower of an idle partition is not lagging at the next append, unless it has stopped fetching', async () => {
   for (const [fetchesOn, inSync] of [
     [true, [1, 2]],
     [false, [1]],
@@ -159,8 +159,8 @@ test('a follower of a quiet partition is not late at the next append, unless it 
       if (fetchesOn) await fetch()
     }
     fixture.partition.leaderRole!.dropLateFollowers(LAG_MAX_MS)
-    assert.deepEqual(fixture.proposed, [], 'who has everything is in sync')
-    // The moment after, before it is written and then: nobody has asked the follower yet whether it has this, too.
+    assert.deepEqual(fixture.proposed, [], 'a caught-up follower is in sync')
+    // Check right after the append, before and after it is written: the follower has had no chance to fetch it yet.
     const { partition } = fixture
     const appended = fixture.append(10)
     partition.leaderRole!.dropLateFollowers(LAG_MAX_MS)
@@ -170,6 +170,6 @@ test('a follower of a quiet partition is not late at the next append, unless it 
     if (!fetchesOn) continue
     await time.run(LAG_MAX_MS + 1)
     partition.leaderRole!.dropLateFollowers(LAG_MAX_MS)
-    assert.deepEqual(fixture.proposed, [[1]], 'and is once it has not fetched it for too long')
+    assert.deepEqual(fixture.proposed, [[1]], 'the follower is lagging once it has not fetched the record for too long')
   }
 })

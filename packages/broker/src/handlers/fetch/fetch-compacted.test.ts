@@ -5,7 +5,7 @@ import { compacted, forgetTails, keyedBatch } from '@ottla/storage/testing/compa
 import { FetchFixture as Fixture } from '../../testing/fetch-fixture.ts'
 import { LEADER } from '../../testing/partition-fixture.ts'
 
-/** One key a segment, the last one active; then all that is outdated goes. */
+/** Writes one key per segment, with the last segment active, and then compacts the log. */
 async function compactedTopic(keys: string) {
   const fixture = await Fixture.open({ tailBytesMax: 64 * 1024, image: { ...LEADER, replicas: [1, 2] } })
   const { partition, log } = fixture
@@ -15,7 +15,7 @@ async function compactedTopic(keys: string) {
     partition.append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000 })
     await log.time.settle()
   }
-  // Nothing is merged: each segment keeps its last batch, emptied.
+  // No segments are merged: each keeps its last batch, emptied.
   await compacted(partition.log, log, { limits: { segmentBytes: 1 } })
   forgetTails(log)
   return fixture
@@ -26,7 +26,7 @@ function countsOf({ records }: { readonly records?: unknown }): number[] {
   return (records as Buffer[]).flatMap((part) => Array.from(batchesIn(part), (batch) => batchRecordCount(batch, 0)))
 }
 
-test('a reader behind the last record of a compacted segment gets the next records, not emptied batches alone', async () => {
+test('a fetch after the last record of a compacted segment returns the next records, not only emptied batches', async () => {
   const fixture = await compactedTopic('abbbc')
   const { partition, release } = await fixture.fetch({ offset: 1 })
   assert.deepEqual(countsOf(partition), [1])
@@ -34,14 +34,14 @@ test('a reader behind the last record of a compacted segment gets the next recor
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('a follower gets emptied batches as they are', async () => {
+test('a follower receives emptied batches unchanged', async () => {
   const fixture = await compactedTopic('abbbc')
   const { partition, release } = await fixture.fetch({ offset: 1, follower: 2, version: 17 })
   assert.deepEqual(countsOf(partition), [0])
   release()
 })
 
-test('emptied batches behind the last record are served, so that a reader gets to the high watermark', async () => {
+test('emptied batches after the last record are served, so that a consumer reaches the high watermark', async () => {
   const fixture = await Fixture.open({ image: { ...LEADER, replicas: [1, 2], isr: [1, 2], leader: 2 } })
   const first = keyedBatch([{ key: 'a', value: '1' }])
   const emptied = Buffer.alloc(BATCH_OVERHEAD)

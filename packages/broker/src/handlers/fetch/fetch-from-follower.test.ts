@@ -35,7 +35,7 @@ async function leader(brokers: readonly BrokerRegistration[], settings: { [name:
   return { fixture, sentTo }
 }
 
-test('a consumer of a follower’s rack is sent there at once, and gets no records here (KIP-392)', async () => {
+test('a consumer in a follower’s rack is redirected immediately, and receives no records from the leader (KIP-392)', async () => {
   const { fixture, sentTo } = await leader([broker(1, 'a'), broker(2, 'b'), broker(3, 'c')])
   assert.deepEqual([await sentTo({ rack: 'b' }), await sentTo({ rack: 'c', offset: 1 })], [2, 3])
   const { partition, bytes } = await fixture.fetch({ rack: 'b', offset: 1, maxWaitMs: 1000 })
@@ -43,7 +43,7 @@ test('a consumer of a follower’s rack is sent there at once, and gets no recor
   assert.equal(partition.abortedTransactions, null)
 })
 
-test('a consumer stays at the leader without a rack, in the leader’s rack or an unknown one, and with an old version', async () => {
+test('a consumer stays with the leader if it has no rack, the leader’s rack, an unknown rack, or an old version', async () => {
   const { fixture, sentTo } = await leader([broker(1, 'a'), broker(2, 'b'), broker(3, 'c')])
   for (const rack of ['', 'a', 'd']) assert.equal(await sentTo({ rack }), 'true records', rack)
   assert.equal(await sentTo({ rack: 'b', version: 10 }), 'true records')
@@ -56,7 +56,7 @@ test('without a replica selector consumers stay at the leader', async () => {
   assert.equal(await sentTo({ rack: 'b' }), 'true records')
 })
 
-test('consumers are not sent to a follower that lags, is fenced, or lacks their listener', async () => {
+test('consumers are not redirected to a follower that lags, is fenced, or lacks their listener', async () => {
   const { sentTo } = await leader([broker(1, 'a'), broker(2, 'b', { fenced: true }), broker(3, 'c')])
   assert.equal(await sentTo({ rack: 'b' }), 'true records')
   const { fixture } = await leader([broker(1, 'a'), broker(2, 'b', { listeners: [] }), broker(3, 'c')])
@@ -65,12 +65,12 @@ test('consumers are not sent to a follower that lags, is fenced, or lacks their 
   assert.deepEqual([behind.partition.errorCode, behind.partition.preferredReadReplica], [0, undefined])
 })
 
-test('the most advanced of several replicas in a rack is chosen', async () => {
+test('the most caught-up of several replicas in a rack is chosen', async () => {
   const { sentTo } = await leader([broker(1, 'a'), broker(2, 'b'), broker(3, 'b')])
   assert.equal(await sentTo({ rack: 'b' }), 2)
 })
 
-test('a waiting consumer is sent to its rack as soon as it would get something', async () => {
+test('a waiting consumer is redirected to its rack as soon as there are records for it', async () => {
   const { fixture } = await leader([broker(1, 'a'), broker(2, 'b'), broker(3, 'c')])
   const running = fixture.begin({ rack: 'c', offset: 3, maxWaitMs: 1000 })
   await fixture.log.time.settle()
@@ -86,7 +86,11 @@ test('a follower serves consumers up to the high watermark that it knows', async
   assert.deepEqual([partition.errorCode, partition.highWatermark, (partition.records as Buffer[]).length], [0, 2, 1])
   assert.equal((await fixture.fetch({ offset: 2 })).bytes, 0)
   assert.equal((await fixture.fetch({ offset: 3 })).bytes, 0)
-  assert.equal(await fixture.errorOf({ offset: 4 }), 'NOT_LEADER_OR_FOLLOWER', 'the leader knows whether it exists')
+  assert.equal(
+    await fixture.errorOf({ offset: 4 }),
+    'NOT_LEADER_OR_FOLLOWER',
+    'only the leader knows whether the offset exists',
+  )
   assert.deepEqual(
     [await fixture.errorOf({ version: 10 }), await fixture.errorOf({ version: 18, follower: 3 })],
     ['NOT_LEADER_OR_FOLLOWER', 'NOT_LEADER_OR_FOLLOWER'],
@@ -94,14 +98,18 @@ test('a follower serves consumers up to the high watermark that it knows', async
   assert.equal(await fixture.errorOf({ currentLeaderEpoch: 1 }), 'UNKNOWN_LEADER_EPOCH')
 })
 
-test('a follower that has copied a compacted log serves consumers that have read an epoch without records', async () => {
+test('a follower that has replicated a compacted log serves consumers that have read an epoch without records', async () => {
   const fixture = await FetchFixture.open({ image: LED_ELSEWHERE })
   await fixture.follow(2, 2)
   await fixture.publish({ ...LED_ELSEWHERE, leaderEpoch: 2, partitionEpoch: 2 })
   await fixture.follow(3, 8, 5)
   const { partition, bytes } = await fixture.fetch({ offset: 4, lastFetchedEpoch: 1 })
   assert.deepEqual([partition.errorCode, bytes > 0], [0, true])
-  assert.equal(await fixture.errorOf({ offset: 6, lastFetchedEpoch: 1 }), 'NOT_LEADER_OR_FOLLOWER', 'the log was cut')
+  assert.equal(
+    await fixture.errorOf({ offset: 6, lastFetchedEpoch: 1 }),
+    'NOT_LEADER_OR_FOLLOWER',
+    'the log was truncated',
+  )
 })
 
 test('a consumer that waits at a follower is woken when the follower learns that more is committed', async () => {
@@ -119,7 +127,7 @@ test('a consumer that waits at a follower is woken when the follower learns that
   assert.equal(errorName(answerOf(other)!.errorCode), 'FENCED_LEADER_EPOCH')
 })
 
-test('a waiting follower is told at once that the high watermark has moved, where consumers read from followers', async () => {
+test('a waiting follower receives a new high watermark immediately if consumers fetch from followers', async () => {
   const brokers = [broker(1, 'a'), broker(2, 'b'), broker(3, 'c')]
   for (const [settings, isTold] of [
     [SELECTOR, true],
@@ -127,7 +135,7 @@ test('a waiting follower is told at once that the high watermark has moved, wher
   ] as const) {
     const { fixture } = await leader(brokers, settings)
     const asked = { version: 18, follower: 2, offset: 4, highWatermark: 2n, maxWaitMs: 1000 }
-    // It was told 2 already when this session began.
+    // The follower already received 2 when this session began.
     const began = await fixture.fetch({ ...asked, maxWaitMs: 0, sessionEpoch: 0 })
     const session = { sessionId: began.response!.sessionId!, sessionEpoch: 1 }
     const running = fixture.begin({ ...asked, ...session })
@@ -136,14 +144,14 @@ test('a waiting follower is told at once that the high watermark has moved, wher
     await fixture.fetch({ version: 18, follower: 3, offset: 4 })
     assert.equal(answerOf(running)?.highWatermark, isTold ? 4 : undefined)
     if (!isTold) continue
-    // A follower that stays behind all the same does not ask in a circle.
+    // A follower that still lags does not fetch in a tight loop.
     const again = fixture.begin({ ...asked, ...session, sessionEpoch: 2 })
     await fixture.log.time.settle()
     assert.equal(answerOf(again), undefined)
   }
 })
 
-test('a leader that was elected while it truncates its log checks no offsets before that is done', async () => {
+test('a leader that was elected while truncating its log validates no offsets until the truncation has finished', async () => {
   const fixture = await FetchFixture.open({ image: LED_ELSEWHERE, brokers: [broker(1, 'a'), broker(2, 'b')] })
   await fixture.follow(2, 1)
   fixture.log.disk.holdSyncs()

@@ -6,7 +6,7 @@ import { answerOf, FetchFixture as Fixture, SHARE_BYTES } from '../../testing/fe
 import { LEADER } from '../../testing/partition-fixture.ts'
 import { ConnectionCloseError } from '../request/connection-close.ts'
 
-test('the memory of a reply counts in the budget until it is released', async () => {
+test('the memory of a response is charged to the budget until it is released', async () => {
   const fixture = await Fixture.open()
   await fixture.append(1000, 3)
   const { bytes, release } = await fixture.fetch()
@@ -28,17 +28,17 @@ test('a fetch takes at most a quarter of the free budget, so that some is left f
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('with a used-up budget one batch is still served', async () => {
+test('one batch is still served when the budget is exhausted', async () => {
   const fixture = await Fixture.open()
   await fixture.append(100_000, 3)
   fixture.share.add(SHARE_BYTES + 5)
   const fetched = await fixture.fetch({ minBytes: 1_000_000, maxWaitMs: 1000 })
-  assert.ok(fetched.bytes > 100_000 && fetched.bytes < 200_000, 'and does not wait for more than it can get')
+  assert.ok(fetched.bytes > 100_000 && fetched.bytes < 200_000, 'the fetch does not wait for more than it can receive')
   fetched.release()
   fixture.share.remove(SHARE_BYTES + 5)
 })
 
-/** Takes the replies of all fetches as they come, and returns how many there were at once at most. */
+/** Consumes the responses of all fetches as they arrive, and returns the largest number that were ready at once. */
 async function answerAll(fixture: Fixture, running: readonly ReturnType<Fixture['begin']>[]): Promise<number> {
   const waiting = new Set(running)
   let atOnceMax = 0
@@ -57,7 +57,7 @@ async function answerAll(fixture: Fixture, running: readonly ReturnType<Fixture[
   return atOnceMax
 }
 
-test('hundreds of consumers that read old records at once stay within the budget, and each gets some', async () => {
+test('hundreds of consumers that read old records concurrently stay within the budget, and each receives records', async () => {
   const fixture = await Fixture.open({ shareBytes: 2_000_000, tailBytesMax: 200_000 })
   for (let i = 0; i < 3; i++) await fixture.append(10_000, 100)
   const running = Array.from({ length: 300 }, () => fixture.begin({ partitions: 3 }))
@@ -65,7 +65,7 @@ test('hundreds of consumers that read old records at once stay within the budget
   assert.ok(fixture.share.peakBytes <= 2_000_000, `${fixture.share.peakBytes} bytes were taken`)
 })
 
-test('a batch larger than the budget waits until all of it is free, also if a fetch reads several', async () => {
+test('a batch larger than the budget waits until the whole budget is free, even if a fetch reads several', async () => {
   const fixture = await Fixture.open({ shareBytes: 800_000, tailBytesMax: 200_000 })
   for (let i = 0; i < 4; i++) await fixture.append(900_000)
   const running = Array.from({ length: 10 }, () => fixture.begin({ partitions: 3 }))
@@ -73,7 +73,7 @@ test('a batch larger than the budget waits until all of it is free, also if a fe
   assert.ok(fixture.share.peakBytes <= LARGE_BLOCK_BYTES, `${fixture.share.peakBytes} bytes were taken`)
 })
 
-test('a follower does not wait for consumers that hold all memory for replies', async () => {
+test('a follower does not wait for consumers that hold the whole response budget', async () => {
   const fixture = await Fixture.open({ image: { ...LEADER, replicas: [1, 2] }, tailBytesMax: 200_000 })
   for (let i = 0; i < 2; i++) await fixture.append(10_000, 100)
   fixture.share.takeNow(SHARE_BYTES)
@@ -86,7 +86,7 @@ test('a follower does not wait for consumers that hold all memory for replies', 
   await answerAll(fixture, [consumer])
 })
 
-test('a waiting fetch holds nothing of the budget', async () => {
+test('a waiting fetch holds none of the budget', async () => {
   const fixture = await Fixture.open()
   await fixture.append(1000)
   const running = fixture.begin({ minBytes: 100_000, maxWaitMs: 1000 })
@@ -98,7 +98,7 @@ test('a waiting fetch holds nothing of the budget', async () => {
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('a follower that wants more than there is waits, and delays no other request', async () => {
+test('a follower that requests more than is available waits, and delays no other request', async () => {
   const fixture = await Fixture.open({ image: { ...LEADER, replicas: [1, 2] } })
   await fixture.append(1000)
   const asked = { follower: 2, version: 17, minBytes: 2000, maxWaitMs: 1000 }
@@ -106,20 +106,21 @@ test('a follower that wants more than there is waits, and delays no other reques
   await fixture.log.time.settle()
   assert.equal(running.response, undefined)
   await fixture.append(1000)
-  assert.equal(answerOf(running)?.errorCode, 0, 'Then it is answered at once')
+  assert.equal(answerOf(running)?.errorCode, 0, 'The fetch then returns immediately')
   running.release()
 })
 
-test('the reply of a client that has gone is dropped, and its memory released', async () => {
+test('the response for a disconnected client is dropped, and its memory released', async () => {
   const fixture = await Fixture.open()
   await fixture.append(1000)
   const running = fixture.begin({ minBytes: 100_000, maxWaitMs: 1000 })
   await fixture.log.time.settle()
   fixture.close()
   await fixture.log.time.settle()
-  // No reply at all would let those behind it pass for it, where the broker stops and has not closed yet.
+  // While the broker is shutting down and the connection is still open, a missing response would let the client mistake the next one for
+  // it.
   assert.ok(running.error instanceof ConnectionCloseError)
-  // As the dispatcher does with an answer that is none.
+  // Release the memory, as the dispatcher does when there is no response.
   running.release()
   assert.deepEqual([fixture.share.usedBytes, fixture.log.time.pendingTimers], [0, 0])
 })
@@ -134,7 +135,7 @@ test('a waiting fetch is woken when its partition is removed', async () => {
   assert.equal(errorName(running.response!.responses[0]!.partitions[0]!.errorCode), 'NOT_LEADER_OR_FOLLOWER')
 })
 
-test('a waiting fetch gets an error when its partition has another leader', async () => {
+test('a waiting fetch fails when the leader of its partition changes', async () => {
   const fixture = await Fixture.open()
   const running = fixture.begin({ maxWaitMs: 1000, currentLeaderEpoch: 0 })
   await fixture.log.time.settle()
@@ -143,7 +144,7 @@ test('a waiting fetch gets an error when its partition has another leader', asyn
   assert.equal(errorName(running.response!.responses[0]!.partitions[0]!.errorCode), 'FENCED_LEADER_EPOCH')
 })
 
-test('a fetch does not wait if its partition has changed during a read of a file', async () => {
+test('a fetch does not wait if its partition has changed during a file read', async () => {
   const fixture = await Fixture.open({ tailBytesMax: 200_000 })
   for (let i = 0; i < 2; i++) await fixture.append(10_000, 30)
   const running = fixture.begin({ minBytes: 1_000_000, maxWaitMs: 1000, maxBytes: 1_000_000, currentLeaderEpoch: 0 })
@@ -154,7 +155,7 @@ test('a fetch does not wait if its partition has changed during a read of a file
   running.release()
 })
 
-test('records that were read from a file during a change of leaders are not sent, as they may be the new leader’s', async () => {
+test('records that were read from a file during a leader change are not sent, because they may be the new leader’s', async () => {
   const fixture = await Fixture.open({ tailBytesMax: 200_000, image: { ...LEADER, replicas: [1, 2] } })
   for (let i = 0; i < 2; i++) await fixture.append(10_000, 30)
   const running = fixture.begin({ follower: 2, version: 17, currentLeaderEpoch: 0 })
@@ -183,7 +184,7 @@ test('records that are deleted while they are read from a file, or while the fet
   }
 })
 
-test('an older leader epoch is fenced, and a diverging history gets its shared end', async () => {
+test('an older leader epoch is fenced, and a diverging reader receives the end of the shared history', async () => {
   const fixture = await Fixture.open()
   await fixture.append(10, 4)
   fixture.partition.update({ ...LEADER, leaderEpoch: 3, partitionEpoch: 1 })
@@ -212,7 +213,7 @@ test('an older leader epoch is fenced, and a diverging history gets its shared e
   assert.equal(await fixture.errorOf({ lastFetchedEpoch: 4, offset: 1 }), 'OFFSET_OUT_OF_RANGE')
 })
 
-test('several changes of the high watermark in one turn wake a fetch once', async () => {
+test('several changes of the high watermark in one event loop turn wake a fetch once', async () => {
   const fixture = await Fixture.open()
   const running = fixture.begin({ maxWaitMs: 1000 })
   await fixture.log.time.settle()

@@ -33,7 +33,7 @@ async function produceAt(fixture: FetchFixture, version: number) {
   }
 }
 
-test('a producer at the wrong broker gets the leader and its address on its own listener (KIP-951)', async () => {
+test('a producer at the wrong broker receives the leader and its address on the producer’s listener (KIP-951)', async () => {
   const fixture = await FetchFixture.open({ image: LED_ELSEWHERE, brokers: [broker(1), broker(2)] })
   for (const version of [10, 12, 13]) {
     assert.deepEqual(await (await produceAt(fixture, version))(), ['NOT_LEADER_OR_FOLLOWER', HINT, [ENDPOINT]])
@@ -41,7 +41,7 @@ test('a producer at the wrong broker gets the leader and its address on its own 
   assert.deepEqual(await (await produceAt(fixture, 9))(), ['NOT_LEADER_OR_FOLLOWER', NO_HINT, []])
 })
 
-test('a producer also gets the leader if this broker has no replica, or has just lost it', async () => {
+test('a producer also receives the leader if this broker has no replica, or has just lost it', async () => {
   const fixture = await FetchFixture.open({ image: LED_HERE, brokers: [broker(1), broker(2)] })
   const waiting = await produceAt(fixture, 13)
   await fixture.publish(LED_ELSEWHERE)
@@ -50,7 +50,7 @@ test('a producer also gets the leader if this broker has no replica, or has just
   assert.deepEqual(await (await produceAt(fixture, 13))(), ['NOT_LEADER_OR_FOLLOWER', HINT, [ENDPOINT]])
 })
 
-test('a leader without an address on the client’s listener is still named, and a fenced one has no address', async () => {
+test('a leader without an address on the client’s listener is still reported, and a fenced leader has no address', async () => {
   const other = { name: 'OTHER', host: 'x', port: 1, securityProtocol: 'PLAINTEXT' } as const
   for (const fields of [{ listeners: [other] }, { fenced: true }]) {
     const fixture = await FetchFixture.open({ image: LED_ELSEWHERE, brokers: [broker(1), broker(2, fields)] })
@@ -58,7 +58,7 @@ test('a leader without an address on the client’s listener is still named, and
   }
 })
 
-test('a consumer gets the leader with NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH, at once', async () => {
+test('a consumer immediately receives the leader with NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH', async () => {
   const fixture = await FetchFixture.open({ image: LED_ELSEWHERE, brokers: [broker(1), broker(2)] })
   const fenced = await fixture.fetch({ version: 16, currentLeaderEpoch: 4, maxWaitMs: 1000 })
   assert.deepEqual(
@@ -86,7 +86,7 @@ async function offsetOf(fixture: FetchFixture, timestamp: number, { version = 10
   return errorCode === 0 ? offset : errorName(errorCode)
 }
 
-test('a new leader does not return an end offset that may move back (KIP-207)', async () => {
+test('a new leader does not return an end offset that may move backwards (KIP-207)', async () => {
   const [LATEST, EARLIEST, MAX_TIMESTAMP] = [-1, -2, -3]
   const fixture = await FetchFixture.open({ image: LED_ELSEWHERE })
   await fixture.follow(3, 1)
@@ -94,7 +94,7 @@ test('a new leader does not return an end offset that may move back (KIP-207)', 
   assert.equal(await offsetOf(fixture, LATEST), 'OFFSET_NOT_AVAILABLE')
   assert.equal(await offsetOf(fixture, LATEST, { version: 4 }), 'LEADER_NOT_AVAILABLE')
   assert.deepEqual([await offsetOf(fixture, EARLIEST), await offsetOf(fixture, 0)], [0, 0])
-  assert.equal(await offsetOf(fixture, 1e15), 'OFFSET_NOT_AVAILABLE', 'it may be among what is not committed yet')
+  assert.equal(await offsetOf(fixture, 1e15), 'OFFSET_NOT_AVAILABLE', 'the offset may be among the uncommitted records')
   assert.notEqual(await offsetOf(fixture, MAX_TIMESTAMP), -1)
   assert.equal(await offsetOf(fixture, LATEST, { replicaId: 2 }), 3)
   await fixture.fetch({ version: 18, follower: 2, offset: 3 })

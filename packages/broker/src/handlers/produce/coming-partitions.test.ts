@@ -9,7 +9,7 @@ import { LEADER } from '../../testing/partition-fixture.ts'
 import { produce } from '../00-produce.ts'
 import { ComingPartitions } from './coming-partitions.ts'
 
-/** Sends a record for the topic; tells its error once it is there. */
+/** Sends a record to the topic, and exposes its error once the response has arrived. */
 function producing(parts: FetchFixture['parts'], name = 't') {
   const topicData = [{ name, partitionData: [{ index: 0, records: testBatch() }] }]
   const request = { transactionalId: null, acks: 1, timeoutMs: 30_000, topicData }
@@ -20,7 +20,7 @@ function producing(parts: FetchFixture['parts'], name = 't') {
   return outcome
 }
 
-test('a record waits for the log of its partition to be open, for a second at the most', async () => {
+test('a record waits at most a second for the log of its partition to open', async () => {
   const fixture = await FetchFixture.open()
   const { time } = fixture.log
   fixture.isHere = false
@@ -36,7 +36,7 @@ test('a record waits for the log of its partition to be open, for a second at th
   assert.equal(never.error, 'NOT_LEADER_OR_FOLLOWER')
 })
 
-test('a partition that another broker leads is not waited for', async () => {
+test('a record does not wait for a partition that another broker leads', async () => {
   const image = { ...LEADER, replicas: [1, 2], isr: [1, 2], leader: 2 }
   const fixture = await FetchFixture.open({ image, brokers: [broker(1), broker(2)] })
   fixture.isHere = false
@@ -45,7 +45,7 @@ test('a partition that another broker leads is not waited for', async () => {
   assert.equal(elsewhere.error, 'NOT_LEADER_OR_FOLLOWER')
 })
 
-test('a topic that this broker does not know is looked up in the store, as another broker may have named it', async () => {
+test('an unknown topic is looked up in the metadata store, because another broker may have advertised it', async () => {
   const fixture = await FetchFixture.open({ brokers: [broker(1), broker(2)] })
   const { time } = fixture.log
   const newest = fixture.parts.image()
@@ -66,7 +66,7 @@ test('a topic that this broker does not know is looked up in the store, as anoth
   const all = Promise.all(Array.from({ length: 50 }, () => coming.arrivalOf(asked, 1)))
   await time.run(100)
   await all
-  assert.equal(looks, 2, 'who comes while the store is asked shares the next question')
+  assert.equal(looks, 2, 'batches that arrive during a query share the next query')
   await time.run(1)
 })
 
@@ -83,7 +83,7 @@ test('waiting batches hold a bounded number of bytes, and wait at most a second 
   assert.notEqual(coming.arrivalOf(asked, 1_000_000), null)
 })
 
-test('a batch that fails while another one of its request waits for its partition gets its own error', async () => {
+test('a batch that fails while another batch of its request waits for its partition has its own error', async () => {
   const fixture = await FetchFixture.open()
   const { time, disk } = fixture.log
   const image = fixture.parts.image()

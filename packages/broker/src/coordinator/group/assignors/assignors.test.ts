@@ -30,7 +30,7 @@ const counts = fc.dictionary(fc.constantFrom('a', 'b', 'c', 'd'), fc.integer({ m
   noNullPrototype: true,
 })
 
-/** Members with arbitrary subscriptions, and an earlier assignment that need not make sense. */
+/** Members with arbitrary subscriptions, and a previous assignment that need not be valid. */
 const anyCase: fc.Arbitrary<Case> = counts.chain((topics) => {
   const names = Object.keys(topics)
   const assigned = fc.array(
@@ -52,11 +52,11 @@ function checkComplete({ counts, members }: Case, result: ReadonlyMap<string, To
   const seen = new Set<string>()
   for (const [memberId, assigned] of result) {
     for (const { topicId, partitions } of toList(assigned)) {
-      assert.ok(members.get(memberId)!.topicIds.includes(topicId), 'Only topics that it subscribes to')
+      assert.ok(members.get(memberId)!.topicIds.includes(topicId), 'A member is assigned only subscribed topics')
       assert.ok(partitions.length > 0)
       for (const partition of partitions) {
         assert.ok(partition < counts[topicId]!)
-        assert.ok(!seen.has(`${topicId}-${partition}`), 'To one member')
+        assert.ok(!seen.has(`${topicId}-${partition}`), 'A partition is assigned to one member')
         seen.add(`${topicId}-${partition}`)
       }
     }
@@ -72,11 +72,11 @@ for (const [name, assign] of [
   ['uniform', uniform],
   ['range', range],
 ] as const) {
-  test(`${name} gives each partition to exactly one subscriber, whatever was assigned before`, () => {
+  test(`${name} assigns each partition to exactly one subscriber, regardless of the previous assignment`, () => {
     fc.assert(fc.property(anyCase, (each) => checkComplete(each, assign(inputOf(each)))))
   })
 
-  test(`${name} changes nothing of its own result`, () => {
+  test(`${name} does not change its own previous assignment`, () => {
     fc.assert(
       fc.property(anyCase, (each) => {
         const first = assign(inputOf(each))
@@ -88,7 +88,7 @@ for (const [name, assign] of [
   })
 }
 
-/** All subscribe to all. */
+/** All members subscribe to all topics. */
 const homogeneous = fc.record({ counts, memberCount: fc.integer({ min: 2, max: 10 }) })
 
 function sameFor(counts: Readonly<Record<string, number>>, assigned: ReadonlyMap<string, TopicPartitions>): Case {
@@ -109,7 +109,7 @@ function movesBetween(
   return lost
 }
 
-test('uniform differs by one partition at most where all subscribe to the same topics', () => {
+test('uniform balances members to within one partition if all subscribe to the same topics', () => {
   fc.assert(
     fc.property(homogeneous, ({ counts, memberCount }) => {
       const none = new Map(Array.from({ length: memberCount }, (_, at) => [`m${at}`, NO_PARTITIONS]))
@@ -119,7 +119,7 @@ test('uniform differs by one partition at most where all subscribe to the same t
   )
 })
 
-test('when a member leaves, uniform moves no partition between the others', () => {
+test('when a member leaves, uniform moves no partition between the remaining members', () => {
   fc.assert(
     fc.property(homogeneous, fc.nat(), ({ counts, memberCount }, who) => {
       const none = new Map(Array.from({ length: memberCount }, (_, at) => [`m${at}`, NO_PARTITIONS]))
@@ -130,7 +130,7 @@ test('when a member leaves, uniform moves no partition between the others', () =
   )
 })
 
-test('uniform moves to a member that joins its share and nothing else', () => {
+test('uniform moves only the share of partitions that a joining member needs', () => {
   fc.assert(
     fc.property(homogeneous, ({ counts, memberCount }) => {
       const none = new Map(Array.from({ length: memberCount }, (_, at) => [`m${at}`, NO_PARTITIONS]))
@@ -143,7 +143,7 @@ test('uniform moves to a member that joins its share and nothing else', () => {
   )
 })
 
-test('uniform leaves no two subscribers of a topic where a move of one partition of it would help', () => {
+test('uniform leaves no imbalance between two subscribers of a topic that moving one partition would reduce', () => {
   fc.assert(
     fc.property(anyCase, ({ counts, members }) => {
       const result = uniform(inputOf({ counts, members }))
@@ -157,7 +157,7 @@ test('uniform leaves no two subscribers of a topic where a move of one partition
   )
 })
 
-test('range assigns neighbouring partitions, more to the first members, and divides equal topics alike', () => {
+test('range assigns contiguous partitions, gives the first members more, and co-partitions equal topics', () => {
   const members = new Map([
     ['b', member(['t', 'u'])],
     ['a', member(['t', 'u'])],
@@ -176,7 +176,7 @@ test('range assigns neighbouring partitions, more to the first members, and divi
   )
 })
 
-test('range puts static members first, by their instance ids, so that new member ids move nothing', () => {
+test('range sorts static members first, by instance id, so that new member ids move no partition', () => {
   const before = new Map([
     ['x', member(['t'], NO_PARTITIONS, 'i2')],
     ['y', member(['t'], NO_PARTITIONS, 'i1')],
@@ -193,6 +193,6 @@ test('range puts static members first, by their instance ids, so that new member
   assert.ok(areSame(first.get('x')!, second.get('x2')!) && areSame(first.get('y')!, second.get('y2')!))
 })
 
-test('an unknown assignor has no function', () => {
+test('an unknown assignor name resolves to no assignor', () => {
   assert.equal(assignorNamed('sticky'), undefined)
 })

@@ -1,4 +1,4 @@
-/** What Apache Kafka's assignors make of small groups: `range` to the partition, `uniform` in balance and moves. */
+/** Compares with the results of Apache Kafka's assignors for small groups: `range` exactly, `uniform` by balance and number of moves. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assignorNamed } from '../consumer/target-assignment.ts'
@@ -27,7 +27,7 @@ function assign(name: 'range' | 'uniform', counts: Readonly<Record<string, numbe
   return assignorNamed(name)!({ members: subscribed, partitionCount: (topicId) => counts[topicId]! })
 }
 
-test('range gives the partitions that Kafka’s gives', () => {
+test('range returns the same assignment as Kafka’s range assignor', () => {
   const cases: [counts: Record<string, number>, members: Members, assigned: Record<string, string>][] = [
     [
       { a: 3, b: 2 },
@@ -61,13 +61,13 @@ test('range gives the partitions that Kafka’s gives', () => {
   }
 })
 
-test('uniform is as even as Kafka’s, and moves no more', () => {
+test('uniform is as balanced as Kafka’s uniform assignor, and moves no more partitions', () => {
   const cases: [counts: Record<string, number>, members: Members, sizes: string, moves: number][] = [
     [{ a: 3, b: 3 }, { A: ['ab', 'a01 b01'], B: ['ab', 'a2 b2'] }, '3 3', 1],
     [{ a: 6, b: 5 }, { A: ['ab', 'a02 b0'], B: ['ab', 'a1 b12'] }, '5 6', 5],
     [{ a: 3, b: 3 }, { A: ['ab', 'a02 b0'], B: ['ab', 'a1 b12'], C: ['ab', ''] }, '2 2 2', 2],
     [{ a: 2, b: 2 }, { A: ['b', 'a0 b0'], B: ['b', 'a1 b1'] }, '1 1', 0],
-    // From here on not all subscribe to the same topics.
+    // The remaining cases have heterogeneous subscriptions.
     [{ a: 3, b: 6 }, { A: ['ab', ''], B: ['b', ''] }, '4 5', 9],
     [{ a: 6, b: 4, c: 4 }, { A: ['a', 'a012'], B: ['ab', 'a3 b0'], C: ['abc', 'a45 b123 c0123'] }, '4 5 5', 4],
     [{ a: 6, b: 5, c: 3, d: 3 }, { A: ['ac', 'a0123 c01'], B: ['abcd', 'b012 d012'] }, '8 9', 5],

@@ -25,14 +25,14 @@ test('no member is idle while there are partitions, and each partition has the s
   assert.equal(assign(new Map(), new Map()).size, 0)
 })
 
-test('members with different topics share each topic by itself', () => {
+test('with heterogeneous subscriptions, each topic is distributed separately', () => {
   const members = new Map([...group(1, ['a', 'b']), ['other', { topicIds: ['b'], assigned: NO_PARTITIONS }]])
   const result = assign(new Map([...[['a', 2] as const], ['b', 2]]), members)
   assert.deepEqual(sizes(result), [1, 3])
   assert.equal(result.get('other')!.has('a'), false)
 })
 
-test('groups stay even while members, subscriptions and partitions change, and keep what evenness allows', async () => {
+test('assignments stay balanced and sticky while members, subscriptions and partitions change', async () => {
   await eachSeed({ file: import.meta.url, count: 300 }, (seed) => {
     const random = seededRandom(seed)
     const counts = new Map([...'abcd'].slice(0, 1 + random.below(4)).map((id) => [id, 1 + random.below(9)]))
@@ -55,7 +55,7 @@ test('groups stay even while members, subscriptions and partitions change, and k
   })
 })
 
-/** The topics are spread together among their subscribers. */
+/** The topics are distributed together among their subscribers. */
 function verify(
   result: ReadonlyMap<string, TopicPartitions>,
   of: { members: ReadonlyMap<string, SharingMember>; counts: Counts; topics: readonly string[] },

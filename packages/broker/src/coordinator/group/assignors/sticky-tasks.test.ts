@@ -30,7 +30,7 @@ test('a task stays with its member, as long as no member has more than its share
   )
 })
 
-test('a task without a member goes to the one with the most of its state', () => {
+test('an unassigned task goes to the member whose local state is most caught up', () => {
   const state = (offset: number) => new Map([['0', new Map([[0, offset]])]])
   const subtopologies = new Map([['0', { taskCount: 1, isStateful: true }]])
   const members = new Map([
@@ -42,7 +42,7 @@ test('a task without a member goes to the one with the most of its state', () =>
   assert.deepEqual(text(assigned.get('B')!.active), ['0_0'])
 })
 
-test('a standby task is in another process, also if there are fewer of them than asked for', () => {
+test('a standby task is placed in another process, even if that yields fewer standbys than configured', () => {
   const members = new Map([
     ['A1', member('p')],
     ['A2', member('p')],
@@ -55,7 +55,7 @@ test('a standby task is in another process, also if there are fewer of them than
   assert.deepEqual([inProcess('A1', 'A2'), inProcess('B')], [all, all])
 })
 
-test('each task is active once, members have equal shares, and a second assignment changes nothing', () => {
+test('each task has one active owner, members are balanced, and a second assignment changes nothing', () => {
   const processes = fc.array(fc.nat(5), { minLength: 1, maxLength: 12 })
   const counts = fc.array(fc.record({ taskCount: fc.nat(9), isStateful: fc.boolean() }), { maxLength: 4 })
   fc.assert(

@@ -11,7 +11,7 @@ import { joinGroup } from './join-group.ts'
 
 const subscription = (...topics: string[]) => encodeVersioned(ConsumerProtocolSubscription, 3, { topics })
 
-test('a stable group is the same after a fail-over, and its sessions start anew', () => {
+test('a stable group is unchanged after a failover, and its sessions restart', () => {
   const fixture = new ClassicFixture()
   const [leader, second] = fixture.stable({ instanceId: 'i' }, { sessionTimeoutMs: 20_000 })
   const before = fixture.group.describe()
@@ -21,10 +21,10 @@ test('a stable group is the same after a fail-over, and its sessions start anew'
   assert.equal(fixture.group.generation, 1)
   assert.deepEqual(fixture.timers(), { [leader!]: 10_000, [second!]: 20_000 })
   assert.equal(fixture.heartbeat(second!, 1), 'NONE')
-  assert.equal(fixture.join({ memberId: leader!, instanceId: 'i' }).isAnswered, false, 'the leader leads still')
+  assert.equal(fixture.join({ memberId: leader!, instanceId: 'i' }).isAnswered, false, 'the leader is unchanged')
 })
 
-test('an empty group is the same after a fail-over', () => {
+test('an empty group is unchanged after a failover', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   fixture.leave({ memberId: memberId! })
@@ -36,7 +36,7 @@ test('an empty group is the same after a fail-over', () => {
   assert.equal(fixture.group.generation, 3)
 })
 
-test('a fail-over in the middle of a rebalance brings back the last generation, and all who wait look elsewhere', () => {
+test('a failover during a rebalance restores the last generation, and waiting members rediscover the coordinator', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   const joining = fixture.join({ memberId: leader! })
@@ -52,7 +52,7 @@ test('a fail-over in the middle of a rebalance brings back the last generation, 
   assert.equal(fixture.heartbeat(follower!, 1), 'NONE')
 })
 
-test('an unloaded group has no timer left, and a late one does nothing', () => {
+test('an unloaded group has no timers, and a stale timer has no effect', () => {
   const fixture = new ClassicFixture()
   fixture.stable({})
   fixture.join({ apiVersion: 3 })
@@ -68,7 +68,7 @@ test('an unloaded group has no timer left, and a late one does nothing', () => {
   }
 })
 
-test('a loaded group that is larger than the limit rebalances', () => {
+test('a loaded group that exceeds the maximum size rebalances', () => {
   const fixture = new ClassicFixture()
   fixture.stable({}, {})
   fixture.environment.changedSettings = { maxSize: 1 }
@@ -98,7 +98,7 @@ test('records of older versions are read: no rebalance timeout, no timestamp, a 
   assert.equal(group.offsetAging(), 'from commit')
 })
 
-test('a group shows its assignments always, its protocol and metadata while it is stable', () => {
+test('a description always contains the assignments, and the protocol and metadata only while the group is stable', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({ instanceId: 'i' })
   const member = { memberId: memberId!, groupInstanceId: 'i', clientId: 'client', clientHost: '/127.0.0.1' }
@@ -116,13 +116,13 @@ test('a group shows its assignments always, its protocol and metadata while it i
   assert.deepEqual([groupState, protocolType, protocolData], ['PreparingRebalance', 'consumer', ''])
 })
 
-test('a missing group is Dead; from version 6 on that is an error', () => {
+test('a missing group is described as Dead, with an error from version 6', () => {
   const dead = { groupId: 'x', groupState: 'Dead', protocolType: '', protocolData: '', members: [] }
   assert.deepEqual(describeAbsentGroup('x', 5), { ...dead, errorCode: 0 })
   assert.deepEqual(describeAbsentGroup('x', 6), { ...dead, errorCode: 69, errorMessage: 'Group x not found.' })
 })
 
-test('the topics of all members of the generation are known; of other groups, or malformed ones, none are', () => {
+test('subscribed topics are known for a generation of consumers, but not for other protocols or malformed subscriptions', () => {
   const fixture = new ClassicFixture()
   fixture.stable({ metadata: subscription('a', 'b') }, { metadata: subscription('b', 'c') })
   assert.deepEqual(fixture.group.subscribedTopics(), new Set(['a', 'b', 'c']))
@@ -137,7 +137,7 @@ test('the topics of all members of the generation are known; of other groups, or
   assert.equal(connect.group.subscribedTopics(), null)
 })
 
-test('offsets age from when the group became empty, or from their commit while it is stable and its topics are known', () => {
+test('offset retention starts when the group becomes empty, or at the commit while it is stable and its topics are known', () => {
   const simple = new ClassicGroup(GROUP_ID, new TestEnvironment())
   assert.equal(simple.offsetAging(), 'from commit')
   const fixture = new ClassicFixture()
@@ -152,7 +152,7 @@ test('offsets age from when the group became empty, or from their commit while i
   assert.deepEqual(fixture.group.offsetAging(), { fromMs: fixture.nowMs })
 })
 
-test('joins do not look at all members, however many there are', () => {
+test('a join does not scan all members, however large the group', () => {
   const fixture = new ClassicFixture()
   fixture.enter({ apiVersion: 3, instanceId: 'first' })
   const { members } = fixture.group

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { CommitRequest } from '../group.ts'
 import { ClassicFixture } from '../testing/classic-fixture.ts'
 
-test('a heartbeat keeps the session of a stable member', () => {
+test('a heartbeat renews the session of a stable member', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   fixture.advance(9999)
@@ -11,7 +11,7 @@ test('a heartbeat keeps the session of a stable member', () => {
   assert.deepEqual(fixture.timers(), { [memberId!]: 10_000 })
 })
 
-test('a heartbeat of an unknown member, a fenced instance or another generation renews no session', () => {
+test('a heartbeat from an unknown member, a fenced instance or another generation renews no session', () => {
   const fixture = new ClassicFixture()
   assert.equal(fixture.heartbeat('x', 1), 'UNKNOWN_MEMBER_ID')
   const [memberId] = fixture.stable({ instanceId: 'i' })
@@ -23,7 +23,7 @@ test('a heartbeat of an unknown member, a fenced instance or another generation 
   assert.deepEqual(fixture.timers(), { [memberId!]: 9000 })
 })
 
-test('in a join phase a heartbeat keeps the session and tells to join again', () => {
+test('during a join phase, a heartbeat renews the session and asks the member to rejoin', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   fixture.join({ memberId: leader! })
@@ -32,7 +32,7 @@ test('in a join phase a heartbeat keeps the session and tells to join again', ()
   assert.equal(fixture.timers()[follower!], 10_000)
 })
 
-test('while the generation is being completed a heartbeat is fine', () => {
+test('a heartbeat succeeds in CompletingRebalance', () => {
   const fixture = new ClassicFixture()
   const { memberId } = fixture.enter()
   fixture.advance(3000)
@@ -67,7 +67,7 @@ test('any client may commit offsets of an empty group without a generation', () 
   assert.equal(commit(fixture, { memberId: 'x', generationOrEpoch: 0 }).error, 'UNKNOWN_MEMBER_ID')
 })
 
-test('a commit of a stable member keeps its session', () => {
+test('a commit renews the session of a stable member', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   const request = { memberId: memberId!, generationOrEpoch: 1 }
@@ -75,7 +75,7 @@ test('a commit of a stable member keeps its session', () => {
   assert.deepEqual(commit(fixture, { ...request, isTransactional: true }), { error: null, kept: [] })
 })
 
-test('a commit of an unknown member, a fenced instance, another generation or no member is refused and renews no session', () => {
+test('a commit from an unknown member, a fenced instance, another generation or a non-member is rejected and renews no session', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({ instanceId: 'i' })
   const refusals: [Partial<CommitRequest>, string][] = [
@@ -89,7 +89,7 @@ test('a commit of an unknown member, a fenced instance, another generation or no
   assert.equal(commit(fixture, { isTransactional: true }).error, null)
 })
 
-test('a commit is taken in a join phase, and not while the generation is being completed', () => {
+test('a commit is accepted in PreparingRebalance, but not in CompletingRebalance', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   fixture.join({ memberId: leader! })

@@ -6,7 +6,7 @@ import { imageWith } from '../testing/transcript.ts'
 
 const STATIC = { instanceId: 'i', sessionTimeoutMs: 20_000 }
 
-test('a static member has an id that shows its instance, and enters at once', () => {
+test('a static member joins in one request, with a member id that contains its instance id', () => {
   const fixture = new ClassicFixture()
   const { memberId, joined } = fixture.enter(STATIC)
   assert.match(memberId, /^i-[0-9a-f-]{36}$/)
@@ -18,7 +18,7 @@ test('a static member has an id that shows its instance, and enters at once', ()
   )
 })
 
-test('a static leader that returns to a stable group leads under its new id and may keep its assignment', () => {
+test('a static leader that rejoins a stable group leads under its new id and may keep its assignment', () => {
   const fixture = new ClassicFixture()
   const [old, follower] = fixture.stable(STATIC, {})
   const before = fixture.recordCount
@@ -52,14 +52,14 @@ test('a static leader that returns to a stable group leads under its new id and 
   assert.equal(fixture.heartbeat(old!, 1), 'UNKNOWN_MEMBER_ID')
 })
 
-test('a static follower that returns learns its leader and no members', () => {
+test('a rejoining static follower receives the leader id but no member list', () => {
   const fixture = new ClassicFixture()
   const [leader] = fixture.stable({}, STATIC)
   const { reply } = fixture.join(STATIC)
   assert.deepEqual([reply.leader, reply.members, reply.skipAssignment], [leader, [], false])
 })
 
-test('below version 9 a static leader that returns is told that its old id leads, so that it just syncs', () => {
+test('below version 9, a rejoining static leader receives its old id as the leader, so that it only syncs', () => {
   const fixture = new ClassicFixture()
   const [old] = fixture.stable(STATIC, {})
   const { reply } = fixture.join({ ...STATIC, apiVersion: 8 })
@@ -68,7 +68,7 @@ test('below version 9 a static leader that returns is told that its old id leads
   assert.equal(synced.reply.assignment.toString(), 'for 0')
 })
 
-test('if the log refuses the record of a returning static member, nothing changes', () => {
+test('if the log rejects the record of a rejoining static member, nothing changes', () => {
   const fixture = new ClassicFixture()
   const [old] = fixture.stable(STATIC, {})
   fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
@@ -86,7 +86,7 @@ test('if the log refuses the record of a returning static member, nothing change
   assert.equal(errorOf(fixture.join(STATIC)), 'NONE')
 })
 
-test('a return that changes the protocol of the group begins a rebalance', () => {
+test('a static rejoin that changes the protocol of the group starts a rebalance', () => {
   const fixture = new ClassicFixture()
   const both = ['range', 'sticky']
   const [, follower] = fixture.stable({ ...STATIC, protocols: both }, { protocols: ['sticky', 'range'] })
@@ -95,10 +95,10 @@ test('a return that changes the protocol of the group begins a rebalance', () =>
   assert.equal(fixture.group.state(), 'PreparingRebalance')
   fixture.join({ memberId: follower!, protocols: both })
   assert.deepEqual([returned.reply.generationId, returned.reply.protocolName], [2, 'sticky'])
-  assert.equal(returned.reply.leader, returned.reply.memberId, 'the lead stays with the instance')
+  assert.equal(returned.reply.leader, returned.reply.memberId, 'the instance remains the leader')
 })
 
-test('a return while the generation is being completed gives it up: the leader may be assigning to the old id', () => {
+test('a static rejoin in CompletingRebalance abandons the generation, because the leader may be assigning to the old id', () => {
   const fixture = new ClassicFixture()
   const { memberId: leader } = fixture.enter()
   const { memberId: old } = fixture.enter(STATIC)
@@ -111,7 +111,7 @@ test('a return while the generation is being completed gives it up: the leader m
   assert.equal(returned.reply.generationId, 2)
 })
 
-test('a static member that returns in a join phase fences its own waiting request', () => {
+test('a static member that rejoins during a join phase fences its own pending request', () => {
   const fixture = new ClassicFixture()
   const [leader, old] = fixture.stable({}, STATIC)
   fixture.join({ memberId: leader! })
@@ -128,7 +128,7 @@ test('a static member that returns in a join phase fences its own waiting reques
   assert.equal(returned.reply.generationId, 2)
 })
 
-test('a static member that returns during the initial delay waits for it like all others', () => {
+test('a static member that rejoins during the initial delay waits for it like all other members', () => {
   const fixture = new ClassicFixture()
   const { joined: fenced } = fixture.enter(STATIC)
   const returned = fixture.join(STATIC)
@@ -138,7 +138,7 @@ test('a static member that returns during the initial delay waits for it like al
   assert.equal(returned.reply.generationId, 1)
 })
 
-test('a static member keeps its place under its own id', () => {
+test('a static member that rejoins with its member id is not replaced', () => {
   const fixture = new ClassicFixture()
   const [, old] = fixture.stable({}, STATIC)
   const { reply } = fixture.join({ ...STATIC, memberId: old! })
@@ -148,7 +148,7 @@ test('a static member keeps its place under its own id', () => {
 
 const reading = (...topics: string[]) => encodeVersioned(ConsumerProtocolSubscription, 3, { topics })
 
-/** A stable group of a static leader and a static follower that read `t`, of which each has one partition. */
+/** A stable group of a static leader and a static follower that consume `t` and own one partition each. */
 function readers() {
   const fixture = new ClassicFixture()
   fixture.environment.currentImage = imageWith({ t: 2, u: 1 })
@@ -165,7 +165,7 @@ function readers() {
   return { fixture, parts }
 }
 
-test('a static member that returns with the same topics, in any order, moves nothing', () => {
+test('a static member that rejoins with the same topics, in any order, causes no rebalance', () => {
   for (const instance of [0, 1]) {
     const { fixture, parts } = readers()
     assert.equal(fixture.join({ ...parts[instance], metadata: reading('t', 't') }).reply.generationId, 2)
@@ -173,7 +173,7 @@ test('a static member that returns with the same topics, in any order, moves not
   }
 })
 
-test('a static member that returns with other topics begins a rebalance, or nobody would read them', () => {
+test('a static member that rejoins with different topics starts a rebalance, so that they are assigned', () => {
   for (const instance of [0, 1]) {
     const { fixture, parts } = readers()
     const returned = fixture.join({ ...parts[instance], metadata: reading('t', 'u') })
@@ -183,15 +183,15 @@ test('a static member that returns with other topics begins a rebalance, or nobo
   }
 })
 
-test('a static leader that returns after partitions were added begins a rebalance, as it does not know that they are new', () => {
+test('a static leader that rejoins after partitions were added starts a rebalance, because it cannot detect that they are new', () => {
   const { fixture, parts } = readers()
   fixture.environment.currentImage = imageWith({ t: 3, u: 1 })
-  assert.equal(fixture.join(parts[1]).isAnswered, true, 'The leader sees to it')
+  assert.equal(fixture.join(parts[1]).isAnswered, true, 'The leader is responsible for the new partitions')
   assert.equal(fixture.join(parts[0]).isAnswered, false)
   assert.equal(fixture.group.state(), 'PreparingRebalance')
 })
 
-test('a static member that returns to a full group takes its own place', () => {
+test('a static member can rejoin a full group', () => {
   const fixture = new ClassicFixture()
   fixture.environment.changedSettings = { maxSize: 2 }
   const [leader] = fixture.stable({}, STATIC)

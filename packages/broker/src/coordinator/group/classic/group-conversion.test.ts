@@ -8,7 +8,7 @@ import { classicGroupOf, convertibleMembers, whenReplaced } from './group-conver
 
 const bytes = (text: string) => Buffer.from(text)
 
-test('a group tells what is known of its members, in a generation and before the first', () => {
+test('a group exports its members, both within a generation and before the first one', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({ instanceId: 'i', protocols: ['range', 'sticky'], metadata: 's' })
   const protocols = ['range', 'sticky'].map((name) => ({ name, metadata: bytes('s') }))
@@ -31,7 +31,7 @@ test('a group tells what is known of its members, in a generation and before the
   )
 })
 
-test('waiting members of a replaced group are told to join again; if the replacement is refused, they wait on', () => {
+test('waiting members of a replaced group are asked to rejoin, and keep waiting if the replacement is rejected', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   const joining = fixture.join({ memberId: leader! })
@@ -61,13 +61,13 @@ function converted(fixture: ClassicFixture) {
     { groupId: GROUP_ID, environment: fixture.environment, generation: 7, members },
     fixture.nowMs,
   )
-  // The machine expects the group that a step has made.
+  // The machine expects the group that a step has created.
   const groups = fixture.transcript.subject.groups as Map<string, AnyGroup>
   groups.set(GROUP_ID, made.group)
   return made
 }
 
-test('a group that is made of members is stable in their generation, until the next coordinator rebalances it', () => {
+test('a group built from members is stable in their generation until the next coordinator rebalances it', () => {
   const fixture = new ClassicFixture()
   const made = converted(fixture)
   fixture.transcript.run(step({ records: [made.record] }))
@@ -79,7 +79,7 @@ test('a group that is made of members is stable in their generation, until the n
   assert.equal(fixture.group.leaderId, 'a')
 })
 
-test('a group that is made because somebody left rebalances at once', () => {
+test('a group that is converted because a member left rebalances immediately', () => {
   const fixture = new ClassicFixture()
   const made = converted(fixture)
   fixture.transcript.run({ ...made.startRebalancing(fixture.nowMs), records: [made.record] })
@@ -91,14 +91,14 @@ test('a group that is made because somebody left rebalances at once', () => {
   assert.equal(fixture.group.generation, 8)
 })
 
-test('a rebalance does not start if one has begun already, or if no member is left', () => {
+test('a rebalance does not start if one is already in progress, or if no member is left', () => {
   const fixture = new ClassicFixture()
   const made = converted(fixture)
   fixture.transcript.run(step({ records: [made.record] }))
   const newcomer = fixture.join({ apiVersion: 3 })
   fixture.transcript.run(made.startRebalancing(fixture.nowMs))
   assert.equal(fixture.group.state(), 'PreparingRebalance')
-  assert.ok(Object.values(fixture.timers()).includes(300_000), 'the newcomer has its first join still')
+  assert.ok(Object.values(fixture.timers()).includes(300_000), 'the new member still has its first join timer')
   fixture.leave({ memberId: 'a' }, { memberId: 'b' })
   assert.equal(newcomer.reply.generationId, 8)
   fixture.leave({ memberId: newcomer.reply.memberId })
@@ -106,7 +106,7 @@ test('a rebalance does not start if one has begun already, or if no member is le
   assert.equal(fixture.group.state(), 'Empty')
 })
 
-test('a removed group writes nothing, even if a rebalance was still to begin', () => {
+test('a removed group writes nothing, even if a rebalance was pending', () => {
   const fixture = new ClassicFixture()
   const made = converted(fixture)
   fixture.transcript.run(step({ records: [made.record] }))

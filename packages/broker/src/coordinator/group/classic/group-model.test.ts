@@ -1,7 +1,7 @@
 /**
- * Random lives of a group: members that come with random protocols, time out, leave, return, ask twice; appends that are
- * refused; fail-overs. After every event the fixture checks the group's invariants and that no ticket is forgotten or
- * answered twice. Here is checked what clients and the log see over time.
+ * A randomized model test of a group: members join with random protocols, time out, leave, rejoin and retry; appends are rejected;
+ * coordinators fail over. After every event, the fixture checks the group's invariants and that no ticket is lost or completed twice. This
+ * file checks what clients and the log see over time.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,7 +12,7 @@ import type { TestTicket } from '../testing/transcript.ts'
 import type { JoinReply, SyncReply } from './classic-replies.ts'
 
 const CLIENTS = 5
-/** Longer than every session, phase and first join. */
+/** Longer than every session, phase and first-join timeout. */
 const ALL_TIMERS_MS = 600_000
 
 const PROTOCOLS = [['range'], ['range', 'sticky'], ['sticky', 'range'], ['sticky']] as const
@@ -48,7 +48,7 @@ const act: fc.Arbitrary<Act> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('settle' as const) }) },
 )
 
-/** A consumer as the coordinator sees it; the last two are static. */
+/** A consumer as the coordinator sees it. The last two consumers are static members. */
 class Client {
   readonly instanceId: string | undefined
   memberId = ''
@@ -62,7 +62,7 @@ class Client {
     this.instanceId = index >= CLIENTS - 2 ? `i${index}` : undefined
   }
 
-  /** Takes in what was answered meanwhile. */
+  /** Processes the responses that have arrived in the meantime. */
   listen(): void {
     if (this.joining?.isAnswered) this.#joined(this.joining.reply)
     if (this.syncing?.isAnswered) {
@@ -71,7 +71,7 @@ class Client {
     }
   }
 
-  /** As a process that starts again. */
+  /** Simulates a process restart. */
   forget(): void {
     this.memberId = ''
     this.generation = -1
@@ -125,7 +125,7 @@ class Life {
     }
   }
 
-  /** All clients, as they are, join and sync as long as it takes, but for the limit of members. */
+  /** All clients join and sync from their current state until they converge, subject to the maximum group size. */
   settle(): void {
     for (const index of this.clients.keys()) this.#join(index)
     for (const [index, { joining }] of this.clients.entries()) if (joining === null) this.#join(index)
@@ -139,7 +139,7 @@ class Life {
     this.live({ kind: 'join', client: index, protocols: ['range', 'sticky'], metadata: 'a', apiVersion: 9 })
   }
 
-  /** A generation that was not written is not known to the next coordinator, nor asked about here. */
+  /** A generation that was not written is unknown to the next coordinator, and is not checked here. */
   #failOver(): void {
     this.fixture.failOver()
     const generation = this.fixture.hasGroup ? this.fixture.group.generation : -1
@@ -171,17 +171,17 @@ class Life {
     }
   }
 
-  /** A coordinator never goes back, except to what the log says when it takes over; and the log never goes back. */
+  /** A coordinator's generation never decreases, except to the log's generation on failover. The log's generation never decreases. */
   #checkGenerations(tookOver: boolean): void {
     const { fixture } = this
     for (const { generation } of fixture.records(this.#recordCount)) {
-      assert.ok(generation >= this.#loggedGeneration, 'No generation goes back in the log')
+      assert.ok(generation >= this.#loggedGeneration, 'The generation in the log never decreases')
       this.#loggedGeneration = generation
     }
     this.#recordCount = fixture.recordCount
     const generation = fixture.hasGroup ? fixture.group.generation : 0
     if (tookOver) assert.equal(generation, this.#loggedGeneration)
-    else assert.ok(generation >= this.#generation, 'No generation goes back')
+    else assert.ok(generation >= this.#generation, 'The generation never decreases')
     this.#generation = generation
   }
 
@@ -193,10 +193,11 @@ class Life {
     for (const { memberId, assignment } of state.members.all()) {
       const row = logged!.members.find((member) => member.memberId === memberId)
       assert.ok(row !== undefined, 'A stable member is in the log')
-      assert.deepEqual(row.assignment, assignment, 'with its assignment')
+      assert.deepEqual(row.assignment, assignment, 'The log contains the assignment of a stable member')
     }
     for (const { memberId, generation } of this.clients) {
-      if (state.members.get(memberId) !== undefined) assert.ok(generation <= state.generation, 'Nobody is ahead')
+      if (state.members.get(memberId) !== undefined)
+        assert.ok(generation <= state.generation, 'No member is ahead of the group')
     }
   }
 }
@@ -217,7 +218,7 @@ test('the invariants of a group hold in random runs', () => {
   )
 })
 
-test('after a random run a stable group survives a fail-over unchanged', () => {
+test('after a random run, a stable group survives a failover unchanged', () => {
   let stableCount = 0
   fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
@@ -240,7 +241,7 @@ test('after a random run a stable group survives a fail-over unchanged', () => {
   assert.ok(stableCount > 100, `Only ${stableCount} stable groups were seen`)
 })
 
-test('after a random run the group becomes empty when its members stop, and no request waits', () => {
+test('after a random run, the group becomes empty when its members stop, and no request is pending', () => {
   fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
       const life = new Life()
@@ -254,7 +255,7 @@ test('after a random run the group becomes empty when its members stop, and no r
   )
 })
 
-test('after a random run correct members reach one stable generation', () => {
+test('after a random run, well-behaved members converge on one stable generation', () => {
   fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
       const life = new Life()
@@ -264,7 +265,7 @@ test('after a random run correct members reach one stable generation', () => {
       const { fixture, clients } = life
       for (const each of clients) each.forget()
       life.settle()
-      // The first time a record may have been refused.
+      // A record may have been rejected in the first round.
       life.settle()
       assert.equal(fixture.group.state(), 'Stable')
       assert.equal(fixture.group.memberCount(), CLIENTS)

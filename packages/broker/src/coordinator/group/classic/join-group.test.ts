@@ -12,7 +12,7 @@ test('a member of a missing group is unknown', () => {
   assert.equal(fixture.hasGroup, false)
 })
 
-test('a dynamic member gets an id, and has its session timeout to join with it', () => {
+test('a dynamic member receives an id, and must rejoin with it within its session timeout', () => {
   const fixture = new ClassicFixture()
   const first = fixture.join({ clientId: 'app' })
   const memberId = 'app-00000000-0000-4000-8000-000000000001'
@@ -43,7 +43,7 @@ test('the first join writes the new group, without members', () => {
   assert.equal(fixture.recordCount, 1)
 })
 
-test('a group whose first record is refused does not exist', () => {
+test('a group whose first record is rejected does not exist', () => {
   for (const apiVersion of [3, 9]) {
     const fixture = new ClassicFixture()
     fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
@@ -57,7 +57,7 @@ test('a group whose first record is refused does not exist', () => {
   }
 })
 
-test('before version 4 a dynamic member is added at once', () => {
+test('before version 4, a dynamic member is added immediately', () => {
   const fixture = new ClassicFixture()
   const ticket = fixture.join({ apiVersion: 3 })
   assert.equal(ticket.isAnswered, false)
@@ -71,7 +71,7 @@ test('in version 0 the rebalance timeout is the session timeout', () => {
   assert.equal(fixture.timers()['sync'], 20_000)
 })
 
-test('below version 7 a refusal names no protocol by an empty string', () => {
+test('below version 7, an error response has an empty protocol name instead of null', () => {
   const fixture = new ClassicFixture()
   assert.equal(fixture.join({ memberId: 'x', apiVersion: 6 }).reply.protocolName, '')
   assert.equal(fixture.join({ memberId: 'x', apiVersion: 7 }).reply.protocolName, null)
@@ -83,7 +83,7 @@ test('a join to an empty group needs a protocol type and a protocol', () => {
   assert.equal(errorOf(fixture.join({ protocols: [] })), 'INCONSISTENT_GROUP_PROTOCOL')
 })
 
-test('another protocol type, or no protocol in common, is refused', () => {
+test('a join with a different protocol type, or without a common protocol, is rejected', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({ protocols: ['range', 'sticky'] })
   assert.equal(errorOf(fixture.join({ protocolType: 'connect' })), 'INCONSISTENT_GROUP_PROTOCOL')
@@ -92,7 +92,7 @@ test('another protocol type, or no protocol in common, is refused', () => {
   assert.equal(errorOf(fixture.join({ protocols: ['other', 'sticky'] })), 'MEMBER_ID_REQUIRED')
 })
 
-test('an unknown member, an unknown instance and a fenced instance are refused', () => {
+test('an unknown member, an unknown instance and a fenced instance are rejected', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({ instanceId: 'i' })
   assert.equal(errorOf(fixture.join({ memberId: 'x' })), 'UNKNOWN_MEMBER_ID')
@@ -108,7 +108,7 @@ test('in an empty group a former member is unknown', () => {
   assert.equal(errorOf(fixture.join({ memberId: memberId! })), 'UNKNOWN_MEMBER_ID')
 })
 
-test('a full group turns new members away and keeps its own', () => {
+test('a full group rejects new members and accepts its existing ones', () => {
   const fixture = new ClassicFixture()
   fixture.environment.changedSettings = { maxSize: 2 }
   const [leader, follower] = fixture.stable({}, {})
@@ -116,12 +116,12 @@ test('a full group turns new members away and keeps its own', () => {
   assert.equal(errorOf(refused), 'GROUP_MAX_SIZE_REACHED')
   assert.equal(refused.reply.memberId, '')
   fixture.join({ memberId: leader! })
-  assert.equal(errorOf(fixture.join()), 'MEMBER_ID_REQUIRED', 'one waits, so there is room still')
+  assert.equal(errorOf(fixture.join()), 'MEMBER_ID_REQUIRED', 'only one member is waiting, so the group is not full')
   fixture.join({ memberId: follower! })
   assert.equal(errorOf(fixture.join()), 'GROUP_MAX_SIZE_REACHED')
 })
 
-test('after the size limit was lowered, the last members to join again are refused, and the group does not wait for them', () => {
+test('after the size limit is lowered, the last members to rejoin are rejected, and the group does not wait for them', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   fixture.environment.changedSettings = { maxSize: 1 }
@@ -131,7 +131,7 @@ test('after the size limit was lowered, the last members to join again are refus
   assert.equal(fixture.group.memberCount(), 1)
 })
 
-test('the group does not wait for a refused member id', () => {
+test('the group does not wait for a rejected member id', () => {
   const fixture = new ClassicFixture()
   const [leader] = fixture.stable({})
   const { memberId } = fixture.join().reply
@@ -143,7 +143,7 @@ test('the group does not wait for a refused member id', () => {
   assert.equal(fixture.timers()[memberId], undefined)
 })
 
-test('the number of unused member ids is bounded', () => {
+test('the number of pending member ids is bounded', () => {
   const fixture = new ClassicFixture()
   const [leader] = fixture.stable({})
   const { pending } = fixture.group.members
@@ -153,7 +153,7 @@ test('the number of unused member ids is bounded', () => {
   assert.equal(fixture.heartbeat(leader!, 1), 'NONE')
 })
 
-test('while the generation is being completed, who missed its reply is told again, members to the leader alone', () => {
+test('in CompletingRebalance, a member that missed its response receives it again, and only the leader receives the member list', () => {
   const fixture = new ClassicFixture()
   const leader = fixture.enter().memberId
   const follower = fixture.enter().memberId
@@ -169,7 +169,7 @@ test('while the generation is being completed, who missed its reply is told agai
   assert.equal(fixture.group.state(), 'CompletingRebalance')
 })
 
-test('while the generation is being completed, changed metadata begins a rebalance', () => {
+test('in CompletingRebalance, changed metadata starts a rebalance', () => {
   const fixture = new ClassicFixture()
   const leader = fixture.enter().memberId
   const follower = fixture.enter().memberId
@@ -183,7 +183,7 @@ test('while the generation is being completed, changed metadata begins a rebalan
   assert.equal(changed.reply.generationId, 2)
 })
 
-test('in a stable group a follower that has not changed is told the generation; nobody rebalances', () => {
+test('in a stable group, an unchanged follower receives the current generation without a rebalance', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   fixture.advance(4000)
@@ -201,7 +201,7 @@ test('in a stable group a follower that has not changed is told the generation; 
   assert.deepEqual(fixture.timers(), { [leader!]: 6000, [follower!]: 10_000 })
 })
 
-test('in a stable group changed metadata, other protocols, or the leader begin a rebalance', () => {
+test('in a stable group, a join with changed metadata or protocols, or from the leader, starts a rebalance', () => {
   const changes = [
     { who: 1, parts: { metadata: 'other' } },
     { who: 1, parts: { protocols: ['range', 'sticky'] } },
@@ -219,7 +219,7 @@ test('in a stable group changed metadata, other protocols, or the leader begin a
   }
 })
 
-test('a member that asks twice waits once: the newer request gets the generation', () => {
+test('if a member retries its join, the newer request replaces the older one and receives the generation', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   const older = fixture.join({ memberId: leader! })
@@ -230,13 +230,13 @@ test('a member that asks twice waits once: the newer request gets the generation
   assert.equal(newer.reply.generationId, 2)
 })
 
-test('a protocol that is listed twice counts once', () => {
+test('a duplicate protocol is ignored', () => {
   const fixture = new ClassicFixture()
   fixture.stable({ protocols: ['range', 'range'] }, { protocols: ['range'] })
   assert.equal(fixture.group.protocol, 'range')
 })
 
-test('metadata outlives the request whose bytes it came in', () => {
+test('member metadata is copied out of the request buffer', () => {
   const fixture = new ClassicFixture()
   const ticket = fixture.join({ apiVersion: 3 })
   fixture.advance(3000)

@@ -6,14 +6,14 @@ import type { LeaveReply } from './classic-replies.ts'
 
 const errorsOf = ({ members = [] }: LeaveReply) => members.map(({ errorCode }) => errorName(errorCode))
 
-test('LeaveGroup to a missing group gets UNKNOWN_MEMBER_ID', () => {
+test('LeaveGroup for a missing group returns UNKNOWN_MEMBER_ID', () => {
   const fixture = new ClassicFixture()
   assert.deepEqual(fixture.leaveAlone('x'), { errorCode: 25 })
   const members = [{ memberId: 'x', groupInstanceId: null, errorCode: 25 }]
   assert.deepEqual(fixture.leave({ memberId: 'x' }), { errorCode: 0, members })
 })
 
-test('up to version 2 the error is of the request', () => {
+test('up to version 2, the error is at the top level of the response', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   assert.deepEqual(fixture.leaveAlone('x'), { errorCode: 25 })
@@ -43,7 +43,7 @@ test('a LeaveGroup that removes no member causes no rebalance', () => {
   assert.equal(fixture.group.state(), 'Stable')
 })
 
-test('an unused member id can leave; that may end a join phase, and does not affect a stable group', () => {
+test('a pending member id can leave, which may end a join phase and does not affect a stable group', () => {
   const fixture = new ClassicFixture()
   const [leader] = fixture.stable({})
   const first = fixture.join().reply.memberId
@@ -68,7 +68,7 @@ test('a join phase ends when the last missing member leaves', () => {
   )
 })
 
-test('waiting requests of a leaving member get UNKNOWN_MEMBER_ID', () => {
+test('the pending requests of a leaving member fail with UNKNOWN_MEMBER_ID', () => {
   const fixture = new ClassicFixture()
   const [leader, second, third] = fixture.stable({}, {}, {})
   const joining = fixture.join({ memberId: leader! })
@@ -81,7 +81,7 @@ test('waiting requests of a leaving member get UNKNOWN_MEMBER_ID', () => {
   assert.equal(errorOf(syncing), 'UNKNOWN_MEMBER_ID')
 })
 
-test('a leader that leaves hands the lead to the one who joined first', () => {
+test('when the leader leaves, the member that joined first becomes the leader', () => {
   const fixture = new ClassicFixture()
   const [leader, second, third] = fixture.stable({}, {}, {})
   fixture.leave({ memberId: leader! })

@@ -1,6 +1,6 @@
 /**
- * Members of the classic protocol that do what they are told, in a group that others come to and go from, over a log that
- * refuses records, under fail-overs: nobody who speaks is thrown out, and all reach one generation.
+ * Well-behaved classic members in a group that other members join and leave, with a log that rejects records and with failovers. No member
+ * that keeps sending heartbeats is removed, and all members converge on one generation.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -19,7 +19,7 @@ class Consumer {
   generation = -1
   #joining: TestTicket<JoinReply> | null = null
   #syncing: TestTicket<SyncReply> | null = null
-  /** The log has had it in a generation: no fail-over forgets it. */
+  /** Whether the member was written to the log in a generation, so that it survives any failover. */
   #isWritten = false
   isStable = false
 
@@ -27,7 +27,7 @@ class Consumer {
     this.#fixture = fixture
   }
 
-  /** Whatever is next for it to do; each event lets all consumers do this. */
+  /** Performs the consumer's next action. All consumers do this after each event. */
   act(): void {
     while (this.#joining?.isAnswered || this.#syncing?.isAnswered) {
       if (this.#joining?.isAnswered) this.#joined(this.#joining.reply)
@@ -80,7 +80,7 @@ class Consumer {
   }
 
   #thrownOut(): void {
-    assert.ok(!this.#isWritten, `${this.memberId} has done all that it was told, and is unknown`)
+    assert.ok(!this.#isWritten, `${this.memberId} has followed the protocol, but is unknown`)
     this.#forget()
   }
 
@@ -109,7 +109,7 @@ function live(fixture: ClassicFixture, consumers: Consumer[], { kind, ...more }:
   else if (kind === 'leave') consumers.at(-1)!.leave()
 }
 
-test('correct members are never removed, and all reach one generation', () => {
+test('well-behaved members are never removed, and all converge on one generation', () => {
   fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
       const fixture = new ClassicFixture()

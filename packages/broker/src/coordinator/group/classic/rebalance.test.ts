@@ -4,7 +4,7 @@ import type { TimerStart } from '../../runtime/state-machine.ts'
 import { ClassicFixture, errorOf } from '../testing/classic-fixture.ts'
 import { START_MS } from '../testing/transcript.ts'
 
-test('the first join phase of an empty group waits for the initial delay, however soon all have joined', () => {
+test('the first join phase of an empty group waits for the initial delay, even if all members have joined', () => {
   const fixture = new ClassicFixture()
   const ticket = fixture.join({ apiVersion: 3 })
   fixture.advance(2999)
@@ -13,7 +13,7 @@ test('the first join phase of an empty group waits for the initial delay, howeve
   assert.equal(ticket.reply.generationId, 1)
 })
 
-test('each newcomer extends the initial delay, up to the largest rebalance timeout', () => {
+test('each new member extends the initial delay, up to the longest rebalance timeout', () => {
   const fixture = new ClassicFixture()
   const tickets = [fixture.join({ apiVersion: 3, rebalanceTimeoutMs: 8000 })]
   for (const expectedMs of [3000, 2000]) {
@@ -29,7 +29,7 @@ test('each newcomer extends the initial delay, up to the largest rebalance timeo
   )
 })
 
-test('with an initial delay of zero the first generation begins at once', () => {
+test('with an initial delay of zero, the first generation starts immediately', () => {
   const fixture = new ClassicFixture()
   fixture.environment.changedSettings = { initialRebalanceDelayMs: 0 }
   const ticket = fixture.join({ apiVersion: 3 })
@@ -38,7 +38,7 @@ test('with an initial delay of zero the first generation begins at once', () => 
   assert.equal(ticket.reply.generationId, 1)
 })
 
-test('the initial delay does not wait for ids that were handed out', () => {
+test('the initial delay does not wait for pending member ids', () => {
   const fixture = new ClassicFixture()
   const joined = fixture.join({ apiVersion: 3 })
   const { memberId } = fixture.join().reply
@@ -47,7 +47,7 @@ test('the initial delay does not wait for ids that were handed out', () => {
   assert.ok(fixture.group.members.pending.has(memberId))
 })
 
-test('a join phase ends when all have joined, and waits for an id that was handed out', () => {
+test('a join phase ends when all members have joined, and waits for a pending member id', () => {
   const fixture = new ClassicFixture()
   const [leader] = fixture.stable({})
   const { memberId } = fixture.join().reply
@@ -61,7 +61,7 @@ test('a join phase ends when all have joined, and waits for an id that was hande
   )
 })
 
-test('a join phase that has ended leaves no timer of its own', () => {
+test('a completed join phase cancels its timer', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   fixture.join({ memberId: leader! })
@@ -70,7 +70,7 @@ test('a join phase that has ended leaves no timer of its own', () => {
   assert.deepEqual(fixture.timers(), { [leader!]: 10_000, [follower!]: 10_000, sync: 60_000 })
 })
 
-test('a join phase waits for an unused member id for five seconds, and whoever uses it later begins another', () => {
+test('a join phase waits five seconds for a pending member id, and a later join with that id starts another rebalance', () => {
   const fixture = new ClassicFixture()
   const patient = { sessionTimeoutMs: 60_000 }
   const [leader] = fixture.stable(patient)
@@ -86,7 +86,7 @@ test('a join phase waits for an unused member id for five seconds, and whoever u
   assert.equal(late.reply.generationId, 3)
 })
 
-test('an expired unused member id does not rebalance a stable group', () => {
+test('an expired pending member id does not rebalance a stable group', () => {
   const fixture = new ClassicFixture()
   const [leader] = fixture.stable({ sessionTimeoutMs: 60_000 })
   fixture.join({ sessionTimeoutMs: 6000 })
@@ -95,7 +95,7 @@ test('an expired unused member id does not rebalance a stable group', () => {
   assert.equal(fixture.heartbeat(leader!, 1), 'NONE')
 })
 
-test('a member that does not join again within the largest rebalance timeout is removed', () => {
+test('a member that does not rejoin within the longest rebalance timeout is removed', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable(
     { rebalanceTimeoutMs: 20_000, sessionTimeoutMs: 60_000 },
@@ -113,7 +113,7 @@ test('a member that does not join again within the largest rebalance timeout is 
   assert.equal(fixture.heartbeat(follower!, 2), 'UNKNOWN_MEMBER_ID')
 })
 
-test('a leader that does not join again hands the lead to the first who did', () => {
+test('if the leader does not rejoin, the first member that rejoined becomes the leader', () => {
   const fixture = new ClassicFixture()
   const long = { sessionTimeoutMs: 120_000 }
   const [, second, third] = fixture.stable({ instanceId: 'leads', ...long }, long, long)
@@ -124,7 +124,7 @@ test('a leader that does not join again hands the lead to the first who did', ()
   assert.deepEqual([next.reply.members.length, last.reply.members.length], [3, 0])
 })
 
-test('static members that do not join again stay until their session ends', () => {
+test('static members that do not rejoin remain until their session expires', () => {
   const fixture = new ClassicFixture()
   const [leader, absent] = fixture.stable({ sessionTimeoutMs: 120_000 }, { instanceId: 'i', sessionTimeoutMs: 90_000 })
   const joined = fixture.join({ memberId: leader!, sessionTimeoutMs: 120_000 })
@@ -135,7 +135,7 @@ test('static members that do not join again stay until their session ends', () =
   )
 })
 
-test('when only static members are left and none joined, the phase goes on', () => {
+test('the join phase continues if only static members are left and none has joined', () => {
   const fixture = new ClassicFixture()
   const statics = { instanceId: 'i', sessionTimeoutMs: 100_000 }
   const [absent, gone] = fixture.stable(statics, { sessionTimeoutMs: 100_000 })
@@ -148,7 +148,7 @@ test('when only static members are left and none joined, the phase goes on', () 
   assert.equal(joined.reply.generationId, 2)
 })
 
-test('a member whose session ends is removed, and the others rebalance', () => {
+test('a member whose session expires is removed, and the others rebalance', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({ sessionTimeoutMs: 30_000 }, { sessionTimeoutMs: 10_000 })
   fixture.advance(10_000)
@@ -168,7 +168,7 @@ test('when the last member leaves, an empty generation is written', () => {
   assert.deepEqual(fixture.timers(), {})
 })
 
-test('a group becomes empty even if the log refuses the record', () => {
+test('a group becomes empty even if the log rejects the record', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   const before = fixture.recordCount
@@ -183,7 +183,7 @@ test('a group becomes empty even if the log refuses the record', () => {
   assert.equal(fixture.group.generation, 3)
 })
 
-test('a new member that is still waiting to join after five minutes is removed and gets an error', () => {
+test('a new member that is still waiting to join after five minutes is removed and receives an error', () => {
   const fixture = new ClassicFixture()
   const forever = { sessionTimeoutMs: 1_800_000, rebalanceTimeoutMs: 1_800_000 }
   const [leader, slow] = fixture.stable(forever, forever)
@@ -224,7 +224,7 @@ test('a member that sends no SyncGroup within the rebalance timeout is removed, 
   assert.equal(fixture.timers()['sync'], undefined)
 })
 
-test('a leader that never sends SyncGroup is removed, and the waiting members join again', () => {
+test('a leader that never sends SyncGroup is removed, and the waiting members rejoin', () => {
   const fixture = new ClassicFixture()
   const long = { sessionTimeoutMs: 100_000 }
   fixture.enter(long)

@@ -20,7 +20,7 @@ test('a member of a group that does not exist is unknown', () => {
   assert.equal(errorOf(fixture.sync({ memberId: 'm', generation: 1 })), 'UNKNOWN_MEMBER_ID')
 })
 
-test('another protocol, generation, member or instance is refused', () => {
+test('a SyncGroup with the wrong protocol, generation, member or instance is rejected', () => {
   const { fixture, leader } = joined()
   const sync = { memberId: leader, generation: 1 }
   assert.equal(errorOf(fixture.sync({ ...sync, protocol: 'other' })), 'INCONSISTENT_GROUP_PROTOCOL')
@@ -33,7 +33,7 @@ test('another protocol, generation, member or instance is refused', () => {
   assert.equal(errorOf(statics.sync({ memberId: 'x', instanceId: 'i', generation: 1 })), 'FENCED_INSTANCE_ID')
 })
 
-test('a follower waits for its leader; then the generation is written and all get what they were assigned', () => {
+test('a follower waits for the leader; then the generation is written and all members receive their assignments', () => {
   const { fixture, leader, follower } = joined()
   const before = fixture.recordCount
   const waiting = fixture.sync({ memberId: follower, generation: 1 })
@@ -66,19 +66,19 @@ test('a follower waits for its leader; then the generation is written and all ge
   ])
 })
 
-test('the record of a generation is of the version that Kafka writes', () => {
+test('the record of a generation has the version that Kafka writes', () => {
   const { fixture, leader } = joined()
   fixture.sync({ memberId: leader, generation: 1 })
   assert.equal(fixture.transcript.log.at(-1)!.record.value!.readInt16BE(0), 3)
 })
 
-test('a member that the leader left out gets an empty assignment', () => {
+test('a member that the leader omitted receives an empty assignment', () => {
   const { fixture, leader, follower } = joined()
   fixture.sync({ memberId: leader, generation: 1, assignments: { [leader]: 'a' } })
   assert.equal(fixture.sync({ memberId: follower, generation: 1 }).reply.assignment.length, 0)
 })
 
-test('a SyncGroup to a stable group is answered at once', () => {
+test('a SyncGroup for a stable group returns immediately', () => {
   const { fixture, leader, follower } = joined()
   fixture.sync({ memberId: leader, generation: 1, assignments: { [follower]: 'b' } })
   assert.notEqual(fixture.timers()['sync'], undefined, 'the follower is still expected')
@@ -92,14 +92,14 @@ test('a SyncGroup to a stable group is answered at once', () => {
   assert.equal(fixture.recordCount, before)
 })
 
-test('a SyncGroup in a join phase gets REBALANCE_IN_PROGRESS', () => {
+test('a SyncGroup during a join phase returns REBALANCE_IN_PROGRESS', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   fixture.join({ memberId: leader! })
   assert.equal(errorOf(fixture.sync({ memberId: follower!, generation: 1 })), 'REBALANCE_IN_PROGRESS')
 })
 
-test('a rebalance that begins while members wait for their assignment sends them to join again', () => {
+test('a rebalance that starts while members wait for their assignment makes them rejoin', () => {
   const { fixture, follower } = joined()
   const waiting = fixture.sync({ memberId: follower, generation: 1 })
   fixture.advance(4000)
@@ -108,7 +108,7 @@ test('a rebalance that begins while members wait for their assignment sends them
   assert.equal(fixture.timers()[follower], 20_000)
 })
 
-test('a member that syncs twice waits once: the newer request gets the assignment', () => {
+test('if a member retries its SyncGroup, the newer request replaces the older one and receives the assignment', () => {
   const { fixture, leader, follower } = joined()
   const older = fixture.sync({ memberId: follower, generation: 1 })
   const newer = fixture.sync({ memberId: follower, generation: 1 })
@@ -117,7 +117,7 @@ test('a member that syncs twice waits once: the newer request gets the assignmen
   assert.equal(newer.reply.assignment.toString(), 'b')
 })
 
-test('if the log refuses the assignment, all waiting members get the error and join again', () => {
+test('if the log rejects the assignment, all waiting members receive the error and rejoin', () => {
   const { fixture, leader, follower } = joined()
   const before = fixture.recordCount
   const waiting = fixture.sync({ memberId: follower, generation: 1 })
@@ -135,7 +135,7 @@ test('if the log refuses the assignment, all waiting members get the error and j
   )
 })
 
-test('after an abandoned generation no member has an assignment of an older one', () => {
+test('after an abandoned generation, no member has an assignment from an older one', () => {
   const fixture = new ClassicFixture()
   const [leader] = fixture.stable({})
   fixture.join({ memberId: leader! })
@@ -145,7 +145,7 @@ test('after an abandoned generation no member has an assignment of an older one'
   assert.equal(member!.assignment.length, 0)
 })
 
-test('an assignment outlives the request whose bytes it came in', () => {
+test('an assignment is copied out of the request buffer', () => {
   const { fixture, leader, follower } = joined()
   const assignment = Buffer.from('mine')
   const request = {

@@ -26,7 +26,7 @@ function stable(): Scene {
   return scene
 }
 
-test('offsets are committed by members in their epoch', () => {
+test('members can commit offsets with their member epoch', () => {
   const scene = stable()
   const error = (parts: Partial<CommitRequest>) => scene.group.checkCommit(commit(parts), 0).error
   assert.equal(error({}), null)
@@ -42,7 +42,7 @@ test('offsets are committed by members in their epoch', () => {
   assert.equal(error({ generationOrEpoch: 2 }), 'UNKNOWN_MEMBER_ID')
 })
 
-test('offsets are fetched by members in their epoch, and by any client that is not a member', () => {
+test('members can fetch offsets with their member epoch, and so can any non-member', () => {
   const { group } = stable()
   assert.equal(group.checkFetch({ memberId: null, memberEpoch: -1 }), null)
   assert.equal(group.checkFetch({ memberId: 'm1', memberEpoch: 2 }), null)
@@ -51,7 +51,7 @@ test('offsets are fetched by members in their epoch, and by any client that is n
   assert.equal(group.checkFetch({ memberId: null, memberEpoch: 2 }), 'UNKNOWN_MEMBER_ID')
 })
 
-test('a group is described with its epochs, its assignor, and what each member has and will have', () => {
+test('a description contains the epochs, the assignor, and the current and target assignment of each member', () => {
   const scene = stable()
   scene.join('m2', ['t'], { rackId: 'r' })
   const topicId = topicIdOf('t')
@@ -84,7 +84,7 @@ test('a group is described with its epochs, its assignor, and what each member h
   assert.equal(described.members[1]!.rackId, 'r')
 })
 
-test('the tombstones of a group remove all of it', () => {
+test('the tombstones of a group remove all its state', () => {
   const scene = stable()
   scene.join('m2', [], { subscribedTopicNames: null, subscribedTopicRegex: 't' })
   scene.transcript.finishWork()
@@ -95,7 +95,7 @@ test('the tombstones of a group remove all of it', () => {
   assert.equal(decoded(tombstones).at(-1)!.type, 'consumerGroupMetadata')
 })
 
-test('an empty classic group gives way to the first member of the new protocol', () => {
+test('an empty classic group is replaced when the first consumer protocol member joins', () => {
   const scene = new Scene({ t: 1 })
   const value = { protocolType: '', generation: 0, protocol: null, leader: null, members: [] }
   scene.transcript.append(groupRecord('groupMetadata', { group: GROUP }, value))
@@ -105,7 +105,7 @@ test('an empty classic group gives way to the first member of the new protocol',
   assert.equal(scene.group.memberCount(), 1)
 })
 
-test('records of a member in any order make the same group', () => {
+test('the records of a member yield the same group in any order', () => {
   const scene = stable()
   scene.join('m2', ['t'])
   const before = scene.group.describe()
@@ -119,7 +119,7 @@ test('records of a member in any order make the same group', () => {
   }
 })
 
-test('a static member is found by its instance although its predecessor’s end comes later in the log', () => {
+test('a static member is found by its instance id even if its predecessor’s tombstone comes later in the log', () => {
   const scene = new Scene({ t: 1 })
   scene.join('m1', ['t'], { instanceId: 'i' })
   scene.told('m1', { epoch: -2, instanceId: 'i' })
@@ -136,7 +136,7 @@ test('a static member is found by its instance although its predecessor’s end 
   assert.equal(compacted.told('m2', { epoch: 2, instanceId: 'i' }).epoch, 2)
 })
 
-test('a partition belongs to the member that the last record names', () => {
+test('a partition is owned by the member in the last record that contains it', () => {
   const owners = new PartitionOwners()
   const one = fromList([{ topicId: 't', partitions: [0, 1] }])
   owners.take('m1', one)
@@ -145,7 +145,7 @@ test('a partition belongs to the member that the last record names', () => {
   assert.deepEqual([owners.ownerOf('t', 0), owners.ownerOf('t', 1)], [undefined, 'm2'])
 })
 
-test('a change of topics reaches the groups that read them and no others', () => {
+test('a topic change notifies only the groups that subscribe to the topic', () => {
   let image = imageWith({ t: 2 })
   const watch = new TopicWatch(image)
   const setTopics = (topics: Readonly<Record<string, number>>): void => {
@@ -164,7 +164,7 @@ test('a change of topics reaches the groups that read them and no others', () =>
   assert.equal(watch.newTopicsVersion, 3)
 })
 
-test('a member whose state a newer version wrote has to start again without partitions', () => {
+test('a member whose state a newer version wrote must rejoin without partitions', () => {
   const scene = stable()
   const at = scene.transcript.log.findLast(({ record }) => record.key.readInt16BE(0) === 8)!
   const value = Buffer.from(at.record.value!)

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { joining, type Said, Scene } from '../testing/consumer-fixture.ts'
 import { imageWith } from '../testing/transcript.ts'
 
-test('the first member makes the group and has all partitions in one heartbeat', () => {
+test('the first member creates the group and receives all partitions in one heartbeat', () => {
   const scene = new Scene({ t: 3 })
   const records = scene.records(() => {
     assert.deepEqual(scene.join('m1', ['t']), { memberId: 'm1', epoch: 2, assignment: { t: [0, 1, 2] } })
@@ -19,7 +19,7 @@ test('the first member makes the group and has all partitions in one heartbeat',
   assert.equal(scene.group.state(), 'Stable')
 })
 
-test('a heartbeat that brings nothing new writes nothing, tells nothing and keeps the session', () => {
+test('an unchanged heartbeat writes nothing, returns no assignment and renews the session', () => {
   const scene = new Scene({ t: 3 })
   scene.join('m1', ['t'])
   scene.transcript.advance(30_000)
@@ -30,25 +30,25 @@ test('a heartbeat that brings nothing new writes nothing, tells nothing and keep
   assert.deepEqual([...scene.timers.values()], [45_000])
 })
 
-test('a full request is told the whole assignment again', () => {
+test('a full request receives the whole assignment again', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   const full = { ...joining(['t']), epoch: 2, owned: { t: [0, 1] } }
   assert.deepEqual(scene.told('m1', full).assignment, { t: [0, 1] })
 })
 
-test('a member that owns nothing is told an empty assignment when it joins', () => {
+test('a joining member without partitions receives an empty assignment', () => {
   const scene = new Scene()
   assert.deepEqual(scene.join('m1', ['nowhere']), { memberId: 'm1', epoch: 2, assignment: {} })
 })
 
-test('version 0 may leave the making of its member id to the coordinator', () => {
+test('in version 0, the coordinator can generate the member id', () => {
   const scene = new Scene({ t: 1 })
   const reply = scene.say('', joining(['t']), { apiVersion: 0 }).reply
   assert.equal(reply.memberId, '00000000-0000-4000-8000-000000000001')
 })
 
-test('a member beats more often while it waits for partitions of others', () => {
+test('a member heartbeats more often while it waits for partitions of other members', () => {
   const scene = new Scene({ t: 2 })
   const intervalOf = (memberId: string, said: Said) => scene.say(memberId, said).reply.heartbeatIntervalMs
   assert.equal(intervalOf('m1', joining(['t'])), 5000)
@@ -59,7 +59,7 @@ test('a member beats more often while it waits for partitions of others', () => 
   assert.equal(intervalOf('m2', { epoch: 3 }), 5000)
 })
 
-test('a second member gets its share only when the first has revoked it', () => {
+test('a second member receives its partitions only after the first has revoked them', () => {
   const scene = new Scene({ t: 4 })
   scene.join('m1', ['t'])
   const records = scene.records(() => {
@@ -74,11 +74,11 @@ test('a second member gets its share only when the first has revoked it', () => 
     'CurrentMemberAssignment m2: epoch 3, state 2, [], []',
   ])
   assert.deepEqual(scene.told('m2', { epoch: 3 }).assignment, null)
-  // It keeps its epoch while it revokes, and owes that within its rebalance timeout.
+  // The member keeps its epoch while it revokes, and must finish within its rebalance timeout.
   assert.deepEqual(scene.told('m1', { epoch: 2 }), { memberId: 'm1', epoch: 2, assignment: { t: [0, 1] } })
   assert.equal(scene.timers.get('["consumer","g","m1","rebalance"]'), 60_000)
   assert.equal(scene.group.state(), 'Reconciling')
-  // Saying nothing of what it owns, or that it owns all, is no revocation.
+  // Omitting the owned partitions, or reporting all of them, is not a revocation.
   assert.equal(scene.told('m1', { epoch: 2 }).epoch, 2)
   assert.equal(scene.told('m1', { epoch: 2, owned: { t: [0, 1, 2, 3] } }).epoch, 2)
   assert.deepEqual(scene.told('m2', { epoch: 3, owned: {} }).assignment, null)
@@ -88,7 +88,7 @@ test('a second member gets its share only when the first has revoked it', () => 
   assert.equal(scene.group.state(), 'Stable')
 })
 
-test('free partitions are handed out one owner at a time', () => {
+test('partitions are assigned as each previous owner releases them', () => {
   const scene = new Scene({ t: 6 })
   scene.join('m1', ['t'])
   scene.join('m2', ['t'])
@@ -101,13 +101,13 @@ test('free partitions are handed out one owner at a time', () => {
   assert.deepEqual(scene.told('m3', { epoch: 4, owned: { t: [2] } }).assignment, { t: [2, 5] })
 })
 
-test('epochs that are not the member’s are fenced, except the last one with a lost reply', () => {
+test('a wrong member epoch is fenced, except the previous epoch after a lost response', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   assert.equal(scene.say('m1', { epoch: 3 }).error, 'FENCED_MEMBER_EPOCH')
   scene.setTopics({ t: 3 })
   assert.equal(scene.told('m1', { epoch: 2, owned: { t: [0, 1] } }).epoch, 3)
-  // The reply was lost: the member is still in epoch 2, whatever it says of its partitions.
+  // The response was lost: the member is still in epoch 2, regardless of the partitions that it reports.
   for (const owned of [{ t: [0, 1] }, null, {}]) {
     const { epoch, assignment } = scene.told('m1', { epoch: 2, owned })
     assert.deepEqual([epoch, assignment], [3, { t: [0, 1, 2] }])
@@ -117,7 +117,7 @@ test('epochs that are not the member’s are fenced, except the last one with a 
   assert.equal(scene.say('m1', { epoch: 2, owned: {} }).error, 'FENCED_MEMBER_EPOCH')
 })
 
-test('a fenced member joins again with epoch 0, under its id, and has its assignment back', () => {
+test('a fenced member rejoins with epoch 0 and the same id, and receives its assignment again', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   const records = scene.records(() => {
@@ -126,7 +126,7 @@ test('a fenced member joins again with epoch 0, under its id, and has its assign
   assert.deepEqual(records, [])
 })
 
-test('an unknown member gets UNKNOWN_MEMBER_ID', () => {
+test('an unknown member receives UNKNOWN_MEMBER_ID', () => {
   const scene = new Scene({ t: 1 })
   assert.equal(scene.say('m1', { epoch: 2 }).error, 'GROUP_ID_NOT_FOUND')
   assert.equal(scene.say('m1', { epoch: -1 }).error, 'GROUP_ID_NOT_FOUND')
@@ -135,7 +135,7 @@ test('an unknown member gets UNKNOWN_MEMBER_ID', () => {
   assert.equal(scene.say('m2', { epoch: -1 }).error, 'UNKNOWN_MEMBER_ID')
 })
 
-test('a group takes as many members as it may', () => {
+test('a group accepts members up to its maximum size', () => {
   const scene = new Scene({ t: 1 })
   scene.environment.changedSettings = { consumerMaxSize: 1 }
   scene.join('m1', ['t'])
@@ -143,7 +143,7 @@ test('a group takes as many members as it may', () => {
   assert.equal(scene.told('m1', { epoch: 2 }).epoch, 2)
 })
 
-test('a member that leaves frees its partitions and moves the epoch', () => {
+test('a leaving member releases its partitions and bumps the group epoch', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   scene.join('m2', ['t'])
@@ -164,7 +164,7 @@ test('a member that leaves frees its partitions and moves the epoch', () => {
   assert.equal(scene.group.state(), 'Empty')
 })
 
-test('a silent member is removed when its session ends', () => {
+test('a member that stops sending heartbeats is removed when its session expires', () => {
   const scene = new Scene({ t: 1 })
   scene.join('m1', ['t'])
   scene.transcript.advance(44_999)
@@ -186,7 +186,7 @@ test('a member that does not revoke in time is removed although it is alive', ()
   assert.deepEqual(scene.told('m2', { epoch: 3, owned: {} }).assignment, { t: [0, 1] })
 })
 
-test('the time to revoke counts from when it is told', () => {
+test('the revocation timeout starts when the member is notified', () => {
   const scene = new Scene({ t: 4 })
   scene.join('m1', ['t'])
   scene.join('m2', ['t'])
@@ -201,10 +201,10 @@ test('the time to revoke counts from when it is told', () => {
   assert.equal(scene.group.memberCount(), 2)
   scene.transcript.releaseCommits()
   beat(65)
-  assert.equal(scene.group.memberCount(), 1, 'It was told, and keeps what it owes')
+  assert.equal(scene.group.memberCount(), 1, 'The member was notified, and has not revoked the partitions')
 })
 
-test('another coordinator starts sessions and revocations anew', () => {
+test('a new coordinator restarts session and revocation timeouts', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   scene.join('m2', ['t'])
@@ -222,7 +222,7 @@ test('another coordinator starts sessions and revocations anew', () => {
   assert.deepEqual(scene.told('m2', { epoch: 3, owned: {} }).assignment, { t: [1] })
 })
 
-test('null and -1 leave the subscription as it is; an empty list ends it', () => {
+test('null and -1 leave the subscription unchanged, and an empty list clears it', () => {
   const scene = new Scene({ t: 2, u: 1 })
   scene.join('m1', ['t', 'u'])
   assert.deepEqual(
@@ -235,7 +235,7 @@ test('null and -1 leave the subscription as it is; an empty list ends it', () =>
   assert.deepEqual([...scene.group.subscribedTopics()!], [])
 })
 
-test('the order of names, and names said twice, are no change', () => {
+test('reordered or duplicate topic names do not change the subscription', () => {
   const scene = new Scene({ t: 1, u: 1 })
   scene.join('m1', ['t', 'u'])
   assert.deepEqual(
@@ -244,7 +244,7 @@ test('the order of names, and names said twice, are no change', () => {
   )
 })
 
-test('a change of the topics moves the epoch once, at the next heartbeat of any member', () => {
+test('a topic change bumps the epoch once, at the next heartbeat of any member', () => {
   const scene = new Scene({ t: 2, other: 1 })
   scene.join('m1', ['t', 'later'])
   assert.deepEqual(
@@ -271,7 +271,7 @@ test('a change of the topics moves the epoch once, at the next heartbeat of any 
   assert.equal(scene.told('m1', { epoch: 3, owned: { t: [0, 1, 2] } }).epoch, 4)
 })
 
-test('the next coordinator sees whether topics changed before it took over', () => {
+test('a new coordinator detects topic changes from before it took over', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   scene.failOver()
@@ -284,7 +284,7 @@ test('the next coordinator sees whether topics changed before it took over', () 
   assert.equal(scene.told('m1', { epoch: 2 }).epoch, 3)
 })
 
-test('records that are refused change nothing', () => {
+test('rejected records change nothing', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   scene.setTopics({ t: 3 })
@@ -293,7 +293,7 @@ test('records that are refused change nothing', () => {
   assert.equal(scene.told('m1', { epoch: 2 }).epoch, 3)
 })
 
-test('a member that has sent its heartbeats all the time stays, whether or not the log took their records', () => {
+test('a member that keeps sending heartbeats stays in the group, whether or not the log accepts their records', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   scene.setTopics({ t: 3 })
@@ -307,7 +307,7 @@ test('a member that has sent its heartbeats all the time stays, whether or not t
   assert.equal(scene.present?.memberCount(), 0)
 })
 
-test('the assignor that most ask for is used, the first configured one in a tie', () => {
+test('the assignor with the most votes is used, or the first configured one on a tie', () => {
   const scene = new Scene({ t: 1, u: 1 })
   scene.join('m1', ['t', 'u'])
   assert.equal(scene.group.describe().assignorName, 'uniform')

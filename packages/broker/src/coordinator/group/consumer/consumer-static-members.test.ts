@@ -4,7 +4,7 @@ import { joining, Scene } from '../testing/consumer-fixture.ts'
 
 const instanceId = 'i'
 
-test('a static member that left for now is replaced under a new id, with its assignment', () => {
+test('a static member that left temporarily is replaced under a new id, with its assignment', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'], { instanceId })
   const left = scene.records(() => {
@@ -26,7 +26,7 @@ test('a static member that left for now is replaced under a new id, with its ass
   assert.deepEqual([...scene.timers.keys()], ['["consumer","g","m2","session"]'])
 })
 
-test('a static member may come back with its old member id', () => {
+test('a static member may rejoin with its old member id', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'], { instanceId })
   scene.told('m1', { epoch: -2, instanceId })
@@ -35,7 +35,7 @@ test('a static member may come back with its old member id', () => {
   assert.equal(scene.told('m1', { epoch: 2, instanceId }).epoch, 2)
 })
 
-test('the partitions of a static member that left for a short time are kept until its session expires', () => {
+test('a static member that left temporarily retains its partitions until its session expires', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'], { instanceId })
   scene.join('m2', ['t'])
@@ -52,7 +52,7 @@ test('the partitions of a static member that left for a short time are kept unti
   })
 })
 
-test('after a fail-over a static member that left for a short time has no revocation deadline', () => {
+test('after a failover, a static member that left temporarily has no revocation deadline', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'], { instanceId, rebalanceTimeoutMs: 10_000 })
   scene.join('m2', ['t'])
@@ -64,7 +64,7 @@ test('after a fail-over a static member that left for a short time has no revoca
   assert.equal(scene.join('m3', ['t'], { instanceId }).epoch, 3)
 })
 
-test('a static member that joins again after a lost reply is not refused because of itself', () => {
+test('a static member that rejoins after a lost response does not conflict with itself', () => {
   const scene = new Scene({ t: 2 })
   const joined = scene.join('m1', ['t'], { instanceId })
   assert.deepEqual(scene.join('m1', ['t'], { instanceId }), joined)
@@ -83,7 +83,7 @@ test('an instance id has one member', () => {
   assert.equal(scene.say('m1', { epoch: -2, instanceId: 'j' }).error, 'UNKNOWN_MEMBER_ID')
 })
 
-test('a static member that leaves for good is gone at once', () => {
+test('a static member that leaves permanently is removed immediately', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'], { instanceId })
   assert.equal(scene.told('m1', { epoch: -1, instanceId }).epoch, -1)
@@ -91,7 +91,7 @@ test('a static member that leaves for good is gone at once', () => {
   assert.equal(scene.join('m2', ['t'], { instanceId }).epoch, 4)
 })
 
-test('the member that was replaced is unknown', () => {
+test('a replaced member is unknown', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'], { instanceId })
   scene.told('m1', { epoch: -2, instanceId })
@@ -100,7 +100,7 @@ test('the member that was replaced is unknown', () => {
   assert.equal(scene.say('m1', { epoch: 2, instanceId }).error, 'FENCED_INSTANCE_ID')
 })
 
-test('a static member that comes back with another subscription raises the epoch once', () => {
+test('a static member that rejoins with a different subscription bumps the epoch once', () => {
   const scene = new Scene({ t: 2, u: 1 })
   scene.join('m1', ['t'], { instanceId })
   scene.told('m1', { epoch: -2, instanceId })
@@ -109,7 +109,7 @@ test('a static member that comes back with another subscription raises the epoch
   assert.equal(scene.group.describe().groupEpoch, 3)
 })
 
-test('a static member that returns to a full group takes its own place', () => {
+test('a static member can rejoin a full group', () => {
   const scene = new Scene({ t: 1 })
   scene.environment.changedSettings = { consumerMaxSize: 1 }
   scene.join('m1', ['t'], { instanceId })

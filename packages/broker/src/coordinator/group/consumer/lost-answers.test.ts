@@ -5,7 +5,7 @@ import { topicIdOf } from '../testing/transcript.ts'
 
 const FULL = { rebalanceTimeoutMs: 60_000, subscribedTopicNames: ['t'] }
 
-test('a member stays in its group however many answers in a row do not reach it', () => {
+test('a member stays in its group however many consecutive responses are lost', () => {
   const scene = new Scene({ t: 2 })
   scene.join('a', ['t'])
   const repeated = { epoch: 2, owned: { t: [0, 1] }, ...FULL }
@@ -13,14 +13,14 @@ test('a member stays in its group however many answers in a row do not reach it'
     scene.setTopics({ t: partitions })
     assert.equal(scene.say('a', repeated).error, null, `With ${partitions} partitions`)
   }
-  // The first answer that arrives tells of the first of these epochs, the next ones lead on from there.
+  // The first response that arrives contains the first of these epochs, and the next responses continue from there.
   const heard = scene.told('a', repeated)
   assert.deepEqual([heard.epoch, heard.assignment], [3, { t: [0, 1, 2] }])
   const last = scene.told('a', { epoch: 3, owned: heard.assignment })
   assert.deepEqual([last.epoch, last.assignment], [6, { t: [0, 1, 2, 3, 4, 5] }])
 })
 
-test('a heartbeat in the previous epoch is told the assignment also when it does not name all that it knows', () => {
+test('a heartbeat with the previous epoch receives the assignment even if it is not a full request', () => {
   const scene = new Scene({ t: 2 })
   scene.join('a', ['t'])
   scene.setTopics({ t: 3 })
@@ -29,7 +29,7 @@ test('a heartbeat in the previous epoch is told the assignment also when it does
   assert.deepEqual([again.epoch, again.assignment], [3, { t: [0, 1, 2] }])
 })
 
-test('what a member subscribes to in a repeated heartbeat counts, and is assigned once it speaks in the present epoch', () => {
+test('a subscription change in a retried heartbeat takes effect, and is assigned once the member sends the current epoch', () => {
   const scene = new Scene({ t: 2, u: 1 })
   scene.join('a', ['t'])
   scene.setTopics({ t: 3, u: 1 })
@@ -40,7 +40,7 @@ test('what a member subscribes to in a repeated heartbeat counts, and is assigne
   assert.deepEqual(scene.told('a', { epoch: 3, owned: {} }).assignment, { u: [0] })
 })
 
-test('a late copy of an old heartbeat takes no partition from a member that still works on it', () => {
+test('a stale duplicate of a heartbeat takes no partition from a member that still consumes it', () => {
   const scene = new Scene({ t: 2 })
   scene.join('a', ['t'])
   scene.join('b', ['t'])
@@ -48,19 +48,19 @@ test('a late copy of an old heartbeat takes no partition from a member that stil
   scene.told('a', { epoch: 2, owned: { t: [kept!] } })
   scene.told('b', { epoch: 3 })
   scene.told('b', { epoch: -1 })
-  // Sent twice: the first copy rests on a connection that broke, the second one is answered.
+  // The heartbeat is sent twice: the first copy is stuck on a broken connection, and the second receives a response.
   const sentTwice = { epoch: 3, owned: { t: [kept!] } }
   assert.deepEqual(scene.told('a', sentTwice).assignment, { t: [0, 1] })
   scene.join('c', ['t'])
   const keeps = scene.told('a', { epoch: 4 }).assignment!
   const copy = scene.say('a', { ...sentTwice, owned: keeps })
   assert.equal(copy.error, 'FENCED_MEMBER_EPOCH')
-  assert.deepEqual(scene.told('c', { epoch: 5, owned: {} }).assignment, null, 'a has not given its partition up')
+  assert.deepEqual(scene.told('c', { epoch: 5, owned: {} }).assignment, null, 'a has not revoked its partition')
   const commit = { groupInstanceId: null, apiVersion: 9, isTransactional: false }
   assert.equal(scene.group.checkCommit({ ...commit, memberId: 'a', generationOrEpoch: 4 }, 0).error, null)
 })
 
-test('a late copy that comes before the member has spoken again gives nothing up either', () => {
+test('a stale duplicate that arrives before the next heartbeat revokes nothing either', () => {
   const scene = new Scene({ t: 2 })
   scene.join('a', ['t'])
   scene.setTopics({ t: 3 })
@@ -71,7 +71,7 @@ test('a late copy that comes before the member has spoken again gives nothing up
   assert.deepEqual(scene.told('b', { epoch: 4, owned: {} }).assignment, null)
 })
 
-test('a member commits a partition with each epoch since the group has given it, and with no older one', () => {
+test('a member can commit a partition with any epoch since its assignment, but not with an older one', () => {
   const scene = new Scene({ t: 2 })
   scene.join('a', ['t'])
   const errors = (generationOrEpoch: number, ...partitions: number[]) => {
@@ -84,7 +84,7 @@ test('a member commits a partition with each epoch since the group has given it,
   scene.join('b', ['t'])
   const [kept] = scene.told('a', { epoch: 2 }).assignment!.t!
   const given = 1 - kept!
-  assert.deepEqual(errors(2, 0, 1), [null, null], 'Until it has given a partition up it commits it')
+  assert.deepEqual(errors(2, 0, 1), [null, null], 'The member can commit a partition until it has revoked it')
   assert.equal(scene.told('a', { epoch: 2, owned: { t: [kept!] } }).epoch, 3)
   assert.deepEqual(errors(3, kept!), [null])
   assert.deepEqual(errors(2, kept!, given), [null, 'STALE_MEMBER_EPOCH'])
@@ -102,7 +102,7 @@ test('a member commits a partition with each epoch since the group has given it,
   }
 })
 
-test('a copy that comes by an older connection takes nothing from a member, also where the epoch is still the same', () => {
+test('a duplicate on an older connection takes nothing from a member, even within the same epoch', () => {
   const scene = new Scene({ t: 2 })
   const [old, present] = [{ connectionId: 1 }, { connectionId: 2 }]
   scene.read(scene.say('a', { epoch: 0, owned: {}, ...FULL, subscribedTopicNames: ['t'] }, old).reply)
@@ -110,11 +110,11 @@ test('a copy that comes by an older connection takes nothing from a member, also
   assert.deepEqual(scene.read(scene.say('a', { epoch: 2, owned: everything, ...FULL }, present).reply).epoch, 2)
   scene.join('b', ['t'])
   const kept = scene.read(scene.say('a', { epoch: 2, owned: everything, ...FULL }, present).reply)
-  assert.equal(kept.assignment!['t']!.length, 1, 'it is told to give one up')
-  // The same heartbeat once more, from before it had anything; and its very first one.
+  assert.equal(kept.assignment!['t']!.length, 1, 'the member is asked to revoke one partition')
+  // Duplicates of a heartbeat from before the member had partitions, and of its very first heartbeat.
   for (const epoch of [1, 0]) {
     scene.say('a', { epoch, owned: {}, ...FULL, subscribedTopicNames: ['t'] }, old)
-    assert.deepEqual(scene.told('b', { epoch: 3, owned: {} }).assignment ?? {}, {}, 'a still works on it')
+    assert.deepEqual(scene.told('b', { epoch: 3, owned: {} }).assignment ?? {}, {}, 'a still consumes the partition')
   }
   scene.say('a', { epoch: 2, owned: kept.assignment!, ...FULL }, present)
   assert.equal(scene.told('b', { epoch: 3, owned: {} }).assignment!['t']!.length, 1)

@@ -1,7 +1,7 @@
 /**
- * Random lives of a group that is upgraded and downgraded again and again: some members have the classic protocol and a cooperative
- * or an eager assignor, others the consumer protocol. All speak in time, and do not always hear the answer. A partition has one reader,
- * no consumer is thrown out, and in the end each partition is read.
+ * A randomized model test of a group that is repeatedly upgraded and downgraded. Some members use the classic protocol with a cooperative
+ * or an eager assignor, and others use the consumer protocol. All send their requests in time, but some responses are lost. A partition has
+ * at most one consumer, no consumer is removed, and eventually every partition is consumed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -29,10 +29,10 @@ const ROUND_MS = 1000
 const UNHEARD_ONE_IN = 8
 
 interface Member {
-  /** What it reads now. */
+  /** The partitions that the member currently consumes. */
   readonly reads: ReadonlySet<number>
   speak(): void
-  /** It speaks, and does not hear the answer. */
+  /** Sends a request whose response is lost. */
   speakUnheard(): void
   leave(): void
 }
@@ -43,7 +43,7 @@ class ConsumerMember implements Member {
   readonly #id: string
   #epoch = 0
   #heard: TestTicket<ConsumerHeartbeatReply> | null = null
-  /** Given up before the next heartbeat. */
+  /** The partitions to revoke before the next heartbeat. */
   #assigned = new Set<number>()
 
   constructor(scene: Classic, id: string) {
@@ -53,10 +53,10 @@ class ConsumerMember implements Member {
 
   speakUnheard(): void {
     this.reads = new Set(this.#assigned)
-    // Whoever does not know what was heard says everything.
+    // A member that does not know what the coordinator has received sends a full request.
     const everything = { ...joining(['t']), epoch: this.#epoch, owned: { t: [...this.reads] } }
     this.#heard = this.#scene.say(this.#id, this.#epoch === 0 ? joining(['t']) : everything)
-    assert.equal(this.#heard.error, null, `${this.#id} speaks in time`)
+    assert.equal(this.#heard.error, null, `${this.#id} sends its heartbeats in time`)
   }
 
   speak(): void {
@@ -83,7 +83,7 @@ class ClassicMember implements Member {
   #joining: TestTicket<JoinReply> | null = null
   #syncing: TestTicket<SyncReply> | null = null
 
-  /** `isEager`: it gives everything up before it joins again. */
+  /** With `isEager`, the member revokes all partitions before it rejoins. */
   constructor(scene: Classic, isEager: boolean) {
     this.#scene = scene
     this.#isEager = isEager
@@ -102,7 +102,7 @@ class ClassicMember implements Member {
       this.#scene.heartbeat12(this.#id, this.#generation)
       return
     }
-    // It sends its JoinGroup again, also in place of a SyncGroup.
+    // The member resends its JoinGroup, possibly instead of a SyncGroup.
     this.#syncing = null
     this.#generation = -1
     this.#joining = null
@@ -162,7 +162,7 @@ class ClassicMember implements Member {
   }
 }
 
-/** A cooperative assignor: what has a reader and shall have another one is given to nobody for now. */
+/** A cooperative assignor: a partition that has to move to another consumer is left unassigned in this round. */
 function shares(members: JoinReply['members']) {
   const owned = members.map(({ memberId, metadata }) => {
     const { ownedPartitions } = decodeVersioned(ConsumerProtocolSubscription, metadata)
@@ -243,6 +243,6 @@ class Life {
   }
 }
 
-test('in a group with members of both protocols each partition has one reader, and gets one', async () => {
+test('in a group with members of both protocols, each partition has at most one consumer, and eventually has one', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, (seed) => new Life(seed).live())
 })

@@ -5,7 +5,7 @@ import { type GroupRecord, groupRecord } from '../group-records.ts'
 import { joining } from '../testing/consumer-fixture.ts'
 import { Classic } from '../testing/migration-fixture.ts'
 
-/** Of the protocols that the log says a member supports. */
+/** The names of the protocols that a member supports, according to the log. */
 function namesOf({ type, value }: GroupRecord): string[] {
   if (type !== 'consumerGroupMemberMetadata') return []
   return value?.classicMemberMetadata?.supportedProtocols.map(({ name }) => name) ?? []
@@ -25,13 +25,13 @@ function classicScene(partitions = 2, more: { instanceId?: string } = {}): { sce
   return { scene, memberId }
 }
 
-test('a consumer of the new protocol that joins a classic group converts it, and takes over its share', () => {
+test('a consumer protocol member that joins a classic group upgrades it, and receives its share of partitions', () => {
   const { scene, memberId: c } = classicScene()
   const told = scene.join('n', ['t'])
   assert.deepEqual(told, { memberId: 'n', epoch: 2, assignment: {} })
   assert.equal(scene.group.memberCount(), 2)
   assert.equal(scene.heartbeat12(c, 1), 'REBALANCE_IN_PROGRESS')
-  // It keeps one partition in its epoch and revokes the other one, with a second join.
+  // The member keeps one partition in its epoch, and revokes the other with a second join.
   const join = scene.join11(c, ['t'], { owned: { t: [0, 1] } }).reply
   assert.deepEqual(
     [errorName(join.errorCode), join.generationId, join.protocolName, join.leader],
@@ -50,7 +50,7 @@ test('a consumer of the new protocol that joins a classic group converts it, and
   assert.equal(scene.group.describe().groupState, 'Stable')
 })
 
-test('a static member that comes back with the new protocol ends the rebalance that it meets', () => {
+test('a static member that rejoins with the consumer protocol ends a rebalance in progress', () => {
   const { scene } = classicScene(2, { instanceId: 'i' })
   const waiting = scene.join11('', ['t'], { apiVersion: 3 })
   assert.deepEqual(scene.join('n', ['t'], { instanceId: 'i' }), { memberId: 'n', epoch: 2, assignment: { t: [0] } })
@@ -60,7 +60,7 @@ test('a static member that comes back with the new protocol ends the rebalance t
   assert.deepEqual(scene.assigned(c, 2), { t: [1] })
 })
 
-/** A cooperative assignor has the members `c` and `d`. `c` works on all of `t`, and has just joined again, for `d` is new. */
+/** The members `c` and `d` use a cooperative assignor. `c` consumes all of `t`, and has just rejoined because `d` is new. */
 function sharing() {
   const { scene, memberId: c } = classicScene(6)
   const second = scene.join11('', ['t'], { apiVersion: 3 })
@@ -68,7 +68,7 @@ function sharing() {
   return { scene, c, d: second.reply.memberId }
 }
 
-/** A consumer of the new protocol gets two of the partitions, once `c` says that it has given them up. */
+/** A consumer protocol member receives two of the partitions once `c` reports that it has revoked them. */
 function takesTwoFrom(scene: Classic, c: string): void {
   assert.deepEqual(scene.join('n', ['t']), { memberId: 'n', epoch: 3, assignment: {} })
   assert.equal(scene.heartbeat12(c, 2), 'REBALANCE_IN_PROGRESS')
@@ -80,7 +80,7 @@ function takesTwoFrom(scene: Classic, c: string): void {
   assert.equal(scene.told('n', { epoch: 3, owned: {} }).assignment?.['t']?.length, 2)
 }
 
-test('a member that may not have heard yet what it is to give up keeps it while its group is converted', () => {
+test('a member that may not know yet which partitions to revoke keeps them during the upgrade', () => {
   const { scene, c } = sharing()
   const assignedPartitions = [{ topic: 't', partitions: [0, 1, 2] }]
   const assignment = encodeVersioned(ConsumerProtocolAssignment, 1, { assignedPartitions })
@@ -88,20 +88,20 @@ test('a member that may not have heard yet what it is to give up keeps it while 
   takesTwoFrom(scene, c)
 })
 
-test('the same holds where one rebalance follows the other, before anything was assigned', () => {
+test('a member also keeps its partitions during an upgrade in back-to-back rebalances, before any assignment', () => {
   const { scene, c, d } = sharing()
   scene.join11(d, ['t', 'u'])
   assert.equal(scene.classic.state(), 'PreparingRebalance')
   takesTwoFrom(scene, c)
 })
 
-test('partitions that the last leader did not know of are assigned when its group is converted', () => {
+test('partitions that the last group leader did not know are assigned when the group is upgraded', () => {
   const { scene } = classicScene(2, { instanceId: 'i' })
   scene.setTopics({ t: 3 })
   assert.deepEqual(scene.join('n', ['t'], { instanceId: 'i' }).assignment, { t: [0, 1, 2] })
 })
 
-test('the records of a conversion make the same group after a fail-over', () => {
+test('the records of a conversion yield the same group after a failover', () => {
   const { scene } = classicScene()
   scene.join('n', ['t'])
   const before = scene.group.describe()
@@ -110,7 +110,7 @@ test('the records of a conversion make the same group after a fail-over', () => 
   assert.deepEqual([...scene.timers.values()].sort(), [20_000, 45_000])
 })
 
-test('a group is not converted where that is not allowed, or not possible', () => {
+test('a group is not converted if the conversion is disabled or impossible', () => {
   const { scene } = classicScene()
   for (const policy of ['disabled', 'downgrade'] as const) {
     scene.environment.changedSettings = { consumerMigrationPolicy: policy }
@@ -124,7 +124,7 @@ test('a group is not converted where that is not allowed, or not possible', () =
   assert.equal(scene.classic.state(), 'Stable')
 })
 
-test('members with the classic protocol cannot join a consumer group where groups are not converted', () => {
+test('classic members cannot join a consumer group if migration is disabled', () => {
   const { scene, memberId } = classicScene()
   scene.join('n', ['t'])
   scene.environment.changedSettings = { consumerMigrationPolicy: 'disabled' }
@@ -133,7 +133,7 @@ test('members with the classic protocol cannot join a consumer group where group
   }
 })
 
-test('a conversion that is refused by the log leaves the classic group as it was', () => {
+test('a conversion that the log rejects leaves the classic group unchanged', () => {
   const { scene, memberId } = classicScene()
   scene.transcript.refuseNext('NOT_ENOUGH_REPLICAS')
   assert.equal(scene.say('n', joining(['t'])).error, 'NOT_ENOUGH_REPLICAS')
@@ -141,7 +141,7 @@ test('a conversion that is refused by the log leaves the classic group as it was
   assert.equal(scene.join('n', ['t']).epoch, 2)
 })
 
-test('who waits in a classic group that is converted is told to join again', () => {
+test('members that are waiting in a classic group are asked to rejoin when it is upgraded', () => {
   const { scene, memberId } = classicScene()
   const waiting = scene.join11('', ['t'], { apiVersion: 3 })
   assert.equal(waiting.isAnswered, false)
@@ -150,7 +150,7 @@ test('who waits in a classic group that is converted is told to join again', () 
   assert.equal(scene.heartbeat12(memberId, 1), 'REBALANCE_IN_PROGRESS')
 })
 
-test('when the last member of the new protocol leaves, the group is classic again and rebalances', () => {
+test('when the last consumer protocol member leaves, the group is downgraded and rebalances', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   scene.join11(c, ['t'], { owned: { t: [0] } })
@@ -163,7 +163,7 @@ test('when the last member of the new protocol leaves, the group is classic agai
   assert.deepEqual([join.generationId, join.leader], [3, c])
 })
 
-test('the group also becomes classic when that member’s session expires, unless the policy forbids it', () => {
+test('the group is also downgraded when the session of its last consumer protocol member expires, unless the policy forbids it', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   scene.join11(c, ['t'], { owned: { t: [0] } })
@@ -185,7 +185,7 @@ test('the group also becomes classic when that member’s session expires, unles
   assert.equal(other.scene.classic.memberCount(), 1)
 })
 
-test('a fail-over before the members of a group that is classic again have joined begins its rebalance anew', () => {
+test('a failover before the members of a downgraded group have rejoined restarts its rebalance', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   scene.join11(c, ['t'], { owned: { t: [0] } })
@@ -201,7 +201,7 @@ test('a fail-over before the members of a group that is classic again have joine
   assert.equal(scene.heartbeat12(c, 3), 'NONE')
 })
 
-test('a static member that returns before that rebalance does not make a fail-over forget it', () => {
+test('a static rejoin before the rebalance of a downgraded group does not hide that rebalance from the next coordinator', () => {
   const { scene } = classicScene(2, { instanceId: 'i' })
   scene.join('n', ['t'])
   scene.told('n', { epoch: -1 })
@@ -210,18 +210,18 @@ test('a static member that returns before that rebalance does not make a fail-ov
   assert.equal(scene.classic.state(), 'PreparingRebalance')
 })
 
-test('a group that is converted back before its rebalance has begun stays a consumer group', () => {
+test('a downgraded group that is upgraded again before its rebalance starts stays a consumer group', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   scene.join11(c, ['t'], { owned: { t: [0] } })
   scene.told('n', { epoch: -1 })
   scene.join('m', ['t'])
-  assert.deepEqual([...scene.timers.values()].sort(), [20_000, 45_000], 'only the sessions run')
+  assert.deepEqual([...scene.timers.values()].sort(), [20_000, 45_000], 'only the session timers are running')
   scene.transcript.advance(30_000)
-  assert.equal(scene.group.memberCount(), 1, 'only who was silent for its session has gone')
+  assert.equal(scene.group.memberCount(), 1, 'only the member whose session expired was removed')
 })
 
-test('a member that lists a protocol twice supports it once, so that the group can be classic again', () => {
+test('a protocol that a member lists twice is counted once, so that the group can be downgraded', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   scene.join11(c, ['t'], { owned: { t: [0] }, protocols: ['range', 'range'] })
@@ -231,7 +231,7 @@ test('a member that lists a protocol twice supports it once, so that the group c
   assert.equal(scene.classic.memberCount(), 1)
 })
 
-test('the same holds if the log has the protocol twice', () => {
+test('a protocol that the log contains twice is counted once too', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   const member = scene.transcript.records().findLast((record) => namesOf(record).length > 0)!
@@ -244,7 +244,7 @@ test('the same holds if the log has the protocol twice', () => {
   assert.equal(scene.heartbeat12(c, 2), 'NONE')
 })
 
-test('members of the classic protocol that do not join or sync in time are removed', () => {
+test('classic members that do not join or sync in time are removed', () => {
   const { scene, memberId: c } = classicScene()
   scene.environment.changedSettings = { consumerSessionTimeoutMs: 600_000 }
   scene.join('n', ['t'])
@@ -263,7 +263,7 @@ test('members of the classic protocol that do not join or sync in time are remov
   assert.equal(scene.heartbeat12('d', generation), 'UNKNOWN_MEMBER_ID')
 })
 
-test('the classic requests are checked against the member', () => {
+test('classic requests are validated against the member', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   assert.equal(scene.heartbeat12('n', 2), 'UNKNOWN_MEMBER_ID')
@@ -286,7 +286,7 @@ test('the classic requests are checked against the member', () => {
   ])
 })
 
-test('who joins must share a protocol with all classic members that are there, and with nobody who has left', () => {
+test('a joining member must share a protocol with all current classic members, but not with former ones', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   const join = (protocols: string[]) => errorName(scene.join11('', ['t'], { apiVersion: 3, protocols }).reply.errorCode)
@@ -300,7 +300,7 @@ test('who joins must share a protocol with all classic members that are there, a
   assert.equal(join([]), 'INCONSISTENT_GROUP_PROTOCOL')
 })
 
-test('a subscription that cannot be read is refused once its member has an id', () => {
+test('a malformed subscription is rejected once its member has an id', () => {
   const { scene } = classicScene()
   scene.join('n', ['t'])
   const metadata = Buffer.from('x')
@@ -310,7 +310,7 @@ test('a subscription that cannot be read is refused once its member has an id', 
   assert.equal(errorName(refused.errorCode), 'INCONSISTENT_GROUP_PROTOCOL')
 })
 
-test('LeaveGroup removes members of the new protocol too, by their id or instance id', () => {
+test('LeaveGroup also removes consumer protocol members, by member id or instance id', () => {
   const scene = new Classic({ t: 2 })
   scene.join('n', ['t'])
   scene.join('s', ['t'], { instanceId: 'i' })
@@ -319,7 +319,7 @@ test('LeaveGroup removes members of the new protocol too, by their id or instanc
   assert.equal(scene.group.describe().groupState, 'Empty')
 })
 
-test('a static member that comes back with the classic protocol takes its place, and the group is classic', () => {
+test('a static member that rejoins with the classic protocol replaces itself, and the group is downgraded', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'], { instanceId: 'i' })
   const joined = scene.join11('', ['t'], { instanceId: 'i' }).reply
@@ -330,7 +330,7 @@ test('a static member that comes back with the classic protocol takes its place,
   assert.equal(scene.heartbeat12(c, scene.classic.generation), 'REBALANCE_IN_PROGRESS')
 })
 
-test('the same holds in a full group', () => {
+test('a static member can also rejoin a full group with the classic protocol', () => {
   const { scene } = classicScene()
   scene.join('n', ['t'], { instanceId: 'i' })
   scene.environment.changedSettings = { consumerMaxSize: 2 }
@@ -338,7 +338,7 @@ test('the same holds in a full group', () => {
   assert.equal(errorName(scene.join11('', ['t'], { instanceId: 'i' }).reply.errorCode), 'NONE')
 })
 
-test('a member of the classic protocol is told to join once all that it waits for is free', () => {
+test('a classic member is asked to rejoin once all partitions that it waits for are released', () => {
   const { scene, memberId: c } = classicScene(4)
   scene.join('n', ['t'])
   scene.join11(c, ['t'], { owned: { t: [0, 1] } })

@@ -1,7 +1,7 @@
 /**
- * Random lives of a consumer group: members that come, go, repeat themselves, are not heard or not answered; a log that
- * refuses records, commits none for a while, and loses at a fail-over what was not committed. Partitions have one owner and
- * one reader, members that speak stay, and in the end all settles.
+ * A randomized model test of a consumer group. Members join, leave and retry, and requests and responses are lost. The log rejects records,
+ * stalls, and loses its uncommitted records on failover. Each partition has one owner and one consumer, members that send heartbeats stay
+ * in the group, and the group eventually converges.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,21 +12,21 @@ import { timerKey } from './consumer-group-context.ts'
 const SESSION_MS = 45_000
 const EVERYTHING = { t: [0, 1, 2, 3, 4, 5, 6, 7] }
 
-/** A consumer as the protocol wants it, or one that forgets, lies, and holds on to what it was told to give. */
+/** A consumer that either follows the protocol, or loses state, misreports it, and fails to revoke partitions. */
 class Client {
   readonly id: string
   readonly #scene: Scene
   epoch = 0
   isIn = false
-  /** What it reads now; it gives partitions up when it is told to, one heartbeat later. */
+  /** The partitions that the consumer currently consumes. It revokes partitions one heartbeat after it is asked to. */
   owned: Readonly<Record<string, readonly number[]>> = {}
   #names: readonly string[] = ['t']
-  /** It does not know whether an answer was lost; then it says all that there is to say. */
+  /** Whether a response may have been lost, in which case the consumer sends a full request. */
   #isUnsure = false
-  /** It has done what a member is removed for. */
+  /** Whether the consumer has done something that justifies its removal. */
   #mayBeGone = false
   #spokeMs = 0
-  /** Given up by the client, and still on their way. */
+  /** Requests that the client has abandoned, but that are still in flight. */
   readonly #late: Said[] = []
 
   constructor(id: string, scene: Scene) {
@@ -34,7 +34,7 @@ class Client {
     this.#scene = scene
   }
 
-  /** For all that it knows, and has done, it is a member. */
+  /** Whether the consumer has every reason to believe that it is a member. */
   get isSure(): boolean {
     return this.isIn && !this.#mayBeGone && !this.#wasSilent
   }
@@ -52,7 +52,7 @@ class Client {
     this.#send(joining(names))
   }
 
-  /** It sends, and never hears the answer. */
+  /** Sends a heartbeat whose response is lost. */
   beatUnheard(): void {
     if (!this.isIn) return
     this.#speak()
@@ -60,14 +60,14 @@ class Client {
     this.#isUnsure = true
   }
 
-  /** It sends, hears nothing, and sends anew on another connection, before the first one is read. */
+  /** Sends a heartbeat, receives no response, and retries on another connection before the first request is read. */
   beatLate(): void {
     if (!this.isIn) return
     this.#late.push(this.#heartbeat())
     this.#isUnsure = true
   }
 
-  /** What it has sent long ago arrives. Within an epoch a copy cannot be told from a new request. */
+  /** Delivers a long-delayed request. Within an epoch, a duplicate cannot be distinguished from a new request. */
   arrive(): void {
     const said = this.#late.shift()
     if (said !== undefined && this.isIn && said.epoch < this.epoch) this.#scene.say(this.id, said)
@@ -84,7 +84,7 @@ class Client {
     this.#isUnsure = true
     this.#mayBeGone = true
     if (epoch === -1 && ticket.error === null) this.#forget()
-    // A member that joins has no partitions. The group may have removed this member before, and given them to others.
+    // A joining member has no partitions. The group may have removed this member earlier, and reassigned them.
     if (epoch === 0 && ticket.error === null) this.owned = {}
   }
 
@@ -93,7 +93,7 @@ class Client {
     this.#forget()
   }
 
-  /** A member that owes a revocation for too long is removed, however much it speaks. */
+  /** A member that does not revoke in time is removed, even if it keeps sending heartbeats. */
   beforeTime(ms: number): void {
     const leftMs = this.#scene.timers.get(timerKey(GROUP, this.id, 'rebalance'))
     if (leftMs !== undefined && leftMs <= ms) this.#mayBeGone = true
@@ -117,13 +117,13 @@ class Client {
     this.#speak()
     const ticket = this.#scene.say(this.id, said)
     if (ticket.error === 'FENCED_MEMBER_EPOCH' || ticket.error === 'UNKNOWN_MEMBER_ID') {
-      assert.ok(this.#mayBeGone, `${this.id} has sent its heartbeats and is answered ${ticket.error}`)
+      assert.ok(this.#mayBeGone, `${this.id} has sent its heartbeats but received ${ticket.error}`)
       return this.#forget()
     }
     this.#isUnsure = true
     if (!ticket.isAnswered || ticket.error !== null) return
     const { epoch, assignment } = this.#scene.read(ticket.reply)
-    assert.ok(epoch >= this.epoch, 'Epochs never go back')
+    assert.ok(epoch >= this.epoch, 'Epochs never decrease')
     this.isIn = true
     this.epoch = epoch
     this.#mayBeGone = false
@@ -225,7 +225,7 @@ function checkOwners(scene: Scene): void {
   }
 }
 
-/** By what they read, not by what the coordinator thinks; who was removed for its silence does not know it yet. */
+/** Checks what the consumers actually consume, not the coordinator's view. A member whose session expired does not know that yet. */
 function checkReaders(scene: Scene, clients: readonly Client[]): void {
   if (scene.present === undefined) return
   const alive = new Set(scene.group.describe().members.map(({ memberId }) => memberId))
@@ -233,14 +233,14 @@ function checkReaders(scene: Scene, clients: readonly Client[]): void {
   for (const client of clients.filter(({ id, isIn }) => isIn && alive.has(id))) {
     for (const [topic, partitions] of Object.entries(client.owned)) {
       for (const partition of partitions) {
-        assert.ok(!readers.has(`${topic}-${partition}`), `${topic}-${partition} is read once`)
+        assert.ok(!readers.has(`${topic}-${partition}`), `${topic}-${partition} has one consumer`)
         readers.add(`${topic}-${partition}`)
       }
     }
   }
 }
 
-/** A consumer that is told something else begins to read where nobody has left off. */
+/** A consumer whose offset fetch fails would start consuming at the wrong offset. */
 function checkFetches(scene: Scene, clients: readonly Client[]): void {
   for (const { id, epoch } of clients.filter(({ isSure }) => isSure)) {
     assert.equal(scene.group.checkFetch({ memberId: id, memberEpoch: epoch }), null, `${id} may fetch its offsets`)
@@ -256,7 +256,7 @@ function checkReplay(scene: Scene): void {
   assert.deepEqual(new Set(replayed.group.subscribedTopics()), scene.group.subscribedTopics())
 }
 
-/** Each change is one epoch; a lost answer is told again, a round reveals the change, one revokes, one reports, one receives. */
+/** Each change is one epoch. Convergence takes one round each to resend a lost response, announce the change, revoke, report and assign. */
 const ROUNDS_MAX = 7
 
 function updateMember(scene: Scene, clients: readonly Client[]): void {
@@ -272,7 +272,7 @@ function updateMember(scene: Scene, clients: readonly Client[]): void {
   }
   const from = scene.transcript.log.length
   for (const client of clients) client.beat()
-  assert.equal(scene.transcript.log.length, from, 'A settled group writes nothing')
+  assert.equal(scene.transcript.log.length, from, 'A stable group writes nothing')
 }
 
 test('in random runs each partition has one owner, live members stay, and the group becomes stable', () => {
@@ -288,7 +288,7 @@ test('in random runs each partition has one owner, live members stay, and the gr
         checkReaders(scene, clients)
         checkFetches(scene, clients)
         const now = scene.present === undefined ? 0 : scene.group.describe().groupEpoch
-        assert.ok(now >= before || scene.transcript.subject !== subject, 'The group’s epoch never goes back')
+        assert.ok(now >= before || scene.transcript.subject !== subject, 'The group epoch never decreases')
       }
       checkReplay(scene)
       updateMember(scene, clients)

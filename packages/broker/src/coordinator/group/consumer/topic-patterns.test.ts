@@ -5,7 +5,7 @@ import { imageWith } from '../testing/transcript.ts'
 
 const byRegex = (subscribedTopicRegex: string) => ({ subscribedTopicNames: null, subscribedTopicRegex })
 
-test('an expression is resolved after the heartbeat, and its topics are assigned with the next', () => {
+test('a regular expression is resolved after the heartbeat, and its topics are assigned with the next heartbeat', () => {
   const scene = new Scene({ 'a-1': 1, 'a-2': 2, b: 1 })
   assert.deepEqual(scene.join('m1', [], byRegex('a-.*')), { memberId: 'm1', epoch: 1, assignment: {} })
   const records = scene.records(() => scene.transcript.finishWork())
@@ -18,7 +18,7 @@ test('an expression is resolved after the heartbeat, and its topics are assigned
   assert.deepEqual(scene.group.subscribedTopics(), new Set(['a-1', 'a-2']))
 })
 
-test('the whole name must match, internal topics never do, nor those that the caller may not see', () => {
+test('a regular expression must match the whole name, and never matches internal or unauthorized topics', () => {
   const scene = new Scene({ ab: 1, abc: 1, secret: 1 })
   const image = imageWith({ ab: 1, abc: 1, secret: 1, __offsets: 1 }, 2)
   const internal = { ...image.topicsByName.get('__offsets')!, internal: true }
@@ -32,7 +32,7 @@ test('the whole name must match, internal topics never do, nor those that the ca
   assert.deepEqual(scene.group.subscribedTopics(), new Set(['ab', 'abc']))
 })
 
-test('an expression that is none is refused with what is wrong with it', () => {
+test('an invalid regular expression is rejected with the reason', () => {
   const scene = new Scene({ t: 1 })
   assert.equal(scene.say('m1', joining([], byRegex('a['))).error, 'INVALID_REGULAR_EXPRESSION')
   assert.equal(scene.present, undefined)
@@ -41,14 +41,14 @@ test('an expression that is none is refused with what is wrong with it', () => {
   assert.equal(scene.told('m1', { epoch: 2 }).epoch, 2)
 })
 
-test('names and expression count together', () => {
+test('subscriptions by name and by regular expression are combined', () => {
   const scene = new Scene({ 'a-1': 1, b: 1 })
   assert.deepEqual(scene.join('m1', ['b'], { subscribedTopicRegex: 'a-.*' }).assignment, { b: [0] })
   scene.transcript.finishWork()
   assert.deepEqual(scene.told('m1', { epoch: 2, owned: { b: [0] } }).assignment, { b: [0], 'a-1': [0] })
 })
 
-test('a member that subscribes by a resolved expression gets its topics at once', () => {
+test('a member that subscribes to an already resolved expression receives its topics immediately', () => {
   const scene = new Scene({ a: 2 })
   scene.join('m1', [], byRegex('a'))
   scene.transcript.finishWork()
@@ -57,7 +57,7 @@ test('a member that subscribes by a resolved expression gets its topics at once'
   assert.deepEqual(scene.transcript.pendingWork, [])
 })
 
-test('an expression that is given up is forgotten with its last member', () => {
+test('an expression is removed with its last subscriber', () => {
   const scene = new Scene({ a: 1, b: 1 })
   scene.join('m1', [], byRegex('a'))
   scene.transcript.finishWork()
@@ -78,7 +78,7 @@ test('an expression that is given up is forgotten with its last member', () => {
   assert.ok(scene.records(() => scene.say('m2', { epoch: -1 })).includes('RegularExpression gone'))
 })
 
-test('topics of an old expression go before the new one is resolved', () => {
+test('the topics of an old expression are revoked before the new one is resolved', () => {
   const scene = new Scene({ a: 1, b: 1 })
   scene.join('m1', [], byRegex('a'))
   scene.transcript.finishWork()
@@ -93,7 +93,7 @@ test('topics of an old expression go before the new one is resolved', () => {
   assert.deepEqual(scene.told('m1', { epoch: 2, owned: {} }), { memberId: 'm1', epoch: 3, assignment: { b: [0] } })
 })
 
-test('an expression that matches nothing moves no epoch where nothing was assigned by another one', () => {
+test('an expression that matches nothing does not bump the epoch if no previous expression had assignments', () => {
   const scene = new Scene({ a: 2 })
   scene.join('m1', [], byRegex('none'))
   assert.deepEqual(
@@ -102,7 +102,7 @@ test('an expression that matches nothing moves no epoch where nothing was assign
   )
 })
 
-test('what a member gives up for an expression that matches nothing goes to the others', () => {
+test('partitions that a member revokes for an expression that matches nothing are reassigned to other members', () => {
   const scene = new Scene({ a: 2 })
   scene.join('m1', [], byRegex('a'))
   scene.transcript.finishWork()
@@ -118,7 +118,7 @@ test('what a member gives up for an expression that matches nothing goes to the 
   assert.deepEqual(scene.told('m2', { epoch: 3, owned: { a: [1] } }).assignment, { a: [0, 1] })
 })
 
-test('new topics are found at a heartbeat, but not within ten seconds of the last resolution', () => {
+test('new topics are matched at a heartbeat, but not within ten seconds of the last resolution', () => {
   const scene = new Scene({ 'a-1': 1 })
   scene.join('m1', [], byRegex('a-.*'))
   scene.transcript.finishWork()
@@ -132,7 +132,7 @@ test('new topics are found at a heartbeat, but not within ten seconds of the las
   assert.deepEqual(scene.told('m1', { epoch: 2, owned: { 'a-1': [0] } }).assignment, { 'a-1': [0], 'a-2': [0] })
 })
 
-test('new topics are found also after the clock was put back', () => {
+test('new topics are matched even after the clock was set back', () => {
   const scene = new Scene({ a1: 1 })
   scene.join('m1', [], byRegex('a.'))
   scene.transcript.finishWork()
@@ -143,7 +143,7 @@ test('new topics are found also after the clock was put back', () => {
   assert.deepEqual(scene.group.subscribedTopics(), new Set(['a1', 'a2']))
 })
 
-test('expressions are resolved anew after their time, and nothing moves when nothing has changed', () => {
+test('expressions are resolved again periodically, and no partition moves if nothing has changed', () => {
   const scene = new Scene({ a: 1 })
   scene.environment.changedSettings = { consumerSessionTimeoutMs: 3_600_000 }
   scene.join('m1', [], byRegex('a'))
@@ -160,7 +160,7 @@ test('expressions are resolved anew after their time, and nothing moves when not
   )
 })
 
-test('a long list of topics is matched in pieces', () => {
+test('a long list of topics is matched in time slices', () => {
   const names = Object.fromEntries(Array.from({ length: 1000 }, (_, at) => [`t${at}`, 1]))
   const scene = new Scene(names)
   scene.join('m1', [], byRegex('t.*'))
@@ -168,7 +168,7 @@ test('a long list of topics is matched in pieces', () => {
   assert.equal(scene.group.subscribedTopics()!.size, 1000)
 })
 
-test('each match of an expression with thousands of steps is a piece of its own', () => {
+test('each match of an expression with thousands of steps takes its own time slice', () => {
   const names = Object.fromEntries(Array.from({ length: 50 }, (_, at) => [`t${at}`, 1]))
   const scene = new Scene(names)
   scene.join('m1', [], byRegex(`t.*|${'a?'.repeat(100)}${'b'.repeat(1000)}`))

@@ -19,7 +19,7 @@ import type { StateDeletion } from './stored-partition-changes.ts'
 
 const GROUP = 'g'
 
-/** A machine with one share group. The test plays the share coordinator. */
+/** A machine with one share group. The test acts as the share coordinator. */
 class Scene {
   readonly environment = new TestEnvironment()
   readonly asked: Initialization[] = []
@@ -45,7 +45,7 @@ class Scene {
     return ticket
   }
 
-  /** The epoch, and the partitions if the member is told them: `t01 u0`. */
+  /** The epoch, and the assigned partitions if the response contains them: `t01 u0`. */
   told(
     memberId: string,
     memberEpoch: number,
@@ -63,7 +63,7 @@ class Scene {
     return named.sort().join(' ')
   }
 
-  /** The share coordinator has answered the oldest question. */
+  /** Completes the oldest request to the share coordinator. */
   end(done?: TopicPartitions): string | null {
     const { partitions, ...asked } = this.asked.shift()!
     return this.act<null>((group, ticket) => group.endInitialization({ ...asked, done: done ?? partitions }, ticket))
@@ -115,20 +115,20 @@ function settled(topics: Readonly<Record<string, number>>): Scene {
   return scene
 }
 
-test('partitions are assigned once the share coordinator has their state', () => {
+test('partitions are assigned once the share coordinator has initialized their state', () => {
   const scene = new Scene({ t: 2 })
   const first = scene.say('A', 0, ['t']).reply
   assert.deepEqual([first.memberEpoch, first.assignment?.topicPartitions, first.heartbeatIntervalMs], [2, [], 100])
-  const [{ stateEpoch, partitions } = assert.fail('nothing was asked')] = scene.asked
+  const [{ stateEpoch, partitions } = assert.fail('no initialization was requested')] = scene.asked
   assert.deepEqual([stateEpoch, scene.text(toList(partitions))], [2, 't01'])
   assert.deepEqual(scene.told('A', 2), [2, null])
-  assert.equal(scene.asked.length, 1, 'the share coordinator is asked once')
+  assert.equal(scene.asked.length, 1, 'the initialization is requested once')
   scene.end()
   assert.deepEqual(scene.told('A', 2), [3, 't01'])
   assert.equal(scene.say('A', 3).reply.heartbeatIntervalMs, 5000)
 })
 
-test('members share the partitions, and take over those of a member that leaves or is silent', () => {
+test('members share the partitions, and take over those of a member that leaves or expires', () => {
   const scene = settled({ t: 2 })
   assert.deepEqual(
     [scene.told('A', 4, ['t']), scene.told('B', 4, ['t'])],
@@ -151,7 +151,7 @@ test('members share the partitions, and take over those of a member that leaves 
   assert.deepEqual(scene.told('C', 6), [7, 't01'])
 })
 
-test('a member may send its previous epoch, because it may not have got the reply with the present one', () => {
+test('a member may send its previous epoch, because the response with the current one may have been lost', () => {
   const scene = settled({ t: 2 })
   assert.deepEqual(scene.told('A', 2), [4, null])
   assert.deepEqual(scene.told('A', 2, ['t']), [4, 't0'])
@@ -160,7 +160,7 @@ test('a member may send its previous epoch, because it may not have got the repl
   assert.equal(scene.say('Z', 2).error, 'UNKNOWN_MEMBER_ID')
 })
 
-test('a member that sends its previous epoch gets the partitions of the newest', () => {
+test('a member that sends its previous epoch receives the assignment of the latest epoch', () => {
   const scene = new Scene({})
   assert.deepEqual(scene.told('A', 0, ['t']), [2, ''])
   scene.setTopics({ t: 2 })
@@ -171,7 +171,7 @@ test('a member that sends its previous epoch gets the partitions of the newest',
   assert.equal(scene.say('A', 2).error, 'FENCED_MEMBER_EPOCH')
 })
 
-test('new partitions and new topics get a state and are assigned', () => {
+test('new partitions and new topics are initialized and assigned', () => {
   const scene = settled({ t: 2 })
   scene.setTopics({ t: 3, u: 1 })
   assert.deepEqual(scene.told('A', 4, ['t', 'u']), [5, 't0'])
@@ -186,14 +186,14 @@ test('new partitions and new topics get a state and are assigned', () => {
   )
 })
 
-test('partitions and topics that are younger than the group are read from the beginning', () => {
+test('partitions and topics that are newer than the group are consumed from the beginning', () => {
   const scene = new Scene({ t: 2 })
   const younger = () => scene.text(toList(scene.asked.at(-1)!.younger))
   scene.say('A', 0, ['t', 'u'])
   assert.equal(younger(), '')
   scene.end(new Map([[topicIdOf('t'), new Set([0])]]))
   scene.say('A', 2)
-  assert.equal(younger(), '', 'The state of the second partition could not be made')
+  assert.equal(younger(), '', 'The state of the second partition could not be initialized')
   scene.end()
   for (const isDone of [false, true]) {
     scene.setTopics({ t: 3, u: 1 })
@@ -205,13 +205,13 @@ test('partitions and topics that are younger than the group are read from the be
   scene.setTopics({ t: 4, u: 1, v: 1 })
   scene.failOver()
   scene.say('A', 0, ['t', 'u', 'v'])
-  assert.equal(younger(), 't3 v0', 'Also if no member was subscribed when the topic was created')
+  assert.equal(younger(), 't3 v0', 'Even if no member was subscribed when the topic was created')
   scene.failOver()
   scene.say('A', 0, ['t', 'u', 'v'])
-  assert.deepEqual([scene.asked.length, younger()], [2, 't3 v0'], 'Also after a failover during the initialization')
+  assert.deepEqual([scene.asked.length, younger()], [2, 't3 v0'], 'Even after a failover during the initialization')
 })
 
-test('where an operator has set the offset of one partition, the settings still count for its neighbours', () => {
+test('if an operator has set the offset of one partition, the settings still apply to the other partitions of the topic', () => {
   const scene = new Scene({ t: 2 })
   const partitions = new Map([[topicIdOf('t'), new Set([0])]])
   const { reply } = scene.transcript.submit<Omit<Initialization, 'groupId'>>((machine, ticket) =>
@@ -226,18 +226,18 @@ test('where an operator has set the offset of one partition, the settings still 
   )
 })
 
-test('states that could not be made are asked for again, in a later epoch', () => {
+test('a failed initialization is retried in a later epoch', () => {
   const scene = new Scene({ t: 2 })
   scene.say('A', 0, ['t'])
   scene.end(new Map([[topicIdOf('t'), new Set([0])]]))
   assert.deepEqual(scene.told('A', 2), [3, 't0'])
-  const [{ stateEpoch, partitions } = assert.fail('nothing was asked')] = scene.asked
+  const [{ stateEpoch, partitions } = assert.fail('no initialization was requested')] = scene.asked
   assert.deepEqual([stateEpoch, scene.text(toList(partitions))], [3, 't1'])
   scene.end()
   assert.deepEqual(scene.told('A', 3), [4, 't01'])
 })
 
-test('a new coordinator asks again for states that may not be there, and ignores the end of what the last one began', () => {
+test('a new coordinator retries incomplete initializations, and ignores the completion of one that its predecessor began', () => {
   const scene = new Scene({ t: 1 })
   scene.say('A', 0, ['t'])
   scene.failOver()
@@ -250,10 +250,10 @@ test('a new coordinator asks again for states that may not be there, and ignores
   scene.end()
   assert.deepEqual(scene.told('A', 3), [4, 't0'])
   scene.failOver()
-  assert.deepEqual(scene.told('A', 4), [4, null], 'a fail-over alone changes nothing')
+  assert.deepEqual(scene.told('A', 4), [4, null], 'a failover alone changes nothing')
 })
 
-test('when the log refuses the records of a join, the next one begins anew', () => {
+test('if the log rejects the records of a join, the next join restarts the initialization', () => {
   const scene = new Scene({ t: 1 })
   scene.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
   assert.equal(scene.say('A', 0, ['t']).error, 'COORDINATOR_NOT_AVAILABLE')
@@ -262,7 +262,7 @@ test('when the log refuses the records of a join, the next one begins anew', () 
   assert.equal(scene.asked.length, 1)
 })
 
-test('an operator can set the offsets of an empty group only, also of a new one', () => {
+test('an operator can set the offsets of an empty or new group only', () => {
   const scene = new Scene({ t: 1 })
   const partitions = new Map([[topicIdOf('t'), new Set([0])]])
   const alter = () =>
@@ -273,11 +273,11 @@ test('an operator can set the offsets of an empty group only, also of a new one'
   assert.equal(reply.stateEpoch, 2)
   scene.asked.push({ groupId: GROUP, ...reply })
   scene.end()
-  assert.deepEqual(scene.told('A', 0, ['t']), [3, 't0'], 'the state is there')
+  assert.deepEqual(scene.told('A', 0, ['t']), [3, 't0'], 'the state is initialized')
   assert.equal(alter().error, 'NON_EMPTY_GROUP')
 })
 
-test('a change of an operator that the log does not take keeps no partition from its members', () => {
+test('an offset change that the log rejects does not block the assignment of partitions', () => {
   const scene = settled({ t: 1, u: 1, v: 1 })
   scene.say('A', -1)
   scene.say('B', -1)
@@ -295,7 +295,7 @@ test('a change of an operator that the log does not take keeps no partition from
   )
 })
 
-test('the offsets that an operator has set are noted in the end, also if the log refuses that at first', () => {
+test('an offset change is eventually recorded, even if the log rejects it at first', () => {
   const scene = new Scene({ t: 1 })
   const partitions = new Map([[topicIdOf('t'), new Set([0])]])
   const { reply } = scene.transcript.submit<Omit<Initialization, 'groupId'>>((machine, ticket) =>
@@ -306,20 +306,20 @@ test('the offsets that an operator has set are noted in the end, also if the log
   assert.equal(end(), 'COORDINATOR_NOT_AVAILABLE')
   assert.equal(end(), null)
   assert.deepEqual(scene.told('A', 0, ['t']), [3, 't0'])
-  assert.equal(scene.asked.length, 0, 'The state does not begin anew')
-  assert.equal(end(), 'FENCED_STATE_EPOCH', 'The change is over')
+  assert.equal(scene.asked.length, 0, 'The state is not reinitialized')
+  assert.equal(end(), 'FENCED_STATE_EPOCH', 'The change is no longer in progress')
 })
 
-test('a change whose end the log never takes is over', () => {
+test('a change whose end record the log never accepts is abandoned', () => {
   const scene = new Scene({ t: 1 })
   scene.say('A', 0, ['t'])
   scene.transcript.refuseNext('UNKNOWN_SERVER_ERROR')
   scene.end()
   scene.say('A', 2)
-  assert.equal(scene.text(toList(scene.asked[0]!.partitions)), 't0', 'It begins again')
+  assert.equal(scene.text(toList(scene.asked[0]!.partitions)), 't0', 'The initialization restarts')
 })
 
-test('members wait in long intervals again, when a coordinator has moved while an operator set offsets', () => {
+test('members return to the regular heartbeat interval after a failover during an offset change', () => {
   const scene = settled({ t: 1, u: 1 })
   scene.say('A', -1)
   scene.say('B', -1)
@@ -330,7 +330,7 @@ test('members wait in long intervals again, when a coordinator has moved while a
   assert.equal(scene.say('A', 0, ['t']).reply.heartbeatIntervalMs, 5000)
 })
 
-test('a deleted topic is read from the beginning of the group again', () => {
+test('a topic whose offsets were deleted is consumed again as if the group were new', () => {
   const scene = settled({ t: 1, u: 1 })
   const remove = () =>
     scene.act<StateDeletion>((group, ticket) => group.beginDeletion(new Set([topicIdOf('t')]), ticket))
@@ -340,13 +340,13 @@ test('a deleted topic is read from the beginning of the group again', () => {
   const { change, partitions } = remove() as StateDeletion
   assert.equal(scene.text(toList(partitions)), 't0')
   assert.deepEqual(scene.told('A', 0, ['t', 'u'])[1], 'u0')
-  assert.equal(scene.asked.length, 0, 'no state is made while it is being deleted')
+  assert.equal(scene.asked.length, 0, 'no state is initialized while it is being deleted')
   scene.act<null>((group, ticket) => group.endDeletion({ change, done: new Set(partitions.keys()) }, ticket))
   scene.say('A', 7)
   assert.equal(scene.text(toList(scene.asked[0]!.partitions)), 't0')
 })
 
-test('a share group has no committed offsets, and members of other groups cannot join it', () => {
+test('a share group has no committed offsets, and members of other group types cannot join it', () => {
   const scene = settled({ t: 1 })
   const group = scene.transcript.subject.groups.get(GROUP)!
   assert.deepEqual(

@@ -4,7 +4,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { ProtocolError } from '@ottla/protocol'
 import { ShareOffsets, type ShareOffsetsOptions } from './share-offsets.ts'
 
-test('offsets that the group could not note are not reported as set', async () => {
+test('offsets that the group could not record are not reported as set', async () => {
   const time = new FakeTime()
   const partitions = new Map([['t', new Set([0])]])
   const answers = [
@@ -20,7 +20,7 @@ test('offsets that the group could not note are not reported as set', async () =
   await assert.rejects(time.until(altered), { error: 'NOT_COORDINATOR' })
 })
 
-test('a coordinator that rejects the end of a change but keeps its partition gets it again', async () => {
+test('the end of a change is retried on a coordinator that rejects it but keeps its partition', async () => {
   const time = new FakeTime()
   let asked = 0
   const ask = async () => (++asked < 3 ? Promise.reject(new ProtocolError('NOT_COORDINATOR')) : null)
@@ -38,7 +38,7 @@ test('a coordinator that rejects the end of a change but keeps its partition get
   assert.equal(asked, 3)
 })
 
-test('partitions that are younger than their group begin at their start, the others by the settings', async () => {
+test('partitions that are newer than their group start at the log start offset, and the others follow the settings', async () => {
   const time = new FakeTime()
   const starts: [number, number][] = []
   const groups = { ask: async () => null }

@@ -1,7 +1,7 @@
 /**
- * Random lives of a streams group: instances that come, go, crash, repeat themselves, and are not heard or not answered; a log that
- * refuses records, commits none for a while, and loses at a fail-over what was not committed; topics and settings that change. A task
- * is active in one place, a process has it once, members that speak stay, and in the end all settles.
+ * A randomized model test of a streams group. Instances join, leave, crash and retry, and requests and responses are lost. The log rejects
+ * records, stalls, and loses its uncommitted records on failover. Topics and settings change. A task has one active owner and at most one
+ * owner per process, members that send heartbeats stay in the group, and the group eventually converges.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -24,7 +24,7 @@ const TOPICS = { in: 3, hop: 3, log: 3 }
 /** Two processes have two members each. */
 const PROCESSES = ['p', 'p', 'q', 'q', 'r']
 
-/** A stream thread as the protocol wants it. It does what it was told before its next heartbeat. */
+/** A stream thread that follows the protocol. It applies each assignment before its next heartbeat. */
 class Thread {
   readonly id: string
   readonly processId: string
@@ -34,12 +34,12 @@ class Thread {
   epoch = 0
   isIn = false
   owned: ToldTasks = NOTHING
-  /** It does not know whether an answer was lost; then it says all that there is to say. */
+  /** Whether a response may have been lost, in which case the thread sends a full request. */
   #isUnsure = false
-  /** It has done what a member is removed for. */
+  /** Whether the thread has done something that justifies its removal. */
   #mayBeGone = false
   #spokeMs = 0
-  /** Given up by the client, and still on their way. */
+  /** Requests that the client has abandoned, but that are still in flight. */
   readonly #late: Said[] = []
 
   constructor(at: number, scene: StreamsScene) {
@@ -49,7 +49,7 @@ class Thread {
     this.#scene = scene
   }
 
-  /** A thread has a new id after each start of its process. */
+  /** A thread has a new id after each restart of its process. */
   get memberId(): string {
     return `${this.id}-${this.#generation}`
   }
@@ -66,7 +66,7 @@ class Thread {
     this.#send(joining({ processId: this.processId, instanceId: this.instanceId }))
   }
 
-  /** It sends, and never hears the answer. */
+  /** Sends a heartbeat whose response is lost. */
   beatUnheard(): void {
     if (!this.isIn) return
     this.#speak()
@@ -74,14 +74,14 @@ class Thread {
     this.#isUnsure = true
   }
 
-  /** It sends, hears nothing, and sends anew on another connection, before the first one is read. */
+  /** Sends a heartbeat, receives no response, and retries on another connection before the first request is read. */
   beatLate(): void {
     if (!this.isIn) return
     this.#late.push(this.#heartbeat())
     this.#isUnsure = true
   }
 
-  /** What it has sent long ago arrives. Within an epoch a copy cannot be told from a new request. */
+  /** Delivers a long-delayed request. Within an epoch, a duplicate cannot be distinguished from a new request. */
   arrive(): void {
     const said = this.#late.shift()
     if (said !== undefined && this.isIn && said.epoch < this.epoch) this.#scene.say(this.memberId, said)
@@ -92,19 +92,19 @@ class Thread {
     this.#restart()
   }
 
-  /** A static member stops and starts again. */
+  /** Restarts a static member. */
   bounce(): void {
     if (!this.isIn || this.instanceId === null) return
     this.#scene.say(this.memberId, { epoch: -2, instanceId: this.instanceId })
     this.#restart()
   }
 
-  /** The process ends without a word. */
+  /** The process exits without leaving the group. */
   crash(): void {
     this.#restart()
   }
 
-  /** A member that owes tasks for too long is removed, however much it speaks. */
+  /** A member that does not revoke its tasks in time is removed, even if it keeps sending heartbeats. */
   beforeTime(ms: number): void {
     const timers = this.#scene.transcript.timers
     const leftMs = timers.get(timerKey(GROUP, this.memberId, 'rebalance'))
@@ -126,13 +126,13 @@ class Thread {
     this.#speak()
     const ticket = this.#scene.say(this.memberId, said)
     if (ticket.error === 'FENCED_MEMBER_EPOCH' || ticket.error === 'UNKNOWN_MEMBER_ID') {
-      assert.ok(this.#mayBeGone, `${this.id} has sent its heartbeats and is answered ${ticket.error}`)
+      assert.ok(this.#mayBeGone, `${this.id} has sent its heartbeats but received ${ticket.error}`)
       return this.#forget()
     }
     this.#isUnsure = true
     if (!ticket.isAnswered || ticket.error !== null) return
     const { epoch, tasks } = read(ticket.reply.reply)
-    assert.ok(epoch >= this.epoch, 'Epochs never go back')
+    assert.ok(epoch >= this.epoch, 'Epochs never decrease')
     this.isIn = true
     this.epoch = epoch
     this.#mayBeGone = false
@@ -212,8 +212,8 @@ const act: fc.Arbitrary<Act> = fc.oneof(
 )
 
 /**
- * By what the threads run, not by what the coordinator thinks. A thread that was removed for its silence does not know it yet, so it does
- * not count.
+ * Checks what the threads actually run, not the coordinator's view. A thread whose session expired does not know that yet, so it is
+ * ignored.
  */
 function checkTasks(scene: StreamsScene, threads: readonly Thread[]): void {
   if (scene.present === undefined) return
@@ -222,12 +222,12 @@ function checkTasks(scene: StreamsScene, threads: readonly Thread[]): void {
   const places = new Set<string>()
   for (const { owned, processId } of threads.filter(({ memberId, isIn }) => isIn && alive.has(memberId))) {
     for (const task of owned.active) {
-      assert.ok(!active.has(task), `${task} is active once`)
+      assert.ok(!active.has(task), `${task} has one active owner`)
       active.add(task)
     }
     for (const task of [...owned.active, ...owned.standby, ...owned.warmup]) {
       const place = `${processId} ${task}`
-      assert.ok(!places.has(place), `${task} is once in the process ${processId}`)
+      assert.ok(!places.has(place), `${task} has one owner in process ${processId}`)
       places.add(place)
     }
   }
@@ -242,7 +242,7 @@ function checkReplay(scene: StreamsScene): void {
   assert.deepEqual(replayed.group.subscribedTopics(), scene.group.subscribedTopics())
 }
 
-/** Each change is one epoch; a lost answer is told again, a round reveals the change, one revokes, one reports, one receives. */
+/** Each change is one epoch. Convergence takes one round each to resend a lost response, announce the change, revoke, report and assign. */
 const ROUNDS_MAX = 8
 
 function settle(scene: StreamsScene, threads: readonly Thread[]): void {
@@ -267,10 +267,10 @@ function settle(scene: StreamsScene, threads: readonly Thread[]): void {
   assert.deepEqual(active.sort(), ['0_0', '0_1', '0_2', '1_0', '1_1', '1_2'])
   const from = scene.transcript.log.length
   for (const thread of threads) thread.beat()
-  assert.equal(scene.transcript.log.length, from, 'A settled group writes nothing')
+  assert.equal(scene.transcript.log.length, from, 'A stable group writes nothing')
 }
 
-test('in random runs each task is active once, live members stay, and the group becomes stable', () => {
+test('in random runs each task has one active owner, live members stay, and the group becomes stable', () => {
   fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), fc.boolean(), (acts, isDelayed) => {
       const scene = new StreamsScene(TOPICS, { initialRebalanceDelayMs: isDelayed ? DELAY_MS : 0 })

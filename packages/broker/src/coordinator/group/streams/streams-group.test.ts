@@ -14,19 +14,19 @@ import { STATUS } from './configured-topology.ts'
 const TOPICS = { in: 2, hop: 2, log: 2 }
 const ALL = ['0_0', '0_1', '1_0', '1_1']
 
-test('the first member gets all tasks in epoch 2, and is told of them once', () => {
+test('the first member is assigned all tasks in epoch 2, and receives them once', () => {
   const scene = new StreamsScene(TOPICS)
   assert.deepEqual(scene.told('A', joining()), { epoch: 2, tasks: { ...NOTHING, active: ALL }, status: [] })
   assert.deepEqual(scene.told('A', { epoch: 2 }), { epoch: 2, tasks: null, status: [] })
   assert.equal(scene.group.state(), 'Stable')
 })
 
-test('a task moves when its member has given it up', () => {
+test('a task moves only after its owner has revoked it', () => {
   const scene = new StreamsScene(TOPICS)
   scene.told('A', joining())
   assert.deepEqual(scene.told('B', joining({ processId: 'q' })), { epoch: 3, tasks: NOTHING, status: [] })
   const { tasks, epoch } = scene.told('A', { epoch: 2 })
-  assert.deepEqual([epoch, tasks?.active.length], [2, 2], 'A keeps its epoch until it has given two tasks up')
+  assert.deepEqual([epoch, tasks?.active.length], [2, 2], 'A keeps its epoch until it has revoked two tasks')
   assert.deepEqual(scene.told('B', { epoch: 3 }).tasks, null)
   assert.equal(scene.group.state(), 'Reconciling')
   assert.equal(scene.told('A', { epoch: 2, owned: tasks }).epoch, 3)
@@ -35,7 +35,7 @@ test('a task moves when its member has given it up', () => {
   assert.equal(scene.group.state(), 'Stable')
 })
 
-test('a member whose reply was lost is told again which tasks to give up', () => {
+test('a member whose response was lost is asked again to revoke its tasks', () => {
   const scene = new StreamsScene(TOPICS)
   const { tasks: owned } = scene.told('A', joining())
   scene.told('B', joining({ processId: 'q' }))
@@ -44,7 +44,7 @@ test('a member whose reply was lost is told again which tasks to give up', () =>
   assert.deepEqual(scene.told('A', { epoch: 2, owned }), lost)
 })
 
-test('missing internal topics are asked for, and tasks come when they exist', () => {
+test('missing internal topics are requested, and tasks are assigned once they exist', () => {
   const scene = new StreamsScene({ in: 3 })
   const { reply, missingTopics } = scene.say('A', joining()).reply
   assert.deepEqual(
@@ -58,7 +58,7 @@ test('missing internal topics are asked for, and tasks come when they exist', ()
   assert.deepEqual([told.epoch, told.tasks?.active.length, told.status], [3, 6, []])
 })
 
-test('without its source topics, or with wrong numbers of partitions, an application has no tasks and is told why', () => {
+test('with missing source topics or wrong partition counts, an application receives no tasks, and a status explains why', () => {
   const scene = new StreamsScene({})
   assert.deepEqual(scene.told('A', joining()).status, [STATUS.missingSourceTopics])
   scene.setTopics({ in: 2, hop: 5 })
@@ -75,7 +75,7 @@ test('a new group waits for more members', () => {
   assert.equal(scene.told('B', { epoch: 1, owned: NOTHING }).tasks?.active.length, 2)
 })
 
-test('a static member that comes back gets its tasks again, without a rebalance', () => {
+test('a static member that rejoins receives its tasks again, without a rebalance', () => {
   const scene = new StreamsScene(TOPICS)
   scene.told('A', joining({ instanceId: 'i' }))
   scene.told('A', { epoch: -2, instanceId: 'i' })
@@ -91,7 +91,7 @@ test('a static member that comes back gets its tasks again, without a rebalance'
   assert.equal(scene.group.state(), 'Empty')
 })
 
-test('a standby task becomes active on its member, and keeps its state there', () => {
+test('a standby task is promoted to active on its member, and keeps its local state', () => {
   const scene = new StreamsScene({ in: 1, hop: 1, log: 1 }, { standbyReplicas: 1 })
   scene.told('A', joining())
   scene.told('B', joining({ processId: 'q' }))
@@ -110,7 +110,7 @@ test('a standby task becomes active on its member, and keeps its state there', (
   assert.deepEqual([told.tasks?.active, told.tasks?.standby], [['0_0', '1_0'], []])
 })
 
-test('the topology is that of the first member, until nobody is left', () => {
+test('the topology of the first member applies until the group is empty', () => {
   const scene = new StreamsScene(TOPICS)
   const changed = { ...COUNTING, subtopologies: [subtopology('0', { sourceTopics: ['in'] })] }
   scene.told('A', joining())
@@ -119,7 +119,7 @@ test('the topology is that of the first member, until nobody is left', () => {
   assert.deepEqual(scene.told('B', joining({ topology: changed })).tasks?.active, ['0_0', '0_1'])
 })
 
-test('members may commit the offsets of tasks that they had in the epoch of the commit', () => {
+test('members may commit the offsets of tasks that they owned in the epoch of the commit', () => {
   const scene = new StreamsScene(TOPICS)
   scene.told('A', joining())
   scene.told('B', joining({ processId: 'q' }))
@@ -138,7 +138,7 @@ test('members may commit the offsets of tasks that they had in the epoch of the 
   assert.equal(scene.group.checkFetch({ memberId: 'A', memberEpoch: 2 }), null)
 })
 
-test('the offsets of an application age from when its last instance stopped, also after a fail-over', () => {
+test('offset retention starts when the last instance of an application stops, even after a failover', () => {
   const scene = new StreamsScene(TOPICS)
   scene.told('A', joining())
   assert.equal(scene.group.offsetAging(), 'from commit')
@@ -151,7 +151,7 @@ test('the offsets of an application age from when its last instance stopped, als
   assert.deepEqual(scene.group.offsetAging(), { fromMs })
 })
 
-test('one member can stop the whole application', () => {
+test('one member can shut down the whole application', () => {
   const scene = new StreamsScene(TOPICS)
   scene.told('A', joining())
   scene.say('B', joining({ processId: 'q' }))
@@ -161,7 +161,7 @@ test('one member can stop the whole application', () => {
   assert.deepEqual(scene.told('A', joining()).status, [])
 })
 
-test('instances learn which of them has which partitions', () => {
+test('instances receive the partitions of each endpoint', () => {
   const scene = new StreamsScene(TOPICS)
   const userEndpoint = { host: 'a', port: 1 }
   const { reply } = scene.say('A', joining({ userEndpoint })).reply
@@ -179,7 +179,7 @@ test('instances learn which of them has which partitions', () => {
   assert.equal(scene.say('A', { epoch: 2, endpointInformationEpoch }).reply.reply.partitionsByUserEndpoint, undefined)
 })
 
-test('a deleted group leaves no records that count', () => {
+test('a deleted group leaves no live records', () => {
   const scene = new StreamsScene(TOPICS)
   scene.told('A', joining())
   const remove = () =>
@@ -192,7 +192,7 @@ test('a deleted group leaves no records that count', () => {
   assert.equal(scene.present, undefined)
 })
 
-test('a fixed number of partitions is that of one group of joined topics, not of all', () => {
+test('a fixed partition count applies only to its own co-partition group', () => {
   const topology = {
     epoch: 0,
     subtopologies: [

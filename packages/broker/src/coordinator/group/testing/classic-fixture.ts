@@ -1,6 +1,6 @@
 /**
- * For the tests of this folder: a group machine with one classic group, driven like the runtime does, and requests with
- * default fields. After each event the fixture checks the invariants of the group; see `check`.
+ * A test fixture: a group machine with one classic group, driven as the runtime drives it, and requests with default fields. The fixture
+ * checks the group's invariants after each event; see `check`.
  */
 import assert from 'node:assert/strict'
 import { type ErrorName, errorName } from '@ottla/protocol'
@@ -29,7 +29,7 @@ export interface JoinParts {
   readonly memberId?: string
   readonly instanceId?: string
   readonly protocols?: readonly string[]
-  /** Metadata of all the protocols. */
+  /** The metadata for every protocol. */
   readonly metadata?: string | Buffer
   readonly protocolType?: string
   readonly sessionTimeoutMs?: number
@@ -97,7 +97,7 @@ export class ClassicFixture {
     return errorName(reply.errorCode)
   }
 
-  /** From version 3 on. */
+  /** LeaveGroup in version 3 or later. */
   leave(...leavers: { memberId?: string; instanceId?: string }[]): LeaveReply {
     const members = leavers.map(({ memberId = '', instanceId = null }) => {
       return { memberId, groupInstanceId: instanceId, reason: null }
@@ -105,7 +105,7 @@ export class ClassicFixture {
     return this.#leave({ groupId: GROUP_ID, memberId: '', members }, testCaller({ apiVersion: 5 }))
   }
 
-  /** Up to version 2. */
+  /** LeaveGroup in version 2 or earlier. */
   leaveAlone(memberId: string): LeaveReply {
     return this.#leave({ groupId: GROUP_ID, memberId, members: [] }, testCaller({ apiVersion: 2 }))
   }
@@ -115,7 +115,7 @@ export class ClassicFixture {
     this.check()
   }
 
-  /** A fail-over: the requests that wait are answered, and a new machine takes the log. */
+  /** Simulates a failover: pending requests are completed, and a new machine replays the log. */
   failOver(): void {
     for (const answer of this.transcript.subject.unloaded().answers) answer.give()
     this.check()
@@ -123,7 +123,7 @@ export class ClassicFixture {
     this.check()
   }
 
-  /** A member of a first or further generation: with its id, once the join phase has ended. */
+  /** Joins a member to the first or a later generation. The member has its id once the join phase has ended. */
   enter(parts: JoinParts = {}): { memberId: string; joined: TestTicket<JoinReply> } {
     if (parts.instanceId !== undefined) {
       const joined = this.join(parts)
@@ -134,7 +134,7 @@ export class ClassicFixture {
     return { memberId, joined: this.join({ ...parts, memberId }) }
   }
 
-  /** A stable first generation. Everybody is assigned `for <index>`, the first leads. */
+  /** Builds a stable first generation. Each member is assigned `for <index>`, and the first is the leader. */
   stable(...members: JoinParts[]): string[] {
     const entered = members.map((parts) => this.enter(parts))
     this.advance(3000)
@@ -144,7 +144,7 @@ export class ClassicFixture {
     return ids
   }
 
-  /** All of the ids, the first of them the leader, sync the current generation. */
+  /** Syncs the current generation for all given ids, of which the first is the leader. */
   settle(ids: readonly string[]): void {
     const { generation } = this.group
     const assignments = Object.fromEntries(ids.map((memberId, index) => [memberId, `for ${index}`]))
@@ -166,7 +166,7 @@ export class ClassicFixture {
     return this.transcript.log.length
   }
 
-  /** What is left of each timer, by its kind or by the member of the session. */
+  /** The remaining time of each timer, keyed by its kind or, for a session, by its member. */
   timers(): Record<string, number> {
     const ofGroup = [...this.transcript.timers].filter(([key]) => key.startsWith('['))
     return Object.fromEntries(
@@ -178,7 +178,7 @@ export class ClassicFixture {
     )
   }
 
-  /** Every ticket is answered (the ticket itself fails at a second answer) or waits at exactly one member. */
+  /** Checks that every ticket is either completed (the ticket itself fails on a second completion) or pending at exactly one member. */
   check(): void {
     const waiting: unknown[] = []
     if (this.hasGroup) {
@@ -188,8 +188,12 @@ export class ClassicFixture {
       }
     }
     const unanswered = this.#parkable.filter((ticket) => !ticket.isAnswered)
-    assert.equal(new Set(waiting).size, waiting.length, 'No ticket waits twice')
-    assert.deepEqual(new Set(waiting), new Set<unknown>(unanswered), 'No ticket is forgotten, none waits in vain')
+    assert.equal(new Set(waiting).size, waiting.length, 'No ticket is pending twice')
+    assert.deepEqual(
+      new Set(waiting),
+      new Set<unknown>(unanswered),
+      'The pending tickets are exactly the uncompleted ones',
+    )
   }
 
   #leave(request: LeaveRequest, caller: Caller): LeaveReply {

@@ -1,7 +1,6 @@
 /**
- * For tests: runs a group machine like the runtime does, over a log of which only a part may be committed. Each answer
- * is sent when the state that it shows is committed. At that moment it is compared with a second machine that has only
- * the committed records.
+ * For tests: runs a group machine as the runtime does, over a log that may be only partly committed. Each response is sent when the state
+ * that it reflects is committed. At that moment, it is compared with a second machine that has applied only the committed records.
  */
 import type { Random } from '@ottla/base'
 import { ProtocolError } from '@ottla/protocol'
@@ -27,13 +26,13 @@ const COMMIT_TIMEOUT_MS = 5000
 export class CommittedLog {
   readonly environment = new TestEnvironment()
   nowMs = START_MS
-  /** The present coordinator. */
+  /** The current coordinator. */
   machine: GroupMachine
   /** A machine that has applied the committed batches, each once. */
   readonly truth: GroupMachine
-  /** Called for each batch that is committed, after `truth` has taken it in. */
+  /** Called for each committed batch, after `truth` has applied it. */
   onCommitted: () => void = () => {}
-  /** Nothing new is committed. */
+  /** While true, nothing new is committed. */
   isHeld = false
   readonly #random: Random
   readonly #timers = new Map<string, { readonly atMs: number; readonly start: TimerStart }>()
@@ -41,7 +40,7 @@ export class CommittedLog {
   #batches: Batch[] = []
   #parked: Parked[] = []
   #committed = 0
-  /** What the present coordinator knows of it: after an election less than is true. */
+  /** The high watermark that the current coordinator knows, which lags the true one after an election. */
   #highWatermark = 0
 
   constructor(random: Random) {
@@ -63,7 +62,7 @@ export class CommittedLog {
     })
   }
 
-  /** All that is in the log, or a part of it. */
+  /** Commits all or part of the log. */
   commit(): void {
     if (this.isHeld) return
     const upTo = this.#batches.filter(({ endOffset }) => endOffset > this.#committed)
@@ -80,7 +79,7 @@ export class CommittedLog {
     }
   }
 
-  /** Another broker is elected, with all that is committed and perhaps more, and does not know yet what is committed. */
+  /** Elects another broker. It has all committed records and possibly more, and does not know the high watermark yet. */
   failOver(): void {
     for (const answer of this.machine.unloaded().answers) answer.give()
     this.#rejectParked('NOT_COORDINATOR', Infinity)

@@ -1,4 +1,4 @@
-/** For the tests of this folder: a group machine with one group, and members that send requests to it. */
+/** A test fixture: a group machine with one group, and members that send requests to it. */
 import assert from 'node:assert/strict'
 import { imageChange, type MetadataImage } from '@ottla/metadata'
 import type { ClassicGroup } from '../classic/classic-group.ts'
@@ -14,7 +14,7 @@ export const GROUP = 'g'
 /** The machine must not remove empty groups while a test lets time pass. */
 const NEVER_MS = Number.MAX_SAFE_INTEGER
 
-/** The fields of a request; partitions by the name of the topic. */
+/** The fields of a request, with partitions keyed by topic name. */
 export interface Said extends Partial<Omit<HeartbeatRequest, 'topicPartitions' | 'memberEpoch'>> {
   readonly epoch: number
   readonly owned?: Readonly<Record<string, readonly number[]>> | null
@@ -23,7 +23,7 @@ export interface Said extends Partial<Omit<HeartbeatRequest, 'topicPartitions' |
 export interface Told {
   readonly memberId: string | null | undefined
   readonly epoch: number
-  /** By the name of the topic; null: as before. */
+  /** Keyed by topic name; null if unchanged. */
   readonly assignment: Readonly<Record<string, readonly number[]>> | null
 }
 
@@ -39,7 +39,7 @@ export class Scene {
     )
   }
 
-  /** The group of either kind, if there is one. */
+  /** The group of either type, if there is one. */
   get present(): AnyGroup | undefined {
     return this.transcript.subject.groups.get(GROUP)
   }
@@ -56,7 +56,7 @@ export class Scene {
     return present
   }
 
-  /** What is left of each timer of the group. */
+  /** The remaining time of each of the group's timers. */
   get timers(): ReadonlyMap<string, number> {
     return new Map([...this.transcript.timers].filter(([key]) => key.startsWith('[')))
   }
@@ -70,7 +70,7 @@ export class Scene {
     return ticket
   }
 
-  /** What the member is told. */
+  /** Sends a heartbeat, and returns what the member receives. */
   told(memberId: string, said: Said): Told {
     return this.read(this.say(memberId, said).reply)
   }
@@ -81,12 +81,12 @@ export class Scene {
     return { memberId: reply.memberId, epoch: reply.memberEpoch, assignment }
   }
 
-  /** A join, and the answer to it. */
+  /** Joins a member, and returns the response. */
   join(memberId: string, topics: readonly string[], more: Partial<Said> = {}): Told {
     return this.told(memberId, joining(topics, more))
   }
 
-  /** The records of what is done meanwhile, as text: type and what matters of the value. */
+  /** The records that the action writes, as text: the type and the relevant parts of the value. */
   records(act: () => void): string[] {
     const from = this.transcript.log.length
     act()
@@ -107,7 +107,7 @@ export class Scene {
     return Buffer.from(topicId, 'base64url').toString().replaceAll('\0', '')
   }
 
-  /** Another coordinator takes over. Of the steps that were not committed it has the first `kept`. */
+  /** Simulates a failover. The new coordinator has only the first `kept` of the uncommitted steps. */
   failOver(kept?: number): void {
     this.transcript.run(this.transcript.restart(kept).loaded(this.transcript.nowMs))
   }

@@ -1,4 +1,4 @@
-/** For tests: a group machine driven like the runtime does, and requests with default fields. */
+/** For tests: a group machine, driven as the runtime drives it, and requests with default fields. */
 import assert from 'node:assert/strict'
 import { imageChange, type MetadataImage } from '@ottla/metadata'
 import { type ErrorName, errorName, ZERO_UUID } from '@ottla/protocol'
@@ -49,7 +49,7 @@ export class GroupMachineFixture {
     return this.transcript.subject
   }
 
-  /** A fail-over. */
+  /** Simulates a failover. */
   restart(): void {
     this.transcript.restart()
     this.transcript.run(this.machine.loaded(this.transcript.nowMs))
@@ -61,7 +61,7 @@ export class GroupMachineFixture {
     this.transcript.run(this.machine.imageChanged(imageChange(before, image)))
   }
 
-  /** What an event has written. */
+  /** The records that an event has written. */
   written(event: () => unknown): GroupRecord[] {
     const from = this.transcript.log.length
     event()
@@ -99,7 +99,7 @@ export class GroupMachineFixture {
     )
   }
 
-  /** The error of the one partition. */
+  /** Returns the error of the single partition. */
   commit(text: CommitText = {}): ErrorName {
     return errorName(this.commitTicket(text).reply.topics[0]!.partitions[0]!.errorCode)
   }
@@ -130,7 +130,7 @@ export class GroupMachineFixture {
     )
   }
 
-  /** `topic-partition=offset` or the error of it; of all topics unless some are named. */
+  /** Returns `topic-partition=offset` or the partition's error, for all topics unless some are specified. */
   fetch(options: { group?: string; partitions?: readonly number[]; topicId?: string; requireStable?: boolean } = {}) {
     const { group = 'g', partitions, topicId = ZERO_UUID, requireStable = false } = options
     const topics = partitions === undefined ? null : [{ name: 't', topicId, partitionIndexes: [...partitions] }]
@@ -188,7 +188,7 @@ export class GroupMachineFixture {
     )
   }
 
-  /** A member of a group that has gone through its first join phase. */
+  /** Joins a member, and completes the group's first join phase. */
   joined(parts: { group?: string; protocolType?: string } = {}): JoinReply {
     const { memberId } = this.join('', parts).reply
     const ticket = this.join(memberId, parts)
@@ -196,7 +196,7 @@ export class GroupMachineFixture {
     return ticket.reply
   }
 
-  /** The leader's, who gives itself something. */
+  /** Sends the leader's SyncGroup, in which it assigns something to itself. */
   sync(memberId: string, generationId: number): TestTicket<SyncReply> {
     const request = {
       groupId: 'g',

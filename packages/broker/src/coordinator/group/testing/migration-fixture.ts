@@ -1,4 +1,4 @@
-/** For tests: what members of the classic protocol do, to a group of either kind. */
+/** For tests: the requests of classic members to a group of either type. */
 import {
   ConsumerProtocolAssignment,
   ConsumerProtocolSubscription,
@@ -18,7 +18,7 @@ function metadata(topics: readonly string[], owned: Owned = {}): Buffer {
   return encodeVersioned(ConsumerProtocolSubscription, 1, { topics: [...topics], ownedPartitions })
 }
 
-/** What members of the classic protocol do, to whichever kind the group is of. */
+/** Sends the requests of classic members, whatever the group's type. */
 export class Classic extends Scene {
   join11(
     memberId: string,
@@ -58,7 +58,7 @@ export class Classic extends Scene {
     )
   }
 
-  /** What a sync tells. */
+  /** The contents of a SyncGroup response. */
   assigned(memberId: string, generationId: number): Owned {
     const { assignment } = this.sync14(memberId, generationId).reply
     const { assignedPartitions } = decodeVersioned(ConsumerProtocolAssignment, assignment)

@@ -1,4 +1,4 @@
-/** For the tests of this folder: a group machine with one streams group, and instances of an application that send it heartbeats. */
+/** A test fixture: a group machine with one streams group, and application instances that send it heartbeats. */
 import assert from 'node:assert/strict'
 import { imageChange } from '@ottla/metadata'
 import type { Caller } from '../group.ts'
@@ -22,7 +22,7 @@ const NEVER_MS = Number.MAX_SAFE_INTEGER
 type SentTopology = NonNullable<StreamsRequest['topology']>
 type SentSubtopology = SentTopology['subtopologies'][number]
 
-/** Tasks as text: `0_1` is partition 1 of the subtopology 0. */
+/** Tasks as text: `0_1` is partition 1 of subtopology 0. */
 export interface ToldTasks {
   readonly active: readonly string[]
   readonly standby: readonly string[]
@@ -31,9 +31,9 @@ export interface ToldTasks {
 
 export interface Told {
   readonly epoch: number
-  /** Null: as before. */
+  /** Null if unchanged. */
   readonly tasks: ToldTasks | null
-  /** Codes. */
+  /** The status codes. */
   readonly status: readonly number[]
 }
 
@@ -49,7 +49,7 @@ export class StreamsScene {
   readonly environment = new TestEnvironment()
   readonly transcript: Transcript<GroupMachine>
 
-  /** Without a delay of new groups, unless the settings have one. */
+  /** New groups have no initial delay, unless the settings specify one. */
   constructor(topics: Readonly<Record<string, number>>, settings: Partial<StreamsSettings> = {}) {
     const { environment } = this
     environment.currentImage = imageWith(topics)
@@ -103,13 +103,13 @@ export class StreamsScene {
     this.transcript.run(this.transcript.subject.imageChanged(imageChange(before, this.environment.currentImage)))
   }
 
-  /** Another coordinator takes over. Of the steps that were not committed it has the first `kept`. */
+  /** Simulates a failover. The new coordinator has only the first `kept` of the uncommitted steps. */
   failOver(kept?: number): void {
     this.transcript.run(this.transcript.restart(kept).loaded(this.transcript.nowMs))
   }
 }
 
-/** Reads `in`, hands records on by `hop`, and counts them in a store with the changelog `log`. */
+/** A topology that reads `in`, repartitions through `hop`, and counts the records in a store with the changelog `log`. */
 export const COUNTING: SentTopology = {
   epoch: 0,
   subtopologies: [

@@ -1,7 +1,7 @@
 /**
- * For tests: drives a machine, or a part of one, like the runtime does. It appends and applies the records of each
- * step, sends the answers, runs the timers on a fake clock, and replays the log into a new machine. Everything that the
- * machine returned is kept, so that tests can compare it.
+ * For tests: drives a machine, or a part of one, as the runtime does. It appends and applies the records of each step, sends the responses,
+ * runs the timers on a fake clock, and replays the log into a new machine. Everything that the machine returns is recorded, so that tests
+ * can compare it.
  */
 import assert from 'node:assert/strict'
 import { emptyImage, type MetadataImage, type TopicImage, type Uuid } from '@ottla/metadata'
@@ -20,7 +20,7 @@ import type { Caller, GroupEnvironment } from '../group.ts'
 import { decodeGroupRecord, type GroupRecord } from '../group-records.ts'
 import type { GroupSettings } from '../group-settings.ts'
 
-/** Keeps its answer. A second answer fails the test. */
+/** A ticket that records its response. A second response fails the test. */
 export class TestTicket<Reply> implements Ticket<Reply> {
   #outcome: { readonly reply: Reply } | { readonly error: ErrorName } | null = null
 
@@ -31,20 +31,20 @@ export class TestTicket<Reply> implements Ticket<Reply> {
     return this.#outcome !== null
   }
 
-  /** Fails unless there is a reply. */
+  /** Fails the test unless there is a successful response. */
   get reply(): Reply {
-    assert.ok(this.#outcome !== null, 'There is an answer')
-    assert.ok('reply' in this.#outcome, `The answer is a reply, not ${JSON.stringify(this.#outcome)}`)
+    assert.ok(this.#outcome !== null, 'The ticket is completed')
+    assert.ok('reply' in this.#outcome, `The outcome is a successful response, not ${JSON.stringify(this.#outcome)}`)
     return this.#outcome.reply
   }
 
-  /** The error that rejected it; null while there is none. */
+  /** The error that rejected the ticket, or null if there is none. */
   get error(): ErrorName | null {
     return this.#outcome !== null && 'error' in this.#outcome ? this.#outcome.error : null
   }
 
   #settle(outcome: { readonly reply: Reply } | { readonly error: ErrorName }): void {
-    assert.equal(this.#outcome, null, 'A ticket is answered once')
+    assert.equal(this.#outcome, null, 'A ticket is completed once')
     this.#outcome = outcome
   }
 }
@@ -59,23 +59,23 @@ export interface LoggedRecord {
 }
 
 const NO_TRANSACTION = { producerId: -1, producerEpoch: -1 }
-/** All is committed at once. */
+/** Everything is committed immediately. */
 const COMMITTED = { baseOffset: 0, endOffset: 0 }
 export const START_MS = 1_700_000_000_000
 
 export class Transcript<S extends Subject> {
-  /** A new one whenever `restart` was called. */
+  /** Replaced on each call of `restart`. */
   subject: S
   nowMs = START_MS
   /** Everything that was appended. */
   readonly log: LoggedRecord[] = []
   readonly #make: () => S
   readonly #timers = new Map<string, { readonly atMs: number; readonly start: TimerStart }>()
-  /** Those that count once their step's answers are given. */
+  /** The timers that start once the responses of their step are sent. */
   readonly #untold = new Map<string, TimerStart>()
   readonly #work = new Map<string, BackgroundWork>()
   #refuseNext: ErrorName | null = null
-  /** The steps since nothing is committed any more, each with its place in the log; null: all is committed at once. */
+  /** The steps since commits stalled, each with its position in the log. Null if everything is committed immediately. */
   #uncommitted: { readonly from: number; readonly answers: readonly Answer[] }[] | null = null
 
   constructor(make: () => S) {
@@ -83,14 +83,14 @@ export class Transcript<S extends Subject> {
     this.subject = make()
   }
 
-  /** An event; what it asks for is done at once. Returns the ticket that it was given. */
+  /** Runs an event, and executes its step immediately. Returns the ticket that was passed to the event. */
   submit<Reply>(event: (subject: S, ticket: Ticket<Reply>, nowMs: number) => Step): TestTicket<Reply> {
     const ticket = new TestTicket<Reply>()
     this.run(event(this.subject, ticket, this.nowMs))
     return ticket
   }
 
-  /** Does what a step asks for. Returns its records, decoded. */
+  /** Executes a step. Returns its records, decoded. */
   run(step: Step): GroupRecord[] {
     const { producerId, epoch: producerEpoch } = step.transaction ?? { producerId: -1, epoch: -1 }
     const refused = this.#refusal(step)
@@ -111,7 +111,7 @@ export class Transcript<S extends Subject> {
     return decoded(step.records)
   }
 
-  /** From now on the log takes records and commits none, and nobody is answered. */
+  /** From now on the log appends records but commits none, and no response is sent. */
   holdCommits(): void {
     this.#uncommitted ??= []
   }
@@ -131,19 +131,19 @@ export class Transcript<S extends Subject> {
     else this.#timers.set(start.key, { atMs: this.nowMs + start.afterMs, start })
   }
 
-  /** A record that the machine did not ask for itself: of a transaction, or of the past. */
+  /** Appends a record that the machine did not write itself: a transactional record, or one from the past. */
   append(record: CoordinatorRecord, transaction = NO_TRANSACTION): void {
     const origin = { timestampMs: this.nowMs, ...transaction, ...COMMITTED }
     this.log.push({ record, origin })
     this.subject.apply(record, origin)
   }
 
-  /** The next step with records is refused. */
+  /** Makes the log reject the next step that has records. */
   refuseNext(error: ErrorName | null): void {
     this.#refuseNext = error
   }
 
-  /** Lets time pass; timers run out in the order of their times, each at its own. */
+  /** Advances the clock. Timers fire in order, each at its own time. */
   advance(ms: number): void {
     const untilMs = this.nowMs + ms
     for (;;) {
@@ -156,22 +156,22 @@ export class Transcript<S extends Subject> {
     this.nowMs = untilMs
   }
 
-  /** The timers that run, with the milliseconds that are left of each. */
+  /** The running timers, each with its remaining milliseconds. */
   get timers(): ReadonlyMap<string, number> {
     return new Map([...this.#timers].map(([key, { atMs }]) => [key, atMs - this.nowMs]))
   }
 
-  /** The timers that run. A test that keeps one can let it fire too late. */
+  /** The running timers. A test can retain one and fire it after it has become stale. */
   get started(): readonly TimerStart[] {
     return Array.from(this.#timers.values(), ({ start }) => start)
   }
 
-  /** Keys of work that was asked for and has not run yet. */
+  /** The keys of background work that has not run yet. */
   get pendingWork(): readonly string[] {
     return [...this.#work.keys()]
   }
 
-  /** Runs all pending work to its end; returns the number of its pieces. */
+  /** Runs all pending work to completion, and returns the number of time slices. */
   finishWork(): number {
     let pieces = 0
     for (const [key, { run }] of this.#work) {
@@ -193,8 +193,8 @@ export class Transcript<S extends Subject> {
   }
 
   /**
-   * A fail-over: a fresh subject takes what is in the log; timers and work are gone. Of what was not committed only the
-   * first `kept` steps are there. The caller runs its `loaded`.
+   * Simulates a failover: a fresh subject replays the log, and timers and work are discarded. Only the first `kept` of the uncommitted
+   * steps survive. The caller runs the subject's `loaded`.
    */
   restart(kept = Number.MAX_SAFE_INTEGER): S {
     const steps = this.#uncommitted ?? []
@@ -263,7 +263,7 @@ const DEFAULTS: GroupSettings = {
   },
 }
 
-/** Kafka's default settings on an empty cluster. Tests may replace the settings and the image. Uuids count up. */
+/** Kafka's default settings on an empty cluster. Tests may replace the settings and the image. UUIDs are sequential. */
 export class TestEnvironment implements GroupEnvironment {
   currentImage: MetadataImage = emptyImage
   changedSettings: Partial<GroupSettings> = {}
@@ -287,7 +287,7 @@ export class TestEnvironment implements GroupEnvironment {
   }
 }
 
-/** An image with these topics, each of so many partitions, and one broker, 1, that leads them all. */
+/** An image with these topics and partition counts, and one broker, 1, that leads all partitions. */
 export function imageWith(topics: { readonly [name: string]: number }, revision = 1): MetadataImage {
   const all = Object.entries(topics).map(([name, count]) => topicImage(name, count, revision))
   return {
