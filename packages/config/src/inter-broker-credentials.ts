@@ -26,7 +26,9 @@ export function brokerLogin(config: BrokerConfig, listener: string): BrokerLogin
   if (wanted !== null && !enabled.includes(wanted)) {
     return { problem: `${MECHANISM}=${wanted} is not in sasl.enabled.mechanisms` }
   }
-  const found = (wanted === null ? enabled : [wanted]).map((mechanism) => loginWith(mechanism, { config, listener }))
+  const found = (wanted === null ? enabled : [wanted]).map((mechanism) =>
+    credentialsFor(mechanism, { config, listener }),
+  )
   return found.find((login) => !('problem' in login)) ?? found[0] ?? { problem: 'sasl.enabled.mechanisms is empty' }
 }
 
@@ -40,7 +42,7 @@ export function problemBetweenBrokers(config: BrokerConfig): string | null {
 }
 
 /** Error messages never include any part of the setting. */
-function loginWith(
+function credentialsFor(
   mechanism: string,
   { config, listener }: { config: BrokerConfig; listener: string },
 ): BrokerLogin | { readonly problem: string } {

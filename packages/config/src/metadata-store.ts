@@ -45,7 +45,7 @@ export function metadataStorePlace(text: string): MetadataStorePlace {
   const match = URL_FORM.exec(text)
   if (match === null) throw new MetadataStoreProblem(`expected embedded or ${FORM}`)
   const [, scheme, credentials, hosts, path, query] = match
-  if (isCutPassword(path ?? '', query ?? '')) {
+  if (isSplitPassword(path ?? '', query ?? '')) {
     throw new MetadataStoreProblem(
       'encode "/" as %2F and "?" as %3F in a user name or password, and "@" as %40 in a prefix',
     )
@@ -62,7 +62,7 @@ export function metadataStorePlace(text: string): MetadataStorePlace {
 }
 
 /** A "/" in a password makes the rest of the password parse as hosts, prefix and options. Error messages must not include these. */
-function isCutPassword(path: string, query: string): boolean {
+function isSplitPassword(path: string, query: string): boolean {
   const [option = ''] = query.split('=', 1)
   return path.includes('@') || (query.includes('@') && !OPTIONS.includes(option))
 }

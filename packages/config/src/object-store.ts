@@ -14,13 +14,13 @@ export async function openConfiguredObjects(text: string): Promise<ObjectStore> 
     const { DirectoryObjectStore } = await import('@ottla/base/objects/directory')
     return new DirectoryObjectStore(place.path)
   }
-  const authorities = place.ca === null ? null : authoritiesIn(place.ca)
+  const authorities = place.ca === null ? null : caCertificatesIn(place.ca)
   const { S3ObjectStore } = await import('@ottla/base/objects/s3')
   return await S3ObjectStore.open({ ...place, authorities })
 }
 
 /** Throws ConfigError. */
-function authoritiesIn(path: string): string {
+function caCertificatesIn(path: string): string {
   try {
     // Strip any byte order mark, which prevents OpenSSL from finding a certificate.
     const { text } = decodeText(new NodeDisk().readFile(path))

@@ -48,9 +48,9 @@ export function unprotected(
     ...withoutLogins(config, written),
     ...withoutCertificates(config, written, hasHttps),
     ...forNoListener(config, written, hasHttps),
-    ...namesOfNobody(config, written),
+    ...unusedPrincipalMappings(config, written),
     ...tokensForOthers(config),
-    ...tokenBesideLogins(config),
+    ...tokenBesideSasl(config),
     ...ofNoProvider(config, written),
   ]
   // Keep only the first reason for each setting, because the others follow from it.
@@ -89,8 +89,8 @@ function forOtherProtocols(config: BrokerConfig, written: ReadonlyMap<string, st
     const protocol = protocols.get(listener)
     if (protocol === undefined || value === BROKER_KEYS.get(setting)?.defaultValue) return []
     const lacksTls = OF_TLS.test(setting) && !protocol.endsWith('SSL')
-    const lacksLogins = OF_LOGINS.test(setting) && !protocol.startsWith('SASL')
-    if (!lacksTls && !lacksLogins) return []
+    const lacksSasl = OF_LOGINS.test(setting) && !protocol.startsWith('SASL')
+    if (!lacksTls && !lacksSasl) return []
     const reason = `listener ${listener.toUpperCase()} has the protocol ${protocol}, without ${lacksTls ? 'TLS' : 'SASL'}`
     return [[key, reason]]
   })
@@ -220,7 +220,7 @@ function forNoListener(config: BrokerConfig, written: ReadonlyMap<string, string
 }
 
 /** Principal mapping rules for listeners whose clients present no certificate, or get their principal from SASL. */
-function namesOfNobody(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
+function unusedPrincipalMappings(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
   const setting = 'ssl.principal.mapping.rules'
   const used = config.listeners
     .filter(({ securityProtocol }) => securityProtocol === 'SSL')
@@ -259,10 +259,10 @@ function tokensForOthers(config: BrokerConfig): Found[] {
 }
 
 /** An operator may believe that the console requires the token as well. */
-function tokenBesideLogins(config: BrokerConfig): Found[] {
+function tokenBesideSasl(config: BrokerConfig): Found[] {
   const forClients = config.listeners.filter(({ name }) => !config.isOnlyForBrokers(name))
-  const haveLogins = forClients.every(({ securityProtocol }) => securityProtocol.startsWith('SASL'))
-  if (config.text('console.token') === null || !haveLogins) return []
+  const haveSasl = forClients.every(({ securityProtocol }) => securityProtocol.startsWith('SASL'))
+  if (config.text('console.token') === null || !haveSasl) return []
   return [['console.token', 'all client listeners use SASL, so the console requires SASL credentials instead']]
 }
 

@@ -40,7 +40,7 @@ async function truncateAndCrash(seed: number): Promise<void> {
   await fixture.finished(log.changes.removeOldest(1))
   await fixture.finished(log.whenSynced())
   for (const valueBytes of [40, 50]) await append(valueBytes)
-  assert.ok(log.settledOffset < log.syncedOffset, 'the last batch is durable in the journal alone')
+  assert.ok(log.flushedOffset < log.syncedOffset, 'the last batch is durable in the journal alone')
   fixture.disk.crash()
   const again = await fixture.open({ journal: await openJournal(fixture), recoveryPoint: 1 })
   assert.equal(again.logEndOffset, 5)
@@ -52,7 +52,7 @@ test('the first records after a clean restart, and those of a new leader, need n
   const sync = async (log: Log, leaderEpoch: number): Promise<boolean> => {
     fixture.append(log, { leaderEpoch })
     await fixture.finished(log.whenSynced())
-    return log.settledOffset < log.syncedOffset
+    return log.flushedOffset < log.syncedOffset
   }
   const journal = await openJournal(fixture)
   const first = await fixture.open({ journal })
@@ -78,7 +78,7 @@ test('crash recovery fsyncs a log’s files once, when the journal restores them
     fixture.append(log)
     await fixture.finished(log.whenSynced())
   }
-  assert.ok(log.settledOffset < log.syncedOffset, 'the last batches are durable in the journal alone')
+  assert.ok(log.flushedOffset < log.syncedOffset, 'the last batches are durable in the journal alone')
   fixture.disk.crash()
   const journal = await openJournal(fixture)
   const before = syncs.syncs.value
@@ -97,12 +97,12 @@ test('a new leader keeps its log online when the journal flushes it on a full di
     fixture.append(log, { leaderEpoch })
     await fixture.finished(log.whenSynced())
   }
-  assert.deepEqual([log.settledOffset, log.syncedOffset], [1, 2], 'only the journal has fsynced the last batch')
+  assert.deepEqual([log.flushedOffset, log.syncedOffset], [1, 2], 'only the journal has fsynced the last batch')
   log.leaderEpochs.assign(3, log.logEndOffset)
   fixture.disk.capacityBytes = 0
   journal.checkFiles()
   await fixture.time.run(100)
-  assert.deepEqual([fixture.failures, log.settledOffset], [[], 2])
+  assert.deepEqual([fixture.failures, log.flushedOffset], [[], 2])
   fixture.disk.crash()
   const recovered = await fixture.open({ recoveryPoint: 2 })
   assert.deepEqual([recovered.leaderEpochs.epochAt(0), recovered.leaderEpochs.epochAt(1)], [1, 2])

@@ -12,7 +12,7 @@ import type { CleanedSegment } from './compaction/compaction-job.ts'
 import { removeCleanedFiles } from './compaction/segment-swap.ts'
 import type { CompactionSources } from './log-segments.ts'
 import type { LogRange, LogState } from './log-state.ts'
-import { cutLog, type LogHistory, restartLog, type TruncatedParts } from './log-truncation.ts'
+import { type LogHistory, restartLog, type TruncatedParts, truncateLog } from './log-truncation.ts'
 import type { LogWriter } from './log-writer.ts'
 import type { RetainedSegment } from './retention.ts'
 import type { Tail } from './tail/tail.ts'
@@ -185,7 +185,7 @@ export class LogChanges {
     await this.#truncate(offset, () =>
       offset < state.logStartOffset
         ? restartLog(this.#parts, offset)
-        : cutLog(this.#parts, offset, state.logStartOffset),
+        : truncateLog(this.#parts, offset, state.logStartOffset),
     )
   }
 

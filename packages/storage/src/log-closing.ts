@@ -5,13 +5,13 @@ import type { LogWriter } from './log-writer.ts'
 import type { LogProducers } from './producers/log-producers.ts'
 import { UNSTORED_BYTES_MAX } from './producers/producer-snapshots.ts'
 import type { LogSummary } from './recovery/log-summary.ts'
-import type { MarkWriter } from './recovery-checkpointer.ts'
+import type { RecoveryCheckpointer } from './recovery-checkpointer.ts'
 
 interface ClosingParts {
   readonly writer: LogWriter
   readonly segments: LogSegments
   readonly producers: LogProducers
-  readonly marks: MarkWriter
+  readonly marks: RecoveryCheckpointer
 }
 
 /** Completes the indexes, writes a producer snapshot and syncs everything. An error takes the log offline. */

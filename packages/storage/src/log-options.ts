@@ -7,7 +7,7 @@ import type { Clock, Timers } from '@ottla/base/time'
 import type { DelayedRemovals } from './files/delayed-removals.ts'
 import type { Journal } from './journal/journal.ts'
 import type { LogSummary } from './recovery/log-summary.ts'
-import type { MarkRule } from './recovery/recovery-checkpoint.ts'
+import type { CheckpointRule } from './recovery/recovery-checkpoint.ts'
 import type { OpenSegments } from './segment/open-segments.ts'
 import type { LogSettings } from './settings.ts'
 import type { TailBudget } from './tail/tail-budget.ts'
@@ -45,6 +45,6 @@ export interface LogOptions {
   readonly rewriteFrom?: number | null
   /** The log directory's journal. Without one, the log fsyncs its own files. */
   readonly journal?: Journal | null
-  /** Default: `DEFAULT_MARK_RULE`. */
-  readonly marks?: MarkRule
+  /** Default: `DEFAULT_CHECKPOINT_RULE`. */
+  readonly marks?: CheckpointRule
 }

@@ -197,7 +197,7 @@ export class LogSegments {
   }
 
   /** Whether the log has been truncated since, so that the sources may be gone or contain different batches. */
-  isCutSince({ truncations }: CompactionSources): boolean {
+  isTruncatedSince({ truncations }: CompactionSources): boolean {
     return truncations !== this.#truncations
   }
 
@@ -214,7 +214,7 @@ export class LogSegments {
     const { logFiles } = this.#options
     const first = this.#segments.findIndex(({ baseOffset }) => baseOffset === cleaned.baseOffset)
     const old = this.#segments.slice(first, first + cleaned.sources.length)
-    const isThere = !this.isCutSince(sources) && first >= 0 && this.#areStill(old, cleaned.sources)
+    const isThere = !this.isTruncatedSince(sources) && first >= 0 && this.#areStill(old, cleaned.sources)
     if (!isThere || !hasCleanedFiles(logFiles.disk, logFiles.directory, cleaned.baseOffset)) return false
     await renameCleanedToSwap(logFiles, cleaned.baseOffset)
     assert(this.#segments[first] === old[0], 'Only the end of the log changes meanwhile')

@@ -8,7 +8,7 @@ import type { LogSegments } from './log-segments.ts'
 import type { LogRange } from './log-state.ts'
 import type { LogProducers } from './producers/log-producers.ts'
 import { replayProducers } from './producers/replay-producers.ts'
-import { removeMark } from './recovery/recovery-checkpoint.ts'
+import { removeRecoveryCheckpoint } from './recovery/recovery-checkpoint.ts'
 import type { LogFiles } from './segment/log-files.ts'
 
 export interface TruncatedParts {
@@ -20,9 +20,9 @@ export interface TruncatedParts {
 }
 
 /** Removes all batches that end at or beyond `offset`, durably. Returns the range that is left. */
-export async function cutLog(parts: TruncatedParts, offset: number, logStartOffset: number): Promise<LogRange> {
+export async function truncateLog(parts: TruncatedParts, offset: number, logStartOffset: number): Promise<LogRange> {
   const { logFiles, segments, producers, leaderEpochs, clock } = parts
-  await forgetMark(logFiles)
+  await dropRecoveryCheckpoint(logFiles)
   const logEndOffset = await segments.truncateTo(offset)
   // The truncation removed the batch that contains the log start offset. Recovery would also start a new log there.
   if (logEndOffset < logStartOffset) return restartLog(parts, logStartOffset)
@@ -39,8 +39,8 @@ export async function cutLog(parts: TruncatedParts, offset: number, logStartOffs
 }
 
 /** A crash may undo any individual unlink, and recovery must not trust a recovery checkpoint in a segment after a hole. */
-async function forgetMark(logFiles: LogFiles): Promise<void> {
-  if (removeMark(logFiles)) await logFiles.syncNames()
+async function dropRecoveryCheckpoint(logFiles: LogFiles): Promise<void> {
+  if (removeRecoveryCheckpoint(logFiles)) await logFiles.syncNames()
 }
 
 /** What a log knows about the records below its start offset, which are in the object store. */
@@ -56,7 +56,7 @@ export async function restartLog(
   offset: number,
   history: LogHistory | null = null,
 ): Promise<LogRange> {
-  await forgetMark(logFiles)
+  await dropRecoveryCheckpoint(logFiles)
   producers.clear()
   leaderEpochs.clear()
   await leaderEpochs.save()

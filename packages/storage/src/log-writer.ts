@@ -5,7 +5,7 @@
  * Order of durability: a sync round makes durable the names in the directory, the leader epochs, the sealed segments with their indexes,
  * and the active segment (unsynced-files.ts). Only then does `syncedOffset` advance. At most one round runs at a time, and callers that
  * request a sync meanwhile share the next round. A round with only a few new batches makes them durable in the log directory's journal
- * instead (journaled-rounds.ts). `settledOffset` is how far the log's own files are durable. The journal's checkpoint advances it through
+ * instead (journaled-rounds.ts). `flushedOffset` is how far the log's own files are durable. The journal's checkpoint advances it through
  * `flush`, concurrently with the rounds.
  *
  * After a failed write or fsync the content of the file is unknown, because the kernel may have dropped the pages. So the writer does not
@@ -79,9 +79,9 @@ export class LogWriter implements JournaledLog {
   #isTurnAsked = false
   #writtenOffset: number
   #syncedOffset: number
-  #settledOffset: number
+  #flushedOffset: number
   /** Whether the next round must fsync the log's own files. */
-  #isSettlingDue = false
+  #isOwnSyncDue = false
   #written: Deferred<void> | null = null
   #isRoundDue = false
   /** Null if no caller is waiting for the next round. A leader does not wait, because it is notified of each sync as the log's observer. */
@@ -108,7 +108,7 @@ export class LogWriter implements JournaledLog {
     this.unsynced = this.#unsynced
     this.#writtenOffset = options.state.logEndOffset
     this.#syncedOffset = options.state.logEndOffset
-    this.#settledOffset = options.state.logEndOffset
+    this.#flushedOffset = options.state.logEndOffset
   }
 
   /** Whether the log failed because the disk was full. */
@@ -121,13 +121,13 @@ export class LogWriter implements JournaledLog {
   get syncedOffset(): number {
     return this.#syncedOffset
   }
-  /** See `Log.settledOffset`. */
-  get settledOffset(): number {
-    return this.#settledOffset
+  /** See `Log.flushedOffset`. */
+  get flushedOffset(): number {
+    return this.#flushedOffset
   }
 
   get isFlushed(): boolean {
-    return this.#settledOffset === this.#syncedOffset || this.isAbandoned
+    return this.#flushedOffset === this.#syncedOffset || this.isAbandoned
   }
   get isOffline(): boolean {
     return this.#state.failure !== null
@@ -188,10 +188,10 @@ export class LogWriter implements JournaledLog {
   }
 
   /** Like `whenSynced`, but everything is then durable in the log's own files. */
-  whenSettled(): Promise<void> {
+  whenFlushed(): Promise<void> {
     if (this.#state.failure !== null) return quietRejection(this.#state.failure)
     if (this.#isSynced && this.#unsynced.isEmpty && !this.#isRoundDue) return DONE
-    this.#isSettlingDue = true
+    this.#isOwnSyncDue = true
     this.#askForRound()
     return this.#whenNextRoundEnds()
   }
@@ -213,7 +213,7 @@ export class LogWriter implements JournaledLog {
   async leaveJournal(): Promise<void> {
     if (this.journaling === null) return
     const incarnationFile = this.journaling.endIncarnation()
-    await this.whenSettled()
+    await this.whenFlushed()
     if (incarnationFile === null) return
     try {
       this.#state.throwIfFailed()
@@ -254,7 +254,7 @@ export class LogWriter implements JournaledLog {
     const { disk, directory } = this.#options
     const failure = new LogOfflineError(`Cannot ${operation} "${directory}": the log is offline`, { cause })
     this.#state.failure = failure
-    noteFailedSync(disk, directory, this.#settledOffset)
+    noteFailedSync(disk, directory, this.#flushedOffset)
     this.#flushTimer?.cancel()
     this.#written?.reject(failure)
     this.#nextRound?.reject(failure)
@@ -269,7 +269,7 @@ export class LogWriter implements JournaledLog {
     assert(this.#pending.length === 0 && this.#round === null, 'No write or fsync is in flight')
     this.#writtenOffset = this.#state.logEndOffset
     this.#syncedOffset = this.#state.logEndOffset
-    this.#settledOffset = this.#state.logEndOffset
+    this.#flushedOffset = this.#state.logEndOffset
     this.journaling?.truncated()
   }
 
@@ -290,8 +290,8 @@ export class LogWriter implements JournaledLog {
    */
   async flush(): Promise<void> {
     const offset = this.#syncedOffset
-    while (this.#round?.isOwn && this.#settledOffset < offset) await this.#whenRoundOver()
-    if (this.#settledOffset >= offset || this.isFlushed || this.isOffline) return
+    while (this.#round?.isOwn && this.#flushedOffset < offset) await this.#whenRoundOver()
+    if (this.#flushedOffset >= offset || this.isFlushed || this.isOffline) return
     this.#flushing ??= this.#flush(this.#syncedOffset).then(() => {
       this.#flushing = null
     })
@@ -301,8 +301,8 @@ export class LogWriter implements JournaledLog {
   async #flush(offset: number): Promise<void> {
     try {
       this.journaling!.checkIncarnation()
-      await this.#unsynced.syncSegment(this.journaling!.lastRound!.segment, this.#settledOffset)
-      if (!this.isOffline) this.#settledOffset = offset
+      await this.#unsynced.syncSegment(this.journaling!.lastRound!.segment, this.#flushedOffset)
+      if (!this.isOffline) this.#flushedOffset = offset
     } catch (error) {
       this.fail('sync', error)
     }
@@ -321,7 +321,7 @@ export class LogWriter implements JournaledLog {
   }
 
   verify(): void {
-    assert(this.#settledOffset <= this.#syncedOffset, 'The flushed offset does not exceed the synced offset')
+    assert(this.#flushedOffset <= this.#syncedOffset, 'The flushed offset does not exceed the synced offset')
     assert(this.#syncedOffset <= this.#writtenOffset, 'Only what is written is synced')
     assert(this.#writtenOffset <= this.#state.logEndOffset, 'Only what is appended is written')
     const pendingBytes = this.#pending.reduce((sum, { from, to }) => sum + to - from, 0)
@@ -406,7 +406,7 @@ export class LogWriter implements JournaledLog {
   }
 
   #fitsJournal(): boolean {
-    if (this.journaling === null || this.#isSettlingDue || this.#settings.writeCaching) return false
+    if (this.journaling === null || this.#isOwnSyncDue || this.#settings.writeCaching) return false
     return this.journaling.takes(this.#unsynced.onlySegment)
   }
 
@@ -437,17 +437,17 @@ export class LogWriter implements JournaledLog {
     if (this.isOffline) return this.#endRound(round)
     round.offset = this.#writtenOffset
     round.end = this.journaling?.end() ?? null
-    if (!this.#isRoundDue) this.#isSettlingDue = false
+    if (!this.#isRoundDue) this.#isOwnSyncDue = false
     if (!this.#settings.writeCaching && this.journaling?.beginIncarnation()) this.#unsynced.namesChanged()
     const files = this.#unsynced.take()
     try {
-      await this.#unsynced.sync(files, this.#settledOffset)
+      await this.#unsynced.sync(files, this.#flushedOffset)
       if (this.#state.failure === null) round.mark?.()
     } catch (error) {
       this.fail('sync', error)
     }
     for (const { synced } of files) synced()
-    if (this.#state.failure === null) this.#settledOffset = round.offset
+    if (this.#state.failure === null) this.#flushedOffset = round.offset
     this.#endRound(round)
   }
 

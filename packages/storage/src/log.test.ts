@@ -6,7 +6,7 @@ import type { Log } from './log.ts'
 import { LogOfflineError } from './log-errors.ts'
 import { UNWRITTEN_BYTES_MAX } from './log-writer.ts'
 import type { ReadLease } from './read-lease.ts'
-import { DEFAULT_MARK_RULE } from './recovery/recovery-checkpoint.ts'
+import { DEFAULT_CHECKPOINT_RULE } from './recovery/recovery-checkpoint.ts'
 import { Segment } from './segment/segment.ts'
 import { DIRECTORY, LogFixture, NOW_MS, readBatches, testBatch } from './testing/log-fixture.ts'
 
@@ -273,7 +273,7 @@ test('a new leader removes its last sealed segments on a full disk, and stays on
 test('a roll, a recovery checkpoint and a clean close fail if the leader epochs cannot be written to a full disk', async () => {
   for (const cause of ['roll', 'mark', 'close'] as const) {
     const fixture = new LogFixture()
-    const marks = { ...DEFAULT_MARK_RULE, bytesMin: 1, bytesMax: 1 }
+    const marks = { ...DEFAULT_CHECKPOINT_RULE, bytesMin: 1, bytesMax: 1 }
     const log = await fixture.finished(fixture.open(cause === 'mark' ? { marks } : {}))
     fixture.disk.failNext({ operation: 'write', path: `${DIRECTORY}/leader-epoch-checkpoint.tmp`, code: 'ENOSPC' })
     fixture.append(log)

@@ -4,7 +4,7 @@
  * (truncation, deletion and replacement of segments), log-opening.ts and log-closing.ts. It knows nothing of topics, clients or other
  * replicas.
  *
- * Invariants: settledOffset ≤ syncedOffset ≤ writtenOffset ≤ logEndOffset, and logStartOffset ≤ logEndOffset.
+ * Invariants: flushedOffset ≤ syncedOffset ≤ writtenOffset ≤ logEndOffset, and logStartOffset ≤ logEndOffset.
  *
  * An append is synchronous and copies the batch into memory. All batches of one event loop turn are written to the file together, at the
  * end of the turn. `whenWritten` waits for the write, and `whenSynced` for the fsync. The caller must not append during a truncation.
@@ -38,8 +38,8 @@ import { LogProducers } from './producers/log-producers.ts'
 import { APPEND, type ProducerStates, type SequenceCheck } from './producers/producer-state.ts'
 import { EMPTY_LEASE, type ReadLease, type ReadRequest } from './read-lease.ts'
 import type { LogSummary } from './recovery/log-summary.ts'
-import { DEFAULT_MARK_RULE } from './recovery/recovery-checkpoint.ts'
-import { MarkWriter } from './recovery-checkpointer.ts'
+import { DEFAULT_CHECKPOINT_RULE } from './recovery/recovery-checkpoint.ts'
+import { RecoveryCheckpointer } from './recovery-checkpointer.ts'
 import type { OwnSegment } from './retention.ts'
 import { RELATIVE_OFFSET_MAX } from './segment/index-entries.ts'
 import type { LogFiles } from './segment/log-files.ts'
@@ -67,7 +67,7 @@ export class Log {
   readonly #segments: LogSegments
   readonly #reads: SegmentReads
   readonly #writer: LogWriter
-  readonly #marks: MarkWriter
+  readonly #marks: RecoveryCheckpointer
   readonly #producers: LogProducers
   readonly #tail: Tail
   #settings: LogSettings
@@ -101,11 +101,11 @@ export class Log {
     this.#writer = writer
     this.#segments = segments
     this.#reads = new SegmentReads(segments, logFiles.openSegments)
-    const rule = options.marks ?? DEFAULT_MARK_RULE
+    const rule = options.marks ?? DEFAULT_CHECKPOINT_RULE
     // One object for both, to save memory in each log.
     const shared = { state, writer, segments, tail, producers, leaderEpochs, logFiles, clock, rule }
     this.changes = new LogChanges(shared)
-    this.#marks = new MarkWriter(shared)
+    this.#marks = new RecoveryCheckpointer(shared)
     writer.marking = this.#marks
     this.#tail = tail
     this.#settings = settings
@@ -177,8 +177,8 @@ export class Log {
     return this.#writer.syncedOffset
   }
   /** All batches below this offset are durable in the log's own files. Later ones may be durable in the journal. */
-  get settledOffset(): number {
-    return this.#writer.settledOffset
+  get flushedOffset(): number {
+    return this.#writer.flushedOffset
   }
   /** Whether a write or fsync has failed. The log cannot be used until it is reopened. */
   get isOffline(): boolean {
@@ -212,7 +212,7 @@ export class Log {
    * Call when `partition.metadata` may be new. It becomes durable with the next record, or now if the log has records: after a power
    * failure, they could otherwise be attributed to another topic of the same name. Rejects with LogOfflineError.
    */
-  async settleOwner(): Promise<void> {
+  async syncOwner(): Promise<void> {
     this.#writer.unsynced.ownerChanged()
     if (this.bytes > 0) await this.#writer.whenSynced()
   }
@@ -442,8 +442,8 @@ export class Log {
   }
 
   /** Whether the log was truncated since, or is being truncated. */
-  isCutSince(sources: CompactionSources): boolean {
-    return this.changes.isTruncating || this.#segments.isCutSince(sources)
+  isTruncatedSince(sources: CompactionSources): boolean {
+    return this.changes.isTruncating || this.#segments.isTruncatedSince(sources)
   }
 
   /** Notifies the log that everything below `highWatermark` is on all in-sync replicas. */

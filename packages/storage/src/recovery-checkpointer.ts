@@ -8,23 +8,29 @@ import type { LeaderEpochs } from './files/leader-epochs.ts'
 import type { LogSegments } from './log-segments.ts'
 import type { LogWriter } from './log-writer.ts'
 import type { LogProducers } from './producers/log-producers.ts'
-import { isMarkDue, type MarkRule, openMark, type RecoveryMark, writeMark } from './recovery/recovery-checkpoint.ts'
+import {
+  type CheckpointRule,
+  isCheckpointDue,
+  openRecoveryCheckpoint,
+  type RecoveryCheckpoint,
+  writeRecoveryCheckpoint,
+} from './recovery/recovery-checkpoint.ts'
 import type { LogFiles } from './segment/log-files.ts'
 
-export interface MarkWriterOptions {
+export interface RecoveryCheckpointerOptions {
   readonly logFiles: LogFiles
   readonly writer: LogWriter
   readonly segments: LogSegments
   readonly producers: LogProducers
   readonly leaderEpochs: LeaderEpochs
   readonly clock: Clock
-  readonly rule: MarkRule
+  readonly rule: CheckpointRule
 }
 
-export class MarkWriter {
-  readonly #options: MarkWriterOptions
+export class RecoveryCheckpointer {
+  readonly #options: RecoveryCheckpointerOptions
 
-  constructor(options: MarkWriterOptions) {
+  constructor(options: RecoveryCheckpointerOptions) {
     this.#options = options
   }
 
@@ -35,13 +41,13 @@ export class MarkWriter {
   begin(): (() => void) | null {
     const { logFiles, writer, segments, clock, rule, producers } = this.#options
     const { active } = segments
-    if (active.writtenBytes - active.markedBytes < rule.bytesMin) return null
+    if (active.writtenBytes - active.checkpointedBytes < rule.bytesMin) return null
     const now = { nowMs: clock.monotonicMs(), producerCount: producers.countInMemory }
-    if (!isMarkDue(active, rule, now)) return null
+    if (!isCheckpointDue(active, rule, now)) return null
     const mark = this.#markNow()
     for (const file of active.flushIndexes()) writer.syncWithNextRound(file, () => file.close())
     // The new checkpoint overwrites the previous one. A machine crash may leave either.
-    const last = openMark(logFiles)
+    const last = openRecoveryCheckpoint(logFiles)
     if (last !== null) writer.syncWithNextRound(last, () => last.close())
     if (mark.hasProducers) {
       const snapshot = producers.store(mark.offset)
@@ -50,18 +56,18 @@ export class MarkWriter {
     }
     writer.unsynced.namesChanged()
     writer.unsynced.requireLeaderEpochs()
-    active.markedBytes = active.writtenBytes
-    active.markedMs = clock.monotonicMs()
-    return () => writeMark(logFiles, mark)
+    active.checkpointedBytes = active.writtenBytes
+    active.checkpointedMs = clock.monotonicMs()
+    return () => writeRecoveryCheckpoint(logFiles, mark)
   }
 
   /** For a log that is closing, once everything that a checkpoint depends on is durable. */
   writeAtClose(): void {
     const { logFiles, segments, rule } = this.#options
-    if (segments.active.bytes >= rule.bytesMin) writeMark(logFiles, this.#markNow())
+    if (segments.active.bytes >= rule.bytesMin) writeRecoveryCheckpoint(logFiles, this.#markNow())
   }
 
-  #markNow(): RecoveryMark {
+  #markNow(): RecoveryCheckpoint {
     const { writer, segments, producers, leaderEpochs } = this.#options
     const offset = writer.writtenOffset
     const { baseOffset, writtenBytes: position, activeIndexes } = segments.active

@@ -48,7 +48,7 @@ class StoresOfOneEtcd implements StoreFixture, AsyncDisposable {
     return reopened
   }
 
-  async loseNextAnswer(store: MetadataStore): Promise<void> {
+  async loseNextResponse(store: MetadataStore): Promise<void> {
     const { proxy } = this.#opened.get(store)!
     const before = await this.#revisionNow()
     proxy.mute()
@@ -126,7 +126,7 @@ function runContract(): void {
   storeContract('the etcd store', {
     open: (options) => stores.open(options),
     reopenAfterCrash: (store) => stores.reopenAfterCrash(store),
-    loseNextAnswer: (store) => stores.loseNextAnswer(store),
+    loseNextResponse: (store) => stores.loseNextResponse(store),
     endLease: (store, lease) => stores.endLease(store, lease),
     settle: () => stores.settle(),
   })

@@ -30,7 +30,7 @@ export function noteOffsets({ partition, directory }: Held): void {
   const { topicName, index, log } = partition
   if (log.changes.isTruncating || partition.isOffline) return
   const { checkpoints } = directory
-  checkpoints.recoveryPoints.set(topicName, index, log.settledOffset)
+  checkpoints.recoveryPoints.set(topicName, index, log.flushedOffset)
   checkpoints.noteStart({ topic: topicName, partition: index }, log.logStartOffset)
   const { hasRemoteStart, tiers } = partition.logStart
   if (!hasRemoteStart || tiers?.takeLowered()) checkpoints.remoteStarts.remove(topicName, index)
@@ -52,7 +52,7 @@ export async function settleOpened(disk: Disk, held: Held): Promise<void> {
   const { topicId, topicName, index, log } = held.partition
   const isUnknown = readPartitionMetadata(disk, log.directory) === null
   if (isUnknown) beginPartitionMetadata(disk, log.directory, topicId)
-  if (isUnknown || !held.directory.checkpoints.recoveryPoints.get(topicName, index)) await log.settleOwner()
+  if (isUnknown || !held.directory.checkpoints.recoveryPoints.get(topicName, index)) await log.syncOwner()
   if (durableEndOf(held) > log.logEndOffset) await lowerCheckpoints(held, log.logEndOffset)
   if (hasJournalGap(disk, held)) disk.remove(`${log.directory}/${RECORDS_LOST_NAME}`)
 }

@@ -307,7 +307,7 @@ export class LogOpener implements AsyncDisposable {
     const highWatermark = highWatermarks.get(topic.name, image.index) ?? 0
     const known = failed?.log.changes.isPartlyTruncated ? undefined : failed?.log
     const offsets = {
-      recoveryPoint: known?.settledOffset ?? recoveryPoints.get(topic.name, image.index) ?? 0,
+      recoveryPoint: known?.flushedOffset ?? recoveryPoints.get(topic.name, image.index) ?? 0,
       logStartOffset: known?.logStartOffset ?? logStarts.get(topic.name, image.index) ?? 0,
     }
     const lostSegment = recalled === null ? this.#lostSegmentOf(replica, { path, ...offsets }) : null
@@ -352,7 +352,7 @@ export class LogOpener implements AsyncDisposable {
         lostSegment,
         isReplicated: this.#hasOtherCandidates(replica),
         compactedOffset,
-        rewriteFrom: failed?.log.settledOffset ?? null,
+        rewriteFrom: failed?.log.flushedOffset ?? null,
         journal: directory.journal,
       },
     })

@@ -10,7 +10,7 @@ import { hasFailed, type ObjectSource, type ObjectStore, ObjectStoreError, type 
 import type { Timer } from '@ottla/base/time'
 import { hasChapters, type MetadataImage, type Uuid } from '@ottla/metadata'
 import { type OpenSegments, objectPrefix, type ReadRequest, RemoteLogError } from '@ottla/storage'
-import { ObjectChunks, probeAtStartup, type RepeatedRequestsOptions, TimedStore } from '@ottla/storage/remote'
+import { type HedgedRequestsOptions, ObjectChunks, probeAtStartup, TimedStore } from '@ottla/storage/remote'
 import { DisklessLog } from './diskless/diskless-log.ts'
 import { SharedObjects, type SharedObjectsOptions } from './diskless/shared-objects.ts'
 import { DeletedTopics } from './remote/deleted-topics.ts'
@@ -358,7 +358,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   }
 }
 
-type FencedStoreOptions = RepeatedRequestsOptions & Omit<StoreLeaseOptions, 'store'>
+type FencedStoreOptions = HedgedRequestsOptions & Omit<StoreLeaseOptions, 'store'>
 
 /** The object store of a broker. Every request that changes it passes here, and needs the lease (store-lease.ts). */
 class FencedStore extends TimedStore {

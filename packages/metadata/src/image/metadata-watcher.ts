@@ -101,7 +101,7 @@ export class MetadataWatcher implements AsyncDisposable {
       while (!this.#stop.signal.aborted) {
         const outcome = await this.#watchUntilCompacted()
         if (outcome === 'ended') return this.#close()
-        const snapshot = await this.#readAnew()
+        const snapshot = await this.#reload()
         if (snapshot !== null) this.#publish(imageOf(snapshot))
       }
     } catch (error) {
@@ -111,7 +111,7 @@ export class MetadataWatcher implements AsyncDisposable {
   }
 
   /** Returns null if the store is unavailable. The next watch then ends with `compacted` again, which causes a retry. */
-  async #readAnew(): Promise<Snapshot | null> {
+  async #reload(): Promise<Snapshot | null> {
     try {
       return await this.#options.store.read('', { signal: this.#stop.signal })
     } catch (error) {

@@ -27,7 +27,7 @@ import * as api from './etcd/etcd-messages.ts'
 import { isCompacted, REQUEST_MS_MAX, Requests } from './etcd/etcd-requests.ts'
 import { type GuardedWatchOptions, guardedWatch } from './etcd/guarded-watch.ts'
 import { Leases } from './etcd/leases.ts'
-import { Refusals } from './etcd/permanent-errors.ts'
+import { PermanentErrors } from './etcd/permanent-errors.ts'
 import { Level } from './etcd/revisions.ts'
 import {
   assertCommittable,
@@ -85,7 +85,7 @@ export class EtcdStore implements MetadataStore {
   readonly #root: string
   readonly #requests: Requests
   readonly #leases: Leases
-  readonly #refusals: Refusals
+  readonly #permanentErrors: PermanentErrors
   readonly #disposed = new AbortController()
   #compactedBefore = 0
   #watchingAlarms: Promise<void> = Promise.resolve()
@@ -98,7 +98,7 @@ export class EtcdStore implements MetadataStore {
     const anyKey = this.#root + MARK
     const disposed = this.#disposed.signal
     this.#requests = new Requests({ channel, anyKey, clock, timers, logger, disposed })
-    this.#refusals = new Refusals({ channel, requests: this.#requests, timers, logger, disposed })
+    this.#permanentErrors = new PermanentErrors({ channel, requests: this.#requests, timers, logger, disposed })
     this.#leases = new Leases({
       clock,
       timers,
@@ -114,9 +114,9 @@ export class EtcdStore implements MetadataStore {
     const { compacts, logger } = this.#options
     await checkAccess(this.#channel, { root: this.#root, compacts, logger })
     await this.#requests.revision()
-    this.#refusals.answered()
+    this.#permanentErrors.answered()
     this.#leases.prepare()
-    this.#watchingAlarms = this.#refusals.watchAlarms()
+    this.#watchingAlarms = this.#permanentErrors.watchAlarms()
   }
 
   async read(prefix: string, options: { signal?: AbortSignal } = {}): Promise<Snapshot> {
@@ -127,7 +127,7 @@ export class EtcdStore implements MetadataStore {
         return await this.#readPages(prefix, signal)
       } catch (error) {
         if (isCompacted(error) && attempts < READ_ATTEMPTS_MAX) continue
-        throw (await this.#refusals.pauseAfter(error)) ? unavailable(error) : explained(error)
+        throw (await this.#permanentErrors.pauseAfter(error)) ? unavailable(error) : explained(error)
       }
     }
   }
@@ -163,7 +163,7 @@ export class EtcdStore implements MetadataStore {
             'Lost the metadata watch on etcd; reconnecting. This broker receives no metadata changes until then',
             { event: 'etcd.watch-lost', reason: (error as Error).message },
           )
-        } else if (!(await this.#refusals.pauseAfter(error))) throw explained(error)
+        } else if (!(await this.#permanentErrors.pauseAfter(error))) throw explained(error)
       }
       await pause(RETRY_MS, { timers: this.#options.timers, signal: ended })
     }
@@ -233,7 +233,7 @@ export class EtcdStore implements MetadataStore {
 
   async #askRevision(signal: AbortSignal): Promise<number> {
     const revision = await this.#requests.revision(signal)
-    this.#refusals.answered()
+    this.#permanentErrors.answered()
     return revision
   }
 
@@ -258,7 +258,7 @@ export class EtcdStore implements MetadataStore {
   async #transact(transaction: api.TxnRequest): Promise<CommitOutcome | 'lease gone'> {
     try {
       const { succeeded, header } = await this.#requests.transact(transaction)
-      this.#refusals.transacted()
+      this.#permanentErrors.transacted()
       return succeeded ? { type: 'committed', revision: header!.revision } : { type: 'conflict' }
     } catch (error) {
       if (this.#disposed.signal.aborted) return { type: 'unknown' }
@@ -268,7 +268,7 @@ export class EtcdStore implements MetadataStore {
           'The outcome of a metadata commit to etcd is unknown. The broker checks whether it was applied; no action is needed',
           { event: 'etcd.commit-outcome-unknown', reason: (error as Error).message },
         )
-      } else if (!(await this.#refusals.pauseAfter(error))) throw explained(error)
+      } else if (!(await this.#permanentErrors.pauseAfter(error))) throw explained(error)
       return { type: 'unknown' }
     }
   }
@@ -304,7 +304,8 @@ export class EtcdStore implements MetadataStore {
       return id
     } catch (error) {
       // If the lease was granted anyway, it has no keys attached, and expires.
-      const isPast = this.#disposed.signal.aborted || isPassing(error) || (await this.#refusals.pauseAfter(error))
+      const isPast =
+        this.#disposed.signal.aborted || isPassing(error) || (await this.#permanentErrors.pauseAfter(error))
       if (!isPast) throw explained(error)
       throw new StoreUnavailable(`Cannot acquire a lease: ${(error as Error).message}`, { cause: error })
     }

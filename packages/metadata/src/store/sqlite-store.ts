@@ -43,7 +43,7 @@ const CHECKPOINT_PAGES = 128
 const FREE_PAGES = CHECKPOINT_PAGES
 const PAGE_BYTES = 4096
 /** The number of revisions between two checks of the free pages. */
-const FREE_PAGES_LOOK = 100
+const FREE_PAGES_CHECK_REVISIONS = 100
 /** SQLite's code for a file that cannot grow. */
 const SQLITE_FULL = 13
 /** The file's SQLite `user_version`. A file in a later format is rejected. */
@@ -271,7 +271,7 @@ export class SqliteStore implements MetadataStore {
     }
     this.#revision = revision
     this.#wake()
-    if (revision % FREE_PAGES_LOOK === 0) reservePages(this.#database)
+    if (revision % FREE_PAGES_CHECK_REVISIONS === 0) reservePages(this.#database)
     return revision
   }
 

@@ -9,7 +9,7 @@ export interface StoreFixture {
   /** The same content, opened by another process after the first one crashed. */
   reopenAfterCrash(store: MetadataStore): Promise<MetadataStore>
   /** If the store can lose responses: applies the next commit, but drops its response. */
-  loseNextAnswer?(store: MetadataStore): Promise<void>
+  loseNextResponse?(store: MetadataStore): Promise<void>
   /** If the store's leases can expire: expires the lease, as if its holder had stopped renewing it. */
   endLease?(store: MetadataStore, lease: Lease): Promise<void>
   /** Waits briefly for asynchronous effects. */
@@ -35,11 +35,11 @@ async function take(store: MetadataStore, after: number, count: number): Promise
 }
 
 /** The maximum number of polls before a wait fails. */
-const LOOKS_MAX = 1000
+const POLLS_MAX = 1000
 
 async function until(isThere: () => boolean | Promise<boolean>, settle: StoreFixture['settle']): Promise<void> {
   for (let looks = 0; !(await isThere()); looks++) {
-    assert.ok(looks < LOOKS_MAX, 'the condition was never met')
+    assert.ok(looks < POLLS_MAX, 'the condition was never met')
     await settle?.()
   }
 }
@@ -257,12 +257,12 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.equal((await store.read('')).revision, last)
     })
 
-    const { loseNextAnswer, endLease, settle } = fixture
-    const lossy = loseNextAnswer === undefined ? { skip: 'its responses cannot be lost' } : {}
+    const { loseNextResponse, endLease, settle } = fixture
+    const lossy = loseNextResponse === undefined ? { skip: 'its responses cannot be lost' } : {}
     it('reports a commit whose response is lost as unknown, and a read reveals the outcome', lossy, async () => {
       await using store = await fixture.open()
       const before = await committed(store, put('a', '1'))
-      await loseNextAnswer?.(store)
+      await loseNextResponse?.(store)
       const change = { ...put('a', '2'), ifRevision: [{ key: 'a', revision: before }] }
       assert.deepEqual(await store.commit(change), { type: 'unknown' })
       await until(async () => (await store.read('a')).entries[0]?.value === '2', settle)

@@ -6,7 +6,7 @@
 import type { LogLevel } from '@ottla/base/logging'
 import type { StartOptions } from '@ottla/broker/options'
 import type { IgnoredKey } from '@ottla/config'
-import type { StoreQuestion, StoreReply } from '@ottla/metadata/shared'
+import type { StoreReply, StoreRequest } from '@ottla/metadata/shared'
 import type { Traffic } from '@ottla/service/host'
 import type { Explanation } from '../start-errors.ts'
 
@@ -51,7 +51,7 @@ export type ToBroker =
 
 export type FromBroker =
   | { readonly type: 'ready'; readonly ready: BrokerReady }
-  | { readonly type: 'store'; readonly question: StoreQuestion }
+  | { readonly type: 'store'; readonly question: StoreRequest }
   /** `isDebugged`: a debugger may stop this process at any time. */
   | { readonly type: 'alive'; readonly isDebugged: boolean }
   | { readonly type: 'traffic'; readonly traffic: Traffic }

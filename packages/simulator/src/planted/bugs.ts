@@ -916,7 +916,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       {
         file: OBJECT_SWEEP,
         from: 'this.#sweep(one)',
-        to: 'this.#sweep({ ...one, own: one.own && { ...one.own, belowNumber: this.#options.writer()!.settledNumber } })',
+        to: 'this.#sweep({ ...one, own: one.own && { ...one.own, belowNumber: this.#options.writer()!.completedNumber } })',
       },
     ],
   },

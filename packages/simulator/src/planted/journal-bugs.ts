@@ -51,8 +51,8 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: LOG_WRITER,
-        from: 'this.journaling === null || this.#isSettlingDue',
-        to: 'this.journaling === null || this.#flushing !== null || this.#isSettlingDue',
+        from: 'this.journaling === null || this.#isOwnSyncDue',
+        to: 'this.journaling === null || this.#flushing !== null || this.#isOwnSyncDue',
       },
     ],
   },
@@ -91,7 +91,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
     name: 'busy-log-starves-checkpoint',
     focus: LOAD,
     what: 'A checkpoint waits for a log until it has no round of its own in progress',
-    edits: [{ file: LOG_WRITER, from: '?.isOwn && this.#settledOffset < offset)', to: '?.isOwn)' }],
+    edits: [{ file: LOG_WRITER, from: '?.isOwn && this.#flushedOffset < offset)', to: '?.isOwn)' }],
   },
   {
     name: 'segment-closed-before-flush',

@@ -22,15 +22,15 @@ export class CleanedTransactions {
   readonly #openAborted = new Map<number, { readonly transaction: AbortedTransaction; hasBatches: boolean }>()
   /** Producer ids with transactional batches since their last marker. */
   readonly #openCommitted = new Set<number>()
-  readonly #onKeptAbort: (transaction: AbortedTransaction) => void
+  readonly #onRetainedAbort: (transaction: AbortedTransaction) => void
 
-  /** `onKeptAbort` is called for each aborted transaction that still has batches, when its marker is read. */
+  /** `onRetainedAbort` is called for each aborted transaction that still has batches, when its marker is read. */
   constructor(
     aborted: readonly AbortedTransaction[],
-    onKeptAbort: (transaction: AbortedTransaction) => void = () => {},
+    onRetainedAbort: (transaction: AbortedTransaction) => void = () => {},
   ) {
     this.#aborted = aborted.toSorted((left, right) => left.firstOffset - right.firstOffset)
-    this.#onKeptAbort = onKeptAbort
+    this.#onRetainedAbort = onRetainedAbort
   }
 
   /** Whether the batch's records belong to an aborted transaction. */
@@ -69,7 +69,7 @@ export class CleanedTransactions {
     const aborted = this.#openAborted.get(producerId)
     this.#openAborted.delete(producerId)
     if (aborted === undefined || !aborted.hasBatches) return true
-    this.#onKeptAbort(aborted.transaction)
+    this.#onRetainedAbort(aborted.transaction)
     return false
   }
 

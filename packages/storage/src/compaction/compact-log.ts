@@ -16,7 +16,7 @@ export interface CompactLogOptions {
   readonly belowOffset: number
   readonly nowMs: number
   /** See `CompactionInput`. */
-  readonly deletionsDueMs: number
+  readonly tombstonesDueMs: number
   /** `log.cleaner.io.max.bytes.per.second`, for reads and writes together. */
   readonly bytesPerSecondMax: number
   readonly signal: AbortSignal
@@ -25,7 +25,7 @@ export interface CompactLogOptions {
   /**
    * Called before a segment is replaced by one from which tombstones below `endOffset` were removed. Resolves when that fact is durable.
    */
-  readonly onDeletionsRemoved: (endOffset: number) => Promise<void>
+  readonly onTombstonesRemoved: (endOffset: number) => Promise<void>
 }
 
 export type CompactionOutcome =
@@ -40,7 +40,7 @@ export type CompactionOutcome =
  * LogOfflineError.
  */
 export async function compactLog(log: Log, options: CompactLogOptions): Promise<CompactionOutcome> {
-  const { threads, limits, firstDirtyOffset, nowMs, deletionsDueMs, signal, bytesPerSecondMax } = options
+  const { threads, limits, firstDirtyOffset, nowMs, tombstonesDueMs, signal, bytesPerSecondMax } = options
   const plan = log.compactableBelow(options.belowOffset)
   const overtaken = new AbortController()
   const replace = async (cleaned: CleanedSegment): Promise<void> => {
@@ -49,7 +49,8 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
       return signal.aborted || overtaken.signal.aborted
     }
     if (isOver()) return
-    if (cleaned.removedDeletionsEnd > 0 && log.isUsable) await options.onDeletionsRemoved(cleaned.removedDeletionsEnd)
+    if (cleaned.removedTombstonesEnd > 0 && log.isUsable)
+      await options.onTombstonesRemoved(cleaned.removedTombstonesEnd)
     if (!isOver() && !(await log.changes.replaceCompacted(cleaned, plan))) overtaken.abort()
   }
   // Replacements run sequentially, while the thread cleans the next segments.
@@ -67,7 +68,7 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
       sources: plan.sources,
       firstDirtyOffset,
       nowMs,
-      deletionsDueMs,
+      tombstonesDueMs,
       endOffset: plan.endOffset,
       lastOfProducers: log.producers.lastOfEach(),
     }
@@ -76,12 +77,12 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
     // If a replacement failed, its error is the reason why the job was stopped.
     const result = await running.finally(() => replaced)
     // The log may have been truncated after the last step. Records appended since then are not compacted.
-    if (overtaken.signal.aborted || log.isCutSince(plan)) return { kind: 'overtaken' }
+    if (overtaken.signal.aborted || log.isTruncatedSince(plan)) return { kind: 'overtaken' }
     return signal.aborted ? { kind: 'stopped' } : { kind: 'compacted', ...result }
   } catch (error) {
     if (signal.aborted) return { kind: 'stopped' }
     // A segment that is truncated while the job reads it looks corrupt.
-    if (error instanceof JobStoppedError || isMissing(error) || log.isCutSince(plan)) return { kind: 'overtaken' }
+    if (error instanceof JobStoppedError || isMissing(error) || log.isTruncatedSince(plan)) return { kind: 'overtaken' }
     throw error
   } finally {
     if (!log.isOffline) log.changes.removeCleanedFiles()

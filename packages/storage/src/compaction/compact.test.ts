@@ -32,7 +32,7 @@ import { compactLog } from './compact-log.ts'
 
 const FRESH = { leaderEpoch: 0, appendTimeMs: NOW_MS }
 /** All delete horizons have passed. */
-const KEEPING_DELETIONS = { nowMs: NOW_MS + 10_000, deletionsDueMs: Number.NEGATIVE_INFINITY }
+const RETAINING_TOMBSTONES = { nowMs: NOW_MS + 10_000, tombstonesDueMs: Number.NEGATIVE_INFINITY }
 
 function put(log: Log, batch: Buffer): number {
   return log.append(batch, 0, FRESH)
@@ -167,7 +167,7 @@ test('a tombstone removes older records immediately, gets a delete horizon, and 
   )
   await compacted(log, fixture, { firstDirtyOffset: 5, nowMs: NOW_MS + 999 })
   assert.deepEqual(await contents(log, fixture), ['1 b=1', '2 a=', '3 c=1', '4 d=1'], 'it is not due')
-  await compacted(log, fixture, { ...KEEPING_DELETIONS, firstDirtyOffset: 5 })
+  await compacted(log, fixture, { ...RETAINING_TOMBSTONES, firstDirtyOffset: 5 })
   assert.deepEqual(await contents(log, fixture), ['1 b=1', '2 a=', '3 c=1', '4 d=1'], 'a replica still needs it')
   await compacted(log, fixture, { firstDirtyOffset: 5, nowMs: NOW_MS + 1000 })
   assert.deepEqual(await contents(log, fixture), ['1 b=1', '3 c=1', '4 d=1'])
@@ -337,7 +337,7 @@ test('aborted records are removed immediately and supersede nothing; the marker 
   log.producers.clear()
   await compacted(log, fixture, { firstDirtyOffset: 5 })
   await compacted(log, fixture, { firstDirtyOffset: 5, nowMs: NOW_MS + 500 })
-  await compacted(log, fixture, { ...KEEPING_DELETIONS, firstDirtyOffset: 5 })
+  await compacted(log, fixture, { ...RETAINING_TOMBSTONES, firstDirtyOffset: 5 })
   assert.deepEqual(await batchLines(log, fixture), ['0-0: 1', '3-3: 1 horizon', '4-4: 1'])
   await compacted(log, fixture, { firstDirtyOffset: 5, nowMs: NOW_MS + 2000 })
   assert.deepEqual(await batchLines(log, fixture), ['0-0: 1', '4-4: 1'])
@@ -458,10 +458,10 @@ test('a compaction is aborted if the segment that it is reading is truncated, an
       firstDirtyOffset: 0,
       belowOffset: 40,
       nowMs: time.wallMs(),
-      deletionsDueMs: time.wallMs(),
+      tombstonesDueMs: time.wallMs(),
       bytesPerSecondMax: 1_000_000,
       signal: new AbortController().signal,
-      onDeletionsRemoved: async () => {},
+      onTombstonesRemoved: async () => {},
       limits: { ...TEST_LIMITS, readBytes: 1000 },
     })
     running.catch(() => {})

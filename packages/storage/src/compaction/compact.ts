@@ -46,7 +46,7 @@ import type {
   SourceSegment,
 } from './compaction-job.ts'
 import { OffsetMap } from './offset-map.ts'
-import { RemovedDeletions } from './removed-tombstones.ts'
+import { RemovedTombstones } from './removed-tombstones.ts'
 import { type BatchFate, BatchRetention, recordsOf } from './retained-batch.ts'
 
 type Steps<T> = Generator<JobStep<CleanedSegment>, T, void>
@@ -76,7 +76,7 @@ class Compaction {
     deletionsKept: 0,
     keys: 0,
   }
-  readonly #deletions: RemovedDeletions
+  readonly #deletions: RemovedTombstones
   /** The map has all keys up to this offset, inclusive. */
   #mappedOffset: number
 
@@ -92,7 +92,7 @@ class Compaction {
       keysMax: input.endOffset - input.firstDirtyOffset,
     })
     this.#aborted = this.#readAborted()
-    this.#deletions = new RemovedDeletions(input, this.#stats)
+    this.#deletions = new RemovedTombstones(input, this.#stats)
   }
 
   *run(): Steps<CompactionResult> {
@@ -148,7 +148,7 @@ class Compaction {
     })
     let isFinished = false
     try {
-      transactions.onKeptAbort = (transaction) => files.addAborted(transaction)
+      transactions.onRetainedAbort = (transaction) => files.addAborted(transaction)
       for (const source of group) yield* this.#cleanInto(files, source, { group, transactions })
       yield* files.finish()
       isFinished = true
@@ -157,8 +157,8 @@ class Compaction {
     }
     this.#stats.bytesWritten += files.bytes
     const sources = group.map(({ baseOffset, bytes }) => ({ baseOffset, bytes }))
-    const { endOffset: removedDeletionsEnd } = this.#deletions
-    yield { cost: 0, report: { baseOffset: group[0]!.baseOffset, sources, bytes: files.bytes, removedDeletionsEnd } }
+    const { endOffset: removedTombstonesEnd } = this.#deletions
+    yield { cost: 0, report: { baseOffset: group[0]!.baseOffset, sources, bytes: files.bytes, removedTombstonesEnd } }
   }
 
   *#cleanInto(
@@ -250,10 +250,10 @@ class Compaction {
 /** The state of the transactions continues from one group to the next, but each group writes its own index. */
 class Transactions {
   readonly seen: CleanedTransactions
-  onKeptAbort: (transaction: AbortedTransaction) => void = () => {}
+  onRetainedAbort: (transaction: AbortedTransaction) => void = () => {}
 
   constructor(aborted: readonly AbortedTransaction[]) {
-    this.seen = new CleanedTransactions(aborted, (transaction) => this.onKeptAbort(transaction))
+    this.seen = new CleanedTransactions(aborted, (transaction) => this.onRetainedAbort(transaction))
   }
 }
 

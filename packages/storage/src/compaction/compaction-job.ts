@@ -38,7 +38,7 @@ export interface CompactionInput extends CompactionLimits {
    * Tombstones, and markers of empty transactions, are removed if their delete horizon is at or before this time. −Infinity retains all of
    * them.
    */
-  readonly deletionsDueMs: number
+  readonly tombstonesDueMs: number
   readonly lastOfProducers: ReadonlyMap<number, LastOfProducer>
 }
 
@@ -52,7 +52,7 @@ export interface CleanedSegment {
   readonly sources: readonly SourceSegment[]
   readonly bytes: number
   /** The tombstones and markers that this compaction has removed so far are below this offset. 0 if there are none. */
-  readonly removedDeletionsEnd: number
+  readonly removedTombstonesEnd: number
 }
 
 export interface CompactionStats {

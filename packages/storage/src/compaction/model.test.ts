@@ -212,7 +212,7 @@ class Life {
     const offset = this.#model.logEndOffset
     await this.#fixture.finished(this.#log.whenSynced())
     this.#model.syncedOffset = Math.max(this.#model.syncedOffset, offset)
-    if (this.#model.random.below(2) === 0) this.#model.recoveryPoint = this.#log.settledOffset
+    if (this.#model.random.below(2) === 0) this.#model.recoveryPoint = this.#log.flushedOffset
   }
 
   async #deleteRecords(): Promise<void> {
@@ -276,8 +276,8 @@ class Life {
       firstDirtyOffset,
       belowOffset: model.syncedOffset,
       nowMs,
-      deletionsDueMs: nowMs,
-      onDeletionsRemoved: async () => {},
+      tombstonesDueMs: nowMs,
+      onTombstonesRemoved: async () => {},
       signal: this.#stop.signal,
       // Steps take simulated time, so that writes and reads interleave with them.
       bytesPerSecondMax: 10_000 + random.below(100_000),

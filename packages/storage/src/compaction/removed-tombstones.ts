@@ -5,23 +5,23 @@
 import { batchAttributes, batchBaseTimestamp, batchLastOffset, hasDeleteHorizon } from '@ottla/protocol/records'
 import type { CompactionInput, CompactionStats } from './compaction-job.ts'
 
-export class RemovedDeletions {
-  readonly #input: Pick<CompactionInput, 'nowMs' | 'deletionsDueMs'>
+export class RemovedTombstones {
+  readonly #input: Pick<CompactionInput, 'nowMs' | 'tombstonesDueMs'>
   readonly #stats: CompactionStats
   /** All removed tombstones and markers are below this offset. */
   endOffset = 0
 
-  constructor(input: Pick<CompactionInput, 'nowMs' | 'deletionsDueMs'>, stats: CompactionStats) {
+  constructor(input: Pick<CompactionInput, 'nowMs' | 'tombstonesDueMs'>, stats: CompactionStats) {
     this.#input = input
     this.#stats = stats
   }
 
   /** Whether a tombstone or marker in this batch is removed. The caller has established that no record in this log needs it. */
   removes(batch: Buffer): boolean {
-    const { nowMs, deletionsDueMs } = this.#input
+    const { nowMs, tombstonesDueMs } = this.#input
     const horizonMs = batchBaseTimestamp(batch, 0)
     if (!hasDeleteHorizon(batchAttributes(batch, 0)) || horizonMs > nowMs) return false
-    if (horizonMs > deletionsDueMs) {
+    if (horizonMs > tombstonesDueMs) {
       this.#stats.deletionsKept++
       return false
     }

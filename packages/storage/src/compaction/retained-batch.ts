@@ -39,7 +39,7 @@ import {
 import { CorruptLogError } from '../log-errors.ts'
 import type { CompactionStats } from './compaction-job.ts'
 import type { OffsetMap } from './offset-map.ts'
-import type { RemovedDeletions } from './removed-tombstones.ts'
+import type { RemovedTombstones } from './removed-tombstones.ts'
 
 /** A record can grow by a longer size (varint), and by the longest timestamp delta (varlong) in place of one byte. */
 const RECORD_GROWTH_BYTES_MAX = 5 + 10
@@ -54,7 +54,7 @@ export interface RetentionOptions {
   readonly nowMs: number
   readonly deleteRetentionMs: number
   readonly decompressedBytesMax: number
-  readonly deletions: RemovedDeletions
+  readonly deletions: RemovedTombstones
   readonly stats: CompactionStats
 }
 
@@ -71,7 +71,7 @@ export interface BatchFate {
 export class BatchRetention {
   readonly #options: RetentionOptions
   readonly #scratch = new Scratch()
-  readonly #kept = new KeptRecords()
+  readonly #kept = new RetainedRecords()
 
   constructor(options: RetentionOptions) {
     this.#options = options
@@ -109,7 +109,7 @@ export class BatchRetention {
     return batchLastOffset(batch, 0) >= this.#options.firstDirtyOffset
   }
 
-  #selectRecords(batch: Buffer, kept: KeptRecords): void {
+  #selectRecords(batch: Buffer, kept: RetainedRecords): void {
     const section = recordsOf(batch, this.#options.decompressedBytesMax, this.#scratch)
     const cursor = new RecordCursor(section, 0, section.length)
     const attributes = batchAttributes(batch, 0)
@@ -140,7 +140,7 @@ export class BatchRetention {
     return offset >= map.get(key)
   }
 
-  #withHorizon(batch: Buffer, kept: KeptRecords): Buffer {
+  #withHorizon(batch: Buffer, kept: RetainedRecords): Buffer {
     const { nowMs, deleteRetentionMs } = this.#options
     const horizonMs = Math.min(nowMs + deleteRetentionMs, Number.MAX_SAFE_INTEGER)
     const attributes = batchAttributes(batch, 0)
@@ -149,7 +149,7 @@ export class BatchRetention {
     const fixedDeltaMs = isLogAppendTime(attributes) ? maxTimestampMs - BigInt(horizonMs) : null
     const records = kept.rewritten((deltaMs) => fixedDeltaMs ?? deltaMs + shiftMs)
     return assemble(batch, records, {
-      ...keptHeader(batch, kept),
+      ...retainedHeader(batch, kept),
       baseTimestampMs: horizonMs,
       attributes: attributes | DELETE_HORIZON_FLAG,
     })
@@ -157,7 +157,7 @@ export class BatchRetention {
 }
 
 /** The retained records, as ranges of the uncompressed batch. */
-class KeptRecords {
+class RetainedRecords {
   #section: Buffer = Buffer.alloc(0)
   /** The start and end of each range of consecutive records. */
   readonly #runs: number[] = []
@@ -209,7 +209,7 @@ class KeptRecords {
       cursor.moveTo(start)
       const isRecord = cursor.next()
       assert(isRecord, 'A record that was parsed once can be parsed again')
-      const deltaAt = behindVarint(this.#section, start) + 1
+      const deltaAt = afterVarint(this.#section, start) + 1
       const bytes = writeVarlong64(delta, newDelta(readVarlong64(this.#section, deltaAt)), 0)
       at = writeRecord(into, at, { cursor, deltaAt, delta: delta.subarray(0, bytes) })
     }
@@ -224,7 +224,7 @@ function writeRecord(
   { cursor, deltaAt, delta }: { cursor: RecordCursor; deltaAt: number; delta: Buffer },
 ): number {
   const { buffer, position } = cursor
-  const restAt = behindVarint(buffer, deltaAt)
+  const restAt = afterVarint(buffer, deltaAt)
   const bodyBytes = 1 + delta.length + (position - restAt)
   let at = writeVarint(into, bodyBytes, start)
   assert(at === start + varintBytes(bodyBytes), 'A varint has its computed size')
@@ -235,18 +235,18 @@ function writeRecord(
   return at + (position - restAt)
 }
 
-function behindVarint(buffer: Buffer, start: number): number {
+function afterVarint(buffer: Buffer, start: number): number {
   let at = start
   while (buffer[at]! >= 0x80) at++
   return at + 1
 }
 
-function rebuilt(batch: Buffer, kept: KeptRecords): Buffer {
-  return assemble(batch, kept.joined(), keptHeader(batch, kept))
+function rebuilt(batch: Buffer, kept: RetainedRecords): Buffer {
+  return assemble(batch, kept.joined(), retainedHeader(batch, kept))
 }
 
 /** The header for the retained records. The base timestamp is unchanged, and so are the deltas. */
-function keptHeader(batch: Buffer, kept: KeptRecords): NewBatchHeader {
+function retainedHeader(batch: Buffer, kept: RetainedRecords): NewBatchHeader {
   const header = headerToRewrite(batch, 0)
   const newestMs = exactTimestamp(batch, 0, kept.maxDeltaMs)
   const maxTimestampMs = isLogAppendTime(header.attributes) ? header.maxTimestampMs : newestMs

@@ -106,11 +106,11 @@ describe('ObjectWriter', () => {
     uploads[1]!.resolve()
     await time.settle()
     assert.deepEqual(answers, ['b1'])
-    assert.equal(writer.settledNumber, 0)
+    assert.equal(writer.completedNumber, 0)
     uploads[0]!.resolve()
     await time.settle()
     assert.deepEqual(answers, ['b1', 'a1', 'a2'])
-    assert.equal(writer.settledNumber, 2)
+    assert.equal(writer.completedNumber, 2)
   })
 
   test('a failed upload fails its own batches, in order', async () => {

@@ -10,12 +10,12 @@ import { Counter, type Deferred, deferred, freeBuffer } from '@ottla/base'
 import type { ObjectSource } from '@ottla/base/objects'
 import { SlicedJobs, type Timer } from '@ottla/base/time'
 import type { Uuid } from '@ottla/protocol'
-import { RepeatedRequests, type RepeatedRequestsOptions } from '../remote/hedged-requests.ts'
+import { HedgedRequests, type HedgedRequestsOptions } from '../remote/hedged-requests.ts'
 import { CHUNK_BYTES } from '../remote/object-chunks.ts'
 import type { TimedStore } from '../remote/timed-store.ts'
 import { type BatchPlace, objectKey, type SharedObject } from '../segment/diskless-reference.ts'
 
-export interface ObjectWriterOptions extends RepeatedRequestsOptions {
+export interface ObjectWriterOptions extends HedgedRequestsOptions {
   readonly store: Pick<TimedStore, 'put'>
   readonly clusterId: () => string
   readonly brokerId: number
@@ -63,7 +63,7 @@ export class ObjectWriter implements AsyncDisposable {
   readonly #options: ObjectWriterOptions
   /** Completions are time-sliced, because a large object has thousands of batches, and each causes work for its owner. */
   readonly #jobs: SlicedJobs
-  readonly #uploading: RepeatedRequests
+  readonly #uploading: HedgedRequests
   readonly #queues = new Map<string, Queue>()
   #collection: Collection = new Map()
   #collectedBytes = 0
@@ -82,7 +82,7 @@ export class ObjectWriter implements AsyncDisposable {
   constructor(options: ObjectWriterOptions) {
     this.#options = options
     this.#jobs = new SlicedJobs(options)
-    this.#uploading = new RepeatedRequests(options)
+    this.#uploading = new HedgedRequests(options)
   }
 
   get id(): Uuid {
@@ -102,7 +102,7 @@ export class ObjectWriter implements AsyncDisposable {
   }
 
   /** All batches of the objects below this number have been completed. */
-  get settledNumber(): number {
+  get completedNumber(): number {
     const [first = this.#nextNumber] = this.#open
     return first
   }

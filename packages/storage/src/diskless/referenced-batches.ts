@@ -90,7 +90,7 @@ export class ReferencedBatches implements ObjectSource {
 
   async #check(part: Buffer, position: number): Promise<void> {
     const end = position + part.length
-    for (let index = this.#firstEndingBehind(position); this.#startOf(index) < end; index++) {
+    for (let index = this.#firstEndingAfter(position); this.#startOf(index) < end; index++) {
       const start = this.#startOf(index)
       const isInside = start >= position && this.#ends[index]! <= end
       const batch = isInside ? part.subarray(start - position) : Buffer.allocUnsafe(this.#ends[index]! - start)
@@ -116,7 +116,7 @@ export class ReferencedBatches implements ObjectSource {
 
   *#runsFor(buffer: Buffer, position: number): Generator<Run> {
     let done = 0
-    for (let from = this.#firstEndingBehind(position); from < this.#batches.length && done < buffer.length; ) {
+    for (let from = this.#firstEndingAfter(position); from < this.#batches.length && done < buffer.length; ) {
       const to = this.#nextElsewhere(from, position + buffer.length)
       const end = Math.min(buffer.length, this.#ends[to - 1]! - position)
       yield { from, to, into: buffer.subarray(done, end), position: position + done }
@@ -162,7 +162,7 @@ export class ReferencedBatches implements ObjectSource {
     }
   }
 
-  #firstEndingBehind(position: number): number {
+  #firstEndingAfter(position: number): number {
     return firstIndex((index) => this.#ends[index]! > position, { to: this.#ends.length })
   }
 }

@@ -231,7 +231,7 @@ export class LogDirectoryCheckpoints {
     await this.logStarts.flush()
   }
 
-  /** Never lowers a start offset: a higher one may be being written, and the log advances to it once it is durable. */
+  /** Never lowers a start offset: a higher one may be in flight to the disk, and the log advances to it once it is durable. */
   noteStart({ topic, partition }: PartitionName, offset: number): void {
     this.logStarts.set(topic, partition, Math.max(this.logStarts.get(topic, partition) ?? 0, offset))
   }

@@ -39,9 +39,9 @@ export interface Verified {
 const LOST_END = 'the log has lost its end, or was replaced by a different log'
 const IN_JOURNAL = 'the journal has these bytes, and the next start restores them'
 const JOURNAL_GAP = 'records between the two are lost on this broker'
-const FAR_BEHIND = 'recovery after an unclean shutdown scans them all, which delays startup'
+const LAGGING = 'recovery after an unclean shutdown scans them all, which delays startup'
 /** A recovery point is reported if at least this many segments lie entirely after it. */
-const SEGMENTS_BEHIND_NOTED = 2
+const LAGGING_SEGMENTS_MIN = 2
 
 const PARTITION_DIRECTORY = /^(.+)-(\d+)$/
 const LEFTOVERS = new Map([
@@ -147,13 +147,13 @@ function verifyCheckpoint(file: string, logs: ReadonlyMap<string, Extent>, { dis
     for (const { topic, partition, offset } of parseOffsets(disk.readFile(file), file)) {
       const log = logs.get(`${topic}-${partition}`)
       const said = `it says ${offset} of ${topic}-${partition}, `
-      const tell = (rest: string, meaning: string, severity: Finding['severity']) =>
+      const add = (rest: string, meaning: string, severity: Finding['severity']) =>
         report({ file, position: null, problem: said + rest, meaning, severity })
       if (log === undefined) continue
-      if (offset > log.endOffset) tell(`whose log ends at ${log.endOffset}`, LOST_END, 'damage')
+      if (offset > log.endOffset) add(`whose log ends at ${log.endOffset}`, LOST_END, 'damage')
       const behind = log.baseOffsets.filter((base) => base >= offset).length
-      if (file.endsWith(RECOVERY_POINT_NAME) && behind >= SEGMENTS_BEHIND_NOTED)
-        tell(`and ${behind} segments lie after that`, FAR_BEHIND, 'note')
+      if (file.endsWith(RECOVERY_POINT_NAME) && behind >= LAGGING_SEGMENTS_MIN)
+        add(`and ${behind} segments lie after that`, LAGGING, 'note')
     }
   } catch (error) {
     if (!(error instanceof CheckpointError)) throw error
@@ -186,25 +186,22 @@ async function verifyPartition(path: string, counting: Counting): Promise<Extent
 
 function verifySmallFile(path: string, name: string, { disk, report }: VerifyOptions): void {
   const file = `${path}/${name}`
-  const tell = (problem: string, meaning: string, severity: Finding['severity'] = 'rebuilt') =>
+  const add = (problem: string, meaning: string, severity: Finding['severity'] = 'rebuilt') =>
     report({ file, position: null, problem, meaning, severity })
-  for (const [suffix, meaning] of LEFTOVERS) if (name.endsWith(suffix)) tell('it is a leftover', meaning, 'note')
+  for (const [suffix, meaning] of LEFTOVERS) if (name.endsWith(suffix)) add('it is a leftover', meaning, 'note')
   if (name === RECORDS_LOST_NAME)
-    tell('a journal replay found a gap', 'the log lacks records that were durable', 'damage')
+    add('a journal replay found a gap', 'the log lacks records that were durable', 'damage')
   if (name === LEADER_EPOCHS_NAME && parseLeaderEpochs(disk.readFile(file), file) === null) {
-    tell('it is not a valid leader epoch checkpoint', 'the next startup rebuilds it from the batches')
+    add('it is not a valid leader epoch checkpoint', 'the next startup rebuilds it from the batches')
   }
   if (name.endsWith(SNAPSHOT_SUFFIX) && !isSnapshot(disk.readFile(file))) {
-    tell(
+    add(
       'its version, size or checksum is wrong',
       'the next startup loads an older snapshot, and replays the batches after it',
     )
   }
   if (name === 'partition.metadata' && !isMetadata(disk, path)) {
-    tell(
-      'it contains no topic id',
-      'the next startup identifies the topic by the directory name, and rewrites the file',
-    )
+    add('it contains no topic id', 'the next startup identifies the topic by the directory name, and rewrites the file')
   }
 }
 

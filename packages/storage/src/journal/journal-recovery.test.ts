@@ -80,7 +80,7 @@ test('replay restores later batches, but not truncated ones', async () => {
   const { fixture, logs } = await journaled(2)
   for (const log of logs) await fixture.until(log.changes.truncateTo(2))
   for (let i = 0; i < 3; i++) await fixture.append(logs.slice(1))
-  assert.equal(logs[1]!.settledOffset, 3)
+  assert.equal(logs[1]!.flushedOffset, 3)
   fixture.losePower(logs)
   await fixture.start()
   assert.deepEqual([await endOf(fixture, 't-0'), await endOf(fixture, 't-1'), fixture.messages], [2, 5, []])

@@ -11,7 +11,7 @@ async function started(count: number, options: Partial<JournalOptions> = {}) {
   return { fixture, logs: await fixture.openLogs(count) }
 }
 
-const isJournaled = (log: Log): boolean => log.settledOffset < log.syncedOffset
+const isJournaled = (log: Log): boolean => log.flushedOffset < log.syncedOffset
 
 test('one fsync makes the batches of all logs durable', async () => {
   const { fixture, logs } = await started(20)
@@ -127,7 +127,7 @@ test('batches that have left the tail are copied from the segment', async () => 
     await fixture.time.run(1)
   }
   await fixture.until(Promise.all(sent))
-  assert.ok(logs.every((log) => log.settledOffset === 1))
+  assert.ok(logs.every((log) => log.flushedOffset === 1))
   fixture.losePower(logs)
   await fixture.start()
   for (const index of logs.keys()) assert.equal((await fixture.open(`t-${index}`)).logEndOffset, 3)

@@ -87,7 +87,7 @@ test('below the capacity of the journal an acknowledgement takes at most two fsy
     assert.ok(error.value <= 2 * perStep && metadata.value <= firstRecords, 'the logs use the journal')
     const { openSegments } = fixture.shared
     for (let i = 0; i < 2; i++) openSegments.unloadIdle()
-    const unflushed = logs.filter((log) => log.settledOffset < log.syncedOffset)
+    const unflushed = logs.filter((log) => log.flushedOffset < log.syncedOffset)
     // A flush also fsyncs the batches of a group in flight, and does not count them.
     assert.ok(openSegments.fileCount >= Math.floor(unflushed.length / 2), 'segments stay open until they are flushed')
     await fixture.until(fixture.journal.close())

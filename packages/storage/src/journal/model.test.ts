@@ -96,7 +96,7 @@ class Life {
       }
       log?.takeOffline(new Error('failed'))
       await log?.[Symbol.asyncDispose]().catch(this.note)
-      if (log !== null) rewriteFrom = model.isDeleted ? null : log.settledOffset
+      if (log !== null) rewriteFrom = model.isDeleted ? null : log.flushedOffset
       await this.#shared.timers.sleep(this.#fixture.random.below(2) === 0 ? 3 : 450)
     }
   }
@@ -152,10 +152,10 @@ class Life {
       belowOffset,
       limits: TEST_LIMITS,
       nowMs: 0,
-      deletionsDueMs: 0,
+      tombstonesDueMs: 0,
       bytesPerSecondMax: Number.POSITIVE_INFINITY,
       signal: new AbortController().signal,
-      onDeletionsRemoved: async () => {},
+      onTombstonesRemoved: async () => {},
     }).catch(this.note)
     for (let i = 0; i < 5 && log.isUsable && !this.isOver; i++) {
       this.#append(model, log)

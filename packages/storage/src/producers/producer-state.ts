@@ -271,7 +271,7 @@ export class ProducerStates {
         this.#states.clear()
       return null
     }
-    if (this.#states.size >= this.#countMax) this.#forgetSilent(nowMs)
+    if (this.#states.size >= this.#countMax) this.#expireIdle(nowMs)
     const state = this.#stateFor(producerId, batchProducerEpoch(buffer, at))
     const attributes = batchAttributes(buffer, at)
     // With LogAppendTime the batch contains the time of its append.
@@ -321,15 +321,15 @@ export class ProducerStates {
 
   /** Expires producers whose last batch is too old, unless they have an open transaction. */
   removeExpired(nowMs: number): void {
-    this.#removeSilent(nowMs, this.expirationMs)
+    this.#removeIdle(nowMs, this.expirationMs)
   }
 
-  #forgetSilent(nowMs: number): void {
-    this.#removeSilent(nowMs, Math.min(this.expirationMs, SILENT_MS_MAX))
+  #expireIdle(nowMs: number): void {
+    this.#removeIdle(nowMs, Math.min(this.expirationMs, SILENT_MS_MAX))
     this.#countMax = Math.max(PRODUCERS_MANY, 2 * this.#states.size)
   }
 
-  #removeSilent(nowMs: number, silentMs: number): void {
+  #removeIdle(nowMs: number, silentMs: number): void {
     for (const [producerId, state] of this.#states) {
       // A snapshot may have the timestamp of a record instead of the time of its append.
       if (state.newestMs > nowMs) state.seenMs = nowMs

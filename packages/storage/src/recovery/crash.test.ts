@@ -81,7 +81,7 @@ async function sync(log: Log, model: Model, fixture: LogFixture): Promise<void> 
   const offset = model.logEndOffset
   await fixture.finished(log.whenSynced())
   model.syncedOffset = Math.max(model.syncedOffset, offset)
-  if (model.random.below(2) === 0) model.recoveryPoint = log.settledOffset
+  if (model.random.below(2) === 0) model.recoveryPoint = log.flushedOffset
 }
 
 async function truncate(log: Log, model: Model, fixture: LogFixture): Promise<void> {

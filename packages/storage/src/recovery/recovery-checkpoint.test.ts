@@ -6,13 +6,13 @@ import { batchBaseOffset, batchLeaderEpoch } from '@ottla/protocol/records'
 import type { Log } from '../log.ts'
 import { LogFiles } from '../segment/log-files.ts'
 import { DIRECTORY, LogFixture, NOW_MS, readBatches, type TestBatch } from '../testing/log-fixture.ts'
-import { MARK_NAME, type RecoveryMark, readMark } from './recovery-checkpoint.ts'
+import { RECOVERY_CHECKPOINT_NAME, type RecoveryCheckpoint, readRecoveryCheckpoint } from './recovery-checkpoint.ts'
 
 const SETTINGS = { indexIntervalBytes: 100 }
 const MARKS = { bytesMin: 1000, bytesMax: 1000, intervalMs: 60_000, bytesPerProducer: 0 }
 const PRODUCER = { producerId: 7, producerEpoch: 0 }
 const BATCHES = 60
-const PATH = `${DIRECTORY}/${MARK_NAME}`
+const PATH = `${DIRECTORY}/${RECOVERY_CHECKPOINT_NAME}`
 
 /** One single-record batch per offset, from one producer, with increasing timestamps. */
 async function fill(fixture: LogFixture, log: Log, fields: TestBatch = {}): Promise<void> {
@@ -30,8 +30,8 @@ async function filled(fixture: LogFixture): Promise<Log> {
   return log
 }
 
-function markIn({ disk, openSegments, syncs }: LogFixture): RecoveryMark | null {
-  return readMark(new LogFiles({ disk, directory: DIRECTORY, openSegments, syncs }))
+function markIn({ disk, openSegments, syncs }: LogFixture): RecoveryCheckpoint | null {
+  return readRecoveryCheckpoint(new LogFiles({ disk, directory: DIRECTORY, openSegments, syncs }))
 }
 
 /** Opens the log as after kill -9, and compares its observable state with what `fill` has written. Returns the bytes read. */

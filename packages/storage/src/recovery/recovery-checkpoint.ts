@@ -2,7 +2,7 @@
  * Owns `.ottla_mark`, the recovery checkpoint in a partition's directory. After a crash, recovery scans the active segment only from this
  * checkpoint on. It contains an offset inside that segment, and the state derived from the batches before it. Apache Kafka ignores it.
  *
- * Text: the first line is `ottla-mark 1 ` and the CRC-32C of all bytes after that line, in hexadecimal. The second is a `RecoveryMark` as
+ * Text: the first line is `ottla-mark 1 ` and the CRC-32C of all bytes after that line, in hexadecimal. The second is a `RecoveryCheckpoint` as
  * JSON, padded with spaces to 512 bytes in total.
  *
  * Crash rule: the batches before the checkpoint, the index entries that it counts, and the producer snapshot at its offset are durable
@@ -19,7 +19,7 @@ import type { Segment } from '../segment/segment.ts'
 import type { IndexesEnd } from '../segment/segment-indexes.ts'
 import { TIME_ENTRY_BYTES } from '../segment/time-index.ts'
 
-export const MARK_NAME = '.ottla_mark'
+export const RECOVERY_CHECKPOINT_NAME = '.ottla_mark'
 
 const TITLE = 'ottla-mark 1 '
 /** A disk writes a sector completely or not at all. */
@@ -28,7 +28,7 @@ export const SECTOR_BYTES = 512
 const TITLE_BYTES = TITLE.length + 8 + 1
 
 /** When the next recovery checkpoint is due. A checkpoint costs a few fsyncs, and saves recovery from reading the bytes before it. */
-export interface MarkRule {
+export interface CheckpointRule {
   /** No checkpoint is written with fewer new bytes than this. */
   readonly bytesMin: number
   /** With this many new bytes a checkpoint is due immediately; with fewer, once the previous one is `intervalMs` old. */
@@ -41,7 +41,7 @@ export interface MarkRule {
   readonly bytesPerProducer: number
 }
 
-export const DEFAULT_MARK_RULE: MarkRule = {
+export const DEFAULT_CHECKPOINT_RULE: CheckpointRule = {
   bytesMin: 1024 * 1024,
   bytesMax: 32 * 1024 * 1024,
   intervalMs: 60_000,
@@ -49,13 +49,17 @@ export const DEFAULT_MARK_RULE: MarkRule = {
 }
 
 /** The caller has checked `bytesMin`. */
-export function isMarkDue(segment: Segment, rule: MarkRule, now: { nowMs: number; producerCount: number }): boolean {
-  const newBytes = segment.writtenBytes - segment.markedBytes
+export function isCheckpointDue(
+  segment: Segment,
+  rule: CheckpointRule,
+  now: { nowMs: number; producerCount: number },
+): boolean {
+  const newBytes = segment.writtenBytes - segment.checkpointedBytes
   if (newBytes < now.producerCount * rule.bytesPerProducer) return false
-  return newBytes >= rule.bytesMax || now.nowMs - segment.markedMs >= rule.intervalMs
+  return newBytes >= rule.bytesMax || now.nowMs - segment.checkpointedMs >= rule.intervalMs
 }
 
-export interface RecoveryMark {
+export interface RecoveryCheckpoint {
   readonly baseOffset: number
   readonly offset: number
   readonly position: number
@@ -65,7 +69,7 @@ export interface RecoveryMark {
 }
 
 /** Throws DiskError. */
-export function writeMark(logFiles: LogFiles, mark: RecoveryMark): void {
+export function writeRecoveryCheckpoint(logFiles: LogFiles, mark: RecoveryCheckpoint): void {
   const body = Buffer.from(`${JSON.stringify(mark).padEnd(SECTOR_BYTES - TITLE_BYTES - 1)}\n`)
   const file = logFiles.open(pathIn(logFiles), { create: true })
   try {
@@ -76,27 +80,29 @@ export function writeMark(logFiles: LogFiles, mark: RecoveryMark): void {
 }
 
 /** Opens the file, so that the caller can sync it; null if there is none. Throws DiskError. */
-export function openMark(logFiles: LogFiles): DiskFile | null {
+export function openRecoveryCheckpoint(logFiles: LogFiles): DiskFile | null {
   return logFiles.disk.exists(pathIn(logFiles)) ? logFiles.open(pathIn(logFiles)) : null
 }
 
 /** Returns null if the checkpoint is missing or corrupt. Throws DiskError. */
-export function readMark(logFiles: LogFiles): RecoveryMark | null {
+export function readRecoveryCheckpoint(logFiles: LogFiles): RecoveryCheckpoint | null {
   if (!logFiles.disk.exists(pathIn(logFiles))) return null
   const bytes = logFiles.disk.readFile(pathIn(logFiles))
   const body = bytes.subarray(TITLE_BYTES)
-  return titleOf(body).equals(bytes.subarray(0, TITLE_BYTES)) ? (JSON.parse(body.toString()) as RecoveryMark) : null
+  return titleOf(body).equals(bytes.subarray(0, TITLE_BYTES))
+    ? (JSON.parse(body.toString()) as RecoveryCheckpoint)
+    : null
 }
 
 /** Returns whether a checkpoint existed. The removal is durable once the directory is fsynced. Throws DiskError. */
-export function removeMark(logFiles: LogFiles): boolean {
+export function removeRecoveryCheckpoint(logFiles: LogFiles): boolean {
   if (!logFiles.disk.exists(pathIn(logFiles))) return false
   logFiles.disk.remove(pathIn(logFiles))
   return true
 }
 
 /** Whether the segment and its indexes match the checkpoint. Reads from the last indexed batch before the checkpoint. */
-export async function isMarkOf(segment: Segment, logFiles: LogFiles, mark: RecoveryMark): Promise<boolean> {
+export async function isCheckpointOf(segment: Segment, logFiles: LogFiles, mark: RecoveryCheckpoint): Promise<boolean> {
   const { baseOffset, position, indexes } = mark
   if (segment.baseOffset !== baseOffset || segment.bytes < position) return false
   const entries = [
@@ -119,20 +125,23 @@ function readEntry(logFiles: LogFiles, path: string, { bytes, count }: { bytes: 
   }
 }
 
-function isEndOfOffsets(entry: Buffer, { baseOffset, indexes: { offset } }: RecoveryMark): boolean {
+function isEndOfOffsets(entry: Buffer, { baseOffset, indexes: { offset } }: RecoveryCheckpoint): boolean {
   if (offset.count === 0) return true
   if (entry.length < OFFSET_ENTRY_BYTES) return false
   return entry.readInt32BE(0) + baseOffset === offset.lastOffset && entry.readInt32BE(4) === offset.lastPosition
 }
 
-function isEndOfTimes(entry: Buffer, { baseOffset, indexes: { time } }: RecoveryMark): boolean {
+function isEndOfTimes(entry: Buffer, { baseOffset, indexes: { time } }: RecoveryCheckpoint): boolean {
   if (time.count === 0) return true
   if (entry.length < TIME_ENTRY_BYTES) return false
   return readTimestamp(entry, 0) === time.lastTimestamp && entry.readInt32BE(8) + baseOffset === time.lastOffset
 }
 
 /** If two logs have a batch with the same epoch and end offset, they are the same up to there. */
-async function endsAt(segment: Segment, { offset, position, leaderEpoch, indexes }: RecoveryMark): Promise<boolean> {
+async function endsAt(
+  segment: Segment,
+  { offset, position, leaderEpoch, indexes }: RecoveryCheckpoint,
+): Promise<boolean> {
   let last = { endOffset: -1, leaderEpoch: -1 }
   const from = indexes.offset.lastPosition
   const end = await segment.scan({ from, to: position, depth: 'headers' }, (buffer, at) => {
@@ -147,5 +156,5 @@ function titleOf(body: Buffer): Buffer {
 }
 
 function pathIn({ directory }: LogFiles): string {
-  return `${directory}/${MARK_NAME}`
+  return `${directory}/${RECOVERY_CHECKPOINT_NAME}`
 }

@@ -48,7 +48,13 @@ import type { AbortedTransaction } from '../segment/transaction-index.ts'
 import { restoreTransactionIndex } from '../segment/transaction-indexes.ts'
 import { DamagedFiles } from './damaged-files.ts'
 import { findMissing } from './missing-segments.ts'
-import { isMarkOf, type RecoveryMark, readMark, removeMark, SECTOR_BYTES } from './recovery-checkpoint.ts'
+import {
+  isCheckpointOf,
+  type RecoveryCheckpoint,
+  readRecoveryCheckpoint,
+  removeRecoveryCheckpoint,
+  SECTOR_BYTES,
+} from './recovery-checkpoint.ts'
 
 const BASE_OFFSET_BYTES = 8
 
@@ -85,7 +91,7 @@ export interface RecoveryOptions {
 /** The first segment to scan, and the recovery checkpoint at which its scan begins. Without a checkpoint the whole segment is scanned. */
 interface ScanStart {
   readonly first: number
-  readonly mark: RecoveryMark | null
+  readonly mark: RecoveryCheckpoint | null
 }
 
 /** The state derived from the batches. Recovery updates it. */
@@ -120,7 +126,7 @@ class Recovery {
   readonly #damagedFiles: DamagedFiles
   #recoveryPoint: number
   /** Whether files were changed, renamed or removed, and are not fsynced yet. */
-  #isUnsettled = false
+  #hasUnsyncedChanges = false
 
   constructor(options: RecoveryOptions, derived: DerivedState) {
     const { names, logFiles } = options
@@ -134,19 +140,19 @@ class Recovery {
   async run(): Promise<RecoveredLog> {
     const { logFiles, logStartOffset, lostSegment = null } = this.#options
     while (lostSegment !== null && (this.#segments.at(-1)?.baseOffset ?? -1) > lostSegment)
-      await this.#cutLast(lostSegment)
+      await this.#removeLast(lostSegment)
     while (this.#segments.length > 1 && this.#isFirstNeedless()) await this.#drop(0)
-    await this.#tellMissing()
+    await this.#reportMissing()
     let logEndOffset = -1
     if (this.#segments.length > 0) logEndOffset = await this.#readOrScan()
     if (logEndOffset < logStartOffset) {
-      await this.#beginAnew(logEndOffset)
+      await this.#restartEmpty(logEndOffset)
       logEndOffset = logStartOffset
     }
     const areSomeRemoved = this.#derived.snapshots.removeBeyond(logEndOffset)
     if (!this.#options.isTiered) this.#derived.leaderEpochs.truncateFromStart(this.#startOffset())
     const isRenamed = await this.#saveEpochs()
-    const areSame = !areSomeRemoved && !isRenamed && !this.#isUnsettled
+    const areSame = !areSomeRemoved && !isRenamed && !this.#hasUnsyncedChanges
     if (!areSame || !this.#areNamesDurable(logEndOffset)) await logFiles.syncNames()
     return { segments: this.#segments, logStartOffset: this.#startOffset(), logEndOffset }
   }
@@ -175,7 +181,7 @@ class Recovery {
   }
 
   /** Reports lost segments below the recovery point; those above it can be lost in a crash. The log serves the remaining segments. */
-  async #tellMissing(): Promise<void> {
+  async #reportMissing(): Promise<void> {
     const { traces, directory, logger } = this.#options
     for (const { baseOffset, from, to } of await findMissing(this.#segments, traces, this.#options)) {
       if (from >= this.#recoveryPoint) continue
@@ -209,7 +215,7 @@ class Recovery {
     const { cleanShutdown, logFiles, logger } = this.#options
     const holding = this.#segments.findLastIndex((segment) => segment.baseOffset < this.#recoveryPoint)
     const first = cleanShutdown ? this.#segments.length - 1 : Math.max(0, holding)
-    const mark = readMark(logFiles)
+    const mark = readRecoveryCheckpoint(logFiles)
     if (mark === null || mark.baseOffset < this.#segments[first]!.baseOffset) return { first, mark: null }
     if (!cleanShutdown && (await this.#isTrue(mark))) {
       this.#recoveryPoint = Math.max(this.#recoveryPoint, mark.offset)
@@ -221,17 +227,17 @@ class Recovery {
       return { first: this.#segments.findIndex(({ baseOffset }) => baseOffset === mark.baseOffset), mark }
     }
     // The indexes that the checkpoint describes are about to be rebuilt.
-    removeMark(logFiles)
+    removeRecoveryCheckpoint(logFiles)
     await logFiles.syncNames()
     return { first, mark: null }
   }
 
   /** Whether the checkpoint is valid. If so, loads the producer state as of it. A log without a recovery point is scanned completely. */
-  async #isTrue(mark: RecoveryMark): Promise<boolean> {
+  async #isTrue(mark: RecoveryCheckpoint): Promise<boolean> {
     const { producers, snapshots, leaderEpochs } = this.#derived
     const segment = this.#segments.find(({ baseOffset }) => baseOffset === mark.baseOffset)
     if (segment === undefined || this.#recoveryPoint === 0 || leaderEpochs.isLost) return false
-    if (!(await isMarkOf(segment, this.#options.logFiles, mark))) return false
+    if (!(await isCheckpointOf(segment, this.#options.logFiles, mark))) return false
     producers.clear()
     return !mark.hasProducers || snapshots.load(producers, mark.offset) === mark.offset
   }
@@ -293,7 +299,7 @@ class Recovery {
       const scanned = await this.#scan(segment, index === first ? mark : null)
       logEndOffset = scanned.endOffset
       isWhole = scanned.isWhole
-      if (!isWhole) while (this.#segments.length > index + 1) await this.#cutLast(logEndOffset)
+      if (!isWhole) while (this.#segments.length > index + 1) await this.#removeLast(logEndOffset)
     }
     if (logEndOffset < this.#recoveryPoint) return this.#scanAgain(logEndOffset)
     await this.#makeDurable(first, logEndOffset)
@@ -306,7 +312,7 @@ class Recovery {
    */
   async #storeProducers(offset: number): Promise<void> {
     const { producers, snapshots } = this.#derived
-    this.#isUnsettled = true
+    this.#hasUnsyncedChanges = true
     const file = snapshots.take(producers, offset)
     await this.#options.syncs.sync(file).finally(() => file.close())
   }
@@ -319,13 +325,13 @@ class Recovery {
       { event: 'log.flushed-records-lost', ...fields },
     )
     this.#recoveryPoint = 0
-    removeMark(this.#options.logFiles)
-    this.#isUnsettled = true
+    removeRecoveryCheckpoint(this.#options.logFiles)
+    this.#hasUnsyncedChanges = true
     return this.#scanFrom({ first: 0, mark: null })
   }
 
   /** Rebuilds the segment's indexes from its batches, starting at the checkpoint, and truncates the file after the last valid batch. */
-  async #scan(segment: Segment, mark: RecoveryMark | null): Promise<{ endOffset: number; isWhole: boolean }> {
+  async #scan(segment: Segment, mark: RecoveryCheckpoint | null): Promise<{ endOffset: number; isWhole: boolean }> {
     const { indexIntervalBytes, nowMs } = this.#options
     const fileBytes = segment.bytes
     if (mark === null) segment.beginIndexes()
@@ -334,7 +340,7 @@ class Recovery {
     segment.activate()
     const from = mark?.position ?? 0
     segment.bytes = from
-    segment.markedBytes = from
+    segment.checkpointedBytes = from
     let endOffset = mark?.offset ?? segment.baseOffset
     const aborted: AbortedTransaction[] = []
     const range = { from, to: fileBytes, depth: 'whole' } as const
@@ -357,7 +363,7 @@ class Recovery {
       return true
     })
     if (position < fileBytes) await this.#damagedFiles.keepEnd(segment, { from: position, to: fileBytes }, endOffset)
-    if (position < fileBytes) this.#isUnsettled = true
+    if (position < fileBytes) this.#hasUnsyncedChanges = true
     this.#options.onChecked?.(fileBytes - from)
     segment.endAt(position)
     await this.#restoreAborted(segment, { from: mark?.offset ?? segment.baseOffset, aborted })
@@ -408,11 +414,11 @@ class Recovery {
       'Removed the segments after a gap in the log. Any that may be needed are preserved as .damaged files, which are logged next',
       { event: 'log.truncated-at-gap', ...fields },
     )
-    while (this.#segments.length > index) await this.#cutLast(logEndOffset)
+    while (this.#segments.length > index) await this.#removeLast(logEndOffset)
   }
 
   /** Deletes the last segment. Preserves its file if its records may have been acknowledged. */
-  async #cutLast(logEndOffset: number): Promise<void> {
+  async #removeLast(logEndOffset: number): Promise<void> {
     await this.#damagedFiles.keepSegment(this.#segments.at(-1)!, logEndOffset)
     await this.#drop(this.#segments.length - 1)
   }
@@ -423,7 +429,7 @@ class Recovery {
     for (const segment of this.#segments.slice(first)) {
       const isActive = segment === this.#segments.at(-1)
       const isDurable = logEndOffset === this.#recoveryPoint || segment.baseOffset === this.#options.durableSegment
-      if (isActive && !this.#isUnsettled && isDurable) continue
+      if (isActive && !this.#hasUnsyncedChanges && isDurable) continue
       segment.pin()
       // The segments before it are durable by now.
       const offset = Math.max(this.#recoveryPoint, segment.baseOffset)
@@ -441,9 +447,9 @@ class Recovery {
   }
 
   /** For a log that ends below its start offset: no record is needed any more, so the log restarts empty. */
-  async #beginAnew(logEndOffset: number): Promise<void> {
+  async #restartEmpty(logEndOffset: number): Promise<void> {
     const { logFiles, logStartOffset, nowMs, logger } = this.#options
-    this.#isUnsettled = true
+    this.#hasUnsyncedChanges = true
     if (this.#segments.length > 0) {
       logger.warn('A log contains only deleted records; it restarts empty at its start offset. No action is needed', {
         event: 'log.only-deleted-records',
@@ -465,7 +471,7 @@ class Recovery {
   }
 
   async #drop(index: number): Promise<void> {
-    this.#isUnsettled = true
+    this.#hasUnsyncedChanges = true
     const [segment] = this.#segments.splice(index, 1)
     segment!.retire()
     for (const path of segment!.takeRemovable()) await this.#options.disk.removeTree(path)

@@ -3,13 +3,13 @@ import { describe, test } from 'node:test'
 import { type Deferred, deferred } from '@ottla/base'
 import { type ObjectFailure, ObjectStoreError } from '@ottla/base/objects'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
-import { RepeatedRequests } from './hedged-requests.ts'
+import { HedgedRequests } from './hedged-requests.ts'
 
 /** The test completes requests manually. */
 function fixture() {
   const time = new FakeTime({ isAlone: true })
   const sent: (Deferred<string> & { signal: AbortSignal })[] = []
-  const requests = new RepeatedRequests({ clock: time, timers: time })
+  const requests = new HedgedRequests({ clock: time, timers: time })
   const outcomes: string[] = []
   const run = (): void => {
     const send = (signal: AbortSignal): Promise<string> => {
@@ -29,7 +29,7 @@ function fixture() {
   return { time, sent, run, fail, outcomes }
 }
 
-describe('RepeatedRequests', () => {
+describe('HedgedRequests', () => {
   test('a hung request is hedged, and aborted when the hedge succeeds', async () => {
     const { time, sent, run, outcomes } = fixture()
     run()

@@ -14,23 +14,23 @@ const REQUESTS_MAX = 5
 /** After this many failures the caller receives the error, without waiting for hung requests to time out. */
 const FAILURES_MAX = 2
 /** The multiple of the typical latency after which the next attempt is sent. */
-const PATIENCE = 4
-const PATIENCE_MS_MIN = 1_000
+const HEDGE_FACTOR = 4
+const HEDGE_DELAY_MS_MIN = 1_000
 /** The assumed throughput for large objects. On a slower link the typical latency is higher too. */
 const BYTES_PER_MS = 10_000
 /** The typical latency is the median of this many requests. */
 const REMEMBERED = 15
 
-export interface RepeatedRequestsOptions {
+export interface HedgedRequestsOptions {
   readonly clock: Clock
   readonly timers: Timers
 }
 
-export class RepeatedRequests {
-  readonly #options: RepeatedRequestsOptions
+export class HedgedRequests {
+  readonly #options: HedgedRequestsOptions
   readonly #durationsMs: number[] = []
 
-  constructor(options: RepeatedRequestsOptions) {
+  constructor(options: HedgedRequestsOptions) {
     this.#options = options
   }
 
@@ -41,12 +41,12 @@ export class RepeatedRequests {
   async run<T>(bytes: number, send: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const { clock, timers } = this.#options
     const beganMs = clock.monotonicMs()
-    const patienceMs = this.#patienceMs + bytes / BYTES_PER_MS
+    const hedgeDelayMs = this.#hedgeDelayMs + bytes / BYTES_PER_MS
     const end = new AbortController()
     const answered = deferred<T>()
     const requests = { begun: 0, failed: 0, next: null as Timer | null }
     const begin = (): void => {
-      const delayMs = patienceMs * 2 ** requests.begun++
+      const delayMs = hedgeDelayMs * 2 ** requests.begun++
       requests.next = requests.begun < REQUESTS_MAX ? timers.after(delayMs, begin) : null
       send(end.signal).then(answered.resolve, (error: Error) => {
         const isLast = ++requests.failed >= Math.min(requests.begun, FAILURES_MAX)
@@ -64,9 +64,9 @@ export class RepeatedRequests {
     }
   }
 
-  get #patienceMs(): number {
+  get #hedgeDelayMs(): number {
     const sorted = this.#durationsMs.toSorted((left, right) => left - right)
-    return Math.max(PATIENCE_MS_MIN, PATIENCE * (sorted[Math.floor(sorted.length / 2)] ?? 0))
+    return Math.max(HEDGE_DELAY_MS_MIN, HEDGE_FACTOR * (sorted[Math.floor(sorted.length / 2)] ?? 0))
   }
 
   #note(durationMs: number): void {

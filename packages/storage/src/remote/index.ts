@@ -1,5 +1,5 @@
 /** Segments and manifests in an object store. */
-export type { RepeatedRequestsOptions } from './hedged-requests.ts'
+export type { HedgedRequestsOptions } from './hedged-requests.ts'
 export { type Chapter, MANIFEST_NAME, type Manifest, ManifestError, parseManifest } from './manifest.ts'
 export { ManifestObjects, MissingChapterError, type StoredManifest } from './manifest-objects.ts'
 export { CHUNK_BYTES, ObjectChunks } from './object-chunks.ts'

@@ -14,7 +14,7 @@ import {
   ManifestError,
   parseChapter,
   parseManifest,
-  segmentsBehind,
+  segmentsAfterPages,
 } from './manifest.ts'
 import { objectName } from './object-names.ts'
 import type { RemoteSegment } from './remote-segments.ts'
@@ -106,7 +106,7 @@ export class ManifestObjects {
   ): Promise<StoredManifest> {
     const { store, keyOf } = this.#options
     const kept = chaptersOf(manifest.segments, manifest.chapters)
-    const added = await inGroups(this.#full(segmentsBehind(kept, manifest.segments)), async (segments) => {
+    const added = await inGroups(this.#full(segmentsAfterPages(kept, manifest.segments)), async (segments) => {
       return await this.#writeChapter(segments, manifest.leaderEpoch)
     })
     const written = { ...manifest, chapters: [...kept, ...added] }

@@ -72,7 +72,7 @@ export function chaptersOf(segments: readonly RemoteSegment[], known: readonly C
 }
 
 /** The segments that the manifest lists directly. */
-export function segmentsBehind(
+export function segmentsAfterPages(
   chapters: readonly Chapter[],
   segments: readonly RemoteSegment[],
 ): readonly RemoteSegment[] {
@@ -81,7 +81,7 @@ export function segmentsBehind(
 
 export function formatManifest(manifest: Manifest, turn: Turn): Promise<Buffer> {
   const { write, leaderEpoch, chapters, segments } = manifest
-  const own = segmentsBehind(chapters, segments)
+  const own = segmentsAfterPages(chapters, segments)
   if (chapters.length === 0) {
     const start = own.length === 0 && { startOffset: manifest.startOffset }
     return formatLines([{ version: PLAIN_VERSION, write, leaderEpoch, ...start, segments: own.length }], own, turn)

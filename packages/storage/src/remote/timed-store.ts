@@ -15,7 +15,7 @@ import {
 } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Timers } from '@ottla/base/time'
-import { RepeatedRequests, type RepeatedRequestsOptions } from './hedged-requests.ts'
+import { HedgedRequests, type HedgedRequestsOptions } from './hedged-requests.ts'
 
 const REQUEST_TIMEOUT_MS = 30_000
 /** The minimum upload rate for large objects, which extends the base timeout of a request. */
@@ -32,17 +32,17 @@ interface Limits {
 export class TimedStore implements AsyncDisposable {
   readonly #store: ObjectStore
   readonly #timers: Timers
-  readonly #reads: RepeatedRequests
-  readonly #lists: RepeatedRequests
+  readonly #reads: HedgedRequests
+  readonly #lists: HedgedRequests
   readonly #limits: Limits
   readonly #ending = new AbortController()
 
-  constructor(store: ObjectStore, options: RepeatedRequestsOptions & WithProbes) {
+  constructor(store: ObjectStore, options: HedgedRequestsOptions & WithProbes) {
     this.#store = store
     this.#timers = options.timers
     this.#limits = { timeoutMs: options.probes?.knob('remote.object-request-timeout-ms') ?? REQUEST_TIMEOUT_MS }
-    this.#reads = new RepeatedRequests(options)
-    this.#lists = new RepeatedRequests(options)
+    this.#reads = new HedgedRequests(options)
+    this.#lists = new HedgedRequests(options)
   }
 
   /** Whether the broker is stopping, so that failed requests will not be retried. */

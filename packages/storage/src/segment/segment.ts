@@ -28,7 +28,7 @@ import type { OffsetIndex } from './offset-index.ts'
 import type { ReadEnds } from './read-ends.ts'
 import { type IndexedBatch, type IndexesEnd, SegmentIndexes, type SegmentTimestamps } from './segment-indexes.ts'
 import { readLastTimestamp, storedTimestamp, type TimeIndex } from './time-index.ts'
-import { cutTransactionIndex } from './transaction-index.ts'
+import { truncateTransactionIndex } from './transaction-index.ts'
 
 /** Once an index has more unwritten bytes than this, the next write of batches also writes the index. */
 const UNFLUSHED_INDEX_BYTES_MAX = 64 * 1024
@@ -55,8 +55,8 @@ export class Segment {
   /** Whether the segment has batches that are durable only in the journal, and no fsync of its file has begun since. */
   isInJournal = false
   /** The segment's size at the last recovery checkpoint, and the monotonic time of that checkpoint. */
-  markedBytes = 0
-  markedMs = 0
+  checkpointedBytes = 0
+  checkpointedMs = 0
   /** When the segment was created. Used if its records have no timestamps. */
   createdMs = 0
   /** Whether the segment was used since OpenSegments last checked it. */
@@ -127,7 +127,7 @@ export class Segment {
     const segment = new Segment(logFiles, summary.baseOffset)
     segment.bytes = summary.bytes
     segment.writtenBytes = summary.bytes
-    segment.markedBytes = summary.bytes
+    segment.checkpointedBytes = summary.bytes
     segment.createdMs = summary.createdMs
     segment.#firstTimestamp = summary.firstTimestamp
     segment.#largestTimestamp = summary.largestTimestamp === null ? null : storedTimestamp(summary.largestTimestamp)
@@ -378,8 +378,8 @@ export class Segment {
     })
     this.#loadedIndexes().truncateTo(offset)
     this.endAt(from)
-    this.markedBytes = 0
-    await cutTransactionIndex(this.#logFiles, this.path(TRANSACTION_INDEX_SUFFIX), offset)
+    this.checkpointedBytes = 0
+    await truncateTransactionIndex(this.#logFiles, this.path(TRANSACTION_INDEX_SUFFIX), offset)
     const end = await this.readEnd()
     assert(end.position === from && end.endOffset <= offset, 'A truncated segment ends at the truncation point')
   }

@@ -98,7 +98,7 @@ export class TransactionIndexReader {
  * Durably removes the entries whose marker is at or after the end of a segment that may have been truncated. A segment without aborted
  * transactions has no file. A file of an unknown version is left unchanged. Rejects with DiskError.
  */
-export async function cutTransactionIndex(logFiles: LogFiles, path: string, endOffset: number): Promise<void> {
+export async function truncateTransactionIndex(logFiles: LogFiles, path: string, endOffset: number): Promise<void> {
   if (!logFiles.disk.exists(path)) return
   const file = logFiles.open(path)
   try {

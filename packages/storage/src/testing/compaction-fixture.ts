@@ -48,10 +48,10 @@ export function compacted(
     firstDirtyOffset: log.logStartOffset,
     belowOffset: log.logEndOffset,
     nowMs: time.wallMs(),
-    deletionsDueMs: options.nowMs ?? time.wallMs(),
+    tombstonesDueMs: options.nowMs ?? time.wallMs(),
     bytesPerSecondMax: Number.POSITIVE_INFINITY,
     signal: new AbortController().signal,
-    onDeletionsRemoved: async () => {},
+    onTombstonesRemoved: async () => {},
     ...options,
     limits: { ...TEST_LIMITS, ...options.limits },
   })

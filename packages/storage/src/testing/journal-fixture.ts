@@ -68,7 +68,7 @@ export class JournalFixture {
 
   /** Simulates a power failure that loses every segment byte of these logs that is durable only in the journal. */
   losePower(logs: readonly Log[]): void {
-    const sizes = logs.map((log) => [segmentOf(log), log.settledOffset * testBatch().length] as const)
+    const sizes = logs.map((log) => [segmentOf(log), log.flushedOffset * testBatch().length] as const)
     this.end('power failure')
     for (const [path, size] of sizes) this.disk.replaceFile(path, this.disk.readFile(path).subarray(0, size))
   }

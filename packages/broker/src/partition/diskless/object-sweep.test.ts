@@ -30,7 +30,7 @@ async function fixture() {
   const image = { clusterId: 'c', brokers, topicsById } as unknown as MetadataImage
   const ends: (number | null)[] = [0, 0]
   const starts: (number | null)[] = [0, 0]
-  const writer = { id: WRITER, settledNumber: 0 }
+  const writer = { id: WRITER, completedNumber: 0 }
   const now = { asked: (): unknown => undefined, hasWriter: true, isLive: true, isRegistered: true }
   const ask: AskLeaders = async (places, which) => {
     assert.ok(places.every(({ topicId }) => topicId === 'diskless'))
@@ -65,7 +65,7 @@ const OBJECT = (number: number): string => `${OWN}/${WRITER}/000000000${number}`
 test('objects go when the logs of all diskless partitions begin behind what they had at the beginning', async () => {
   const w = await fixture()
   for (const number of [0, 1, 2]) await w.put(number)
-  w.writer.settledNumber = 2
+  w.writer.completedNumber = 2
   w.ends.splice(0, 2, 10, 20)
   assert.equal(await w.sweep.run(), false)
   w.starts[0] = 10
@@ -73,7 +73,7 @@ test('objects go when the logs of all diskless partitions begin behind what they
   assert.equal((await w.left()).length, 3)
   // What comes later does not hold up the round, and is left to the next one.
   w.ends.splice(0, 2, 100, 200)
-  w.writer.settledNumber = 3
+  w.writer.completedNumber = 3
   w.starts[1] = 20
   assert.equal(await w.sweep.run(), true)
   assert.deepEqual(await w.left(), [OBJECT(2)])
@@ -83,7 +83,7 @@ test('an object whose batches are answered while leaders are asked is left to th
   const w = await fixture()
   await w.put(0)
   w.now.asked = () => {
-    w.writer.settledNumber = 1
+    w.writer.completedNumber = 1
   }
   assert.equal(await w.sweep.run(), true)
   assert.deepEqual(await w.left(), [OBJECT(0)])
@@ -94,7 +94,7 @@ test('an object whose batches are answered while leaders are asked is left to th
 test('a partition without a leader holds up the round, until its topic is deleted', async () => {
   const w = await fixture()
   await w.put(0)
-  w.writer.settledNumber = 1
+  w.writer.completedNumber = 1
   w.ends[1] = null
   assert.equal(await w.sweep.run(), false)
   w.topicsById.delete('diskless')
@@ -105,7 +105,7 @@ test('a partition without a leader holds up the round, until its topic is delete
 test('a log that has become shorter in an unclean election does not hold up the round for ever', async () => {
   const w = await fixture()
   await w.put(0)
-  w.writer.settledNumber = 1
+  w.writer.completedNumber = 1
   w.ends.splice(0, 2, 10, 10)
   assert.equal(await w.sweep.run(), false)
   w.ends.splice(0, 2, 7, 7)
@@ -182,7 +182,7 @@ test('the first object of this process stays, whichever listing it is written du
       if (++lists === slow) {
         w.now.hasWriter = true
         await w.put(0)
-        w.writer.settledNumber = 1
+        w.writer.completedNumber = 1
         w.ends[0] = 100
       }
       return await list(...asked)
@@ -196,7 +196,7 @@ test('the first object of this process stays, whichever listing it is written du
 test('a process without a session sends no request, and one that is replaced during a round deletes nothing', async () => {
   const w = await fixture()
   await w.put(0)
-  w.writer.settledNumber = 1
+  w.writer.completedNumber = 1
   w.now.asked = () => Object.assign(w.now, { isRegistered: false })
   assert.equal(await w.sweep.run(), false)
   assert.deepEqual(await w.left(), [OBJECT(0)])
@@ -208,7 +208,7 @@ test('a process without a session sends no request, and one that is replaced dur
 test('an interrupted deletion is finished by the next process without a quarantine', async () => {
   const w = await fixture()
   await w.put(0)
-  w.writer.settledNumber = 1
+  w.writer.completedNumber = 1
   const remove = w.store.delete.bind(w.store)
   w.store.delete = () => Promise.reject(new Error('interrupted'))
   await assert.rejects(w.sweep.run(), /interrupted/)

@@ -63,7 +63,7 @@ export interface ObjectSweepOptions extends WithProbes {
   readonly logger: Logger
   readonly brokerId: number
   /** What this process writes; null if it has written nothing yet. */
-  readonly writer: () => { readonly id: Uuid; readonly settledNumber: number } | null
+  readonly writer: () => { readonly id: Uuid; readonly completedNumber: number } | null
   /** The writer of the process that this one has succeeded in the metadata. A restart leaves some of its objects. */
   readonly previousWriter: () => Uuid | null
   readonly image: () => MetadataImage
@@ -158,7 +158,7 @@ export class ObjectSweep {
       const isOwn = (id: Uuid): boolean => id === writer()?.id
       const { others, hasOwn } = await this.#listing.writersOf(brokerId, { isOwn })
       // Before any leader is asked: batches that are answered later may not be in the logs yet.
-      const own = hasOwn ? { id: writer()!.id, belowNumber: writer()!.settledNumber } : null
+      const own = hasOwn ? { id: writer()!.id, belowNumber: writer()!.completedNumber } : null
       if (own !== null || others.length > 0) candidates.push({ brokerId, own, others })
     }
     return candidates

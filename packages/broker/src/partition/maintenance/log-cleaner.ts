@@ -189,7 +189,7 @@ export class LogCleaner implements AsyncDisposable {
   async #clean({ partition, log, cleanable }: Candidate): Promise<boolean> {
     const { threads, config, mapBytesMax, clock, probes } = this.#options
     // Time has passed while the other logs were looked at.
-    if (!isUsable(partition) || log !== partition.log || log.isCutSince(cleanable.sources)) return false
+    if (!isUsable(partition) || log !== partition.log || log.isTruncatedSince(cleanable.sources)) return false
     const stop = new AbortController()
     this.#cleaning = { partition, stop }
     probes?.reach('cleaner.compacting')
@@ -199,12 +199,12 @@ export class LogCleaner implements AsyncDisposable {
         threads,
         limits: limitsOf(partition, config(), mapBytesMax()),
         nowMs,
-        deletionsDueMs: deletionsDueMs(partition, nowMs, this.#options),
+        tombstonesDueMs: tombstonesDueMs(partition, nowMs, this.#options),
         signal: stop.signal,
         isWanted: () => partition.rules.compacted,
         ...cleanable,
         bytesPerSecondMax: paceOf(config()),
-        onDeletionsRemoved: (endOffset) => this.#noteRemoved(partition, endOffset),
+        onTombstonesRemoved: (endOffset) => this.#noteRemoved(partition, endOffset),
       })
       return await this.#ended(partition, outcome)
     } catch (error) {
@@ -314,7 +314,7 @@ function outOfSync({ image: { replicas, isr } }: Partition): number[] {
  * partition from the start (`LeaderRole.hasRemovedDeletionsOf`). They do wait for a replica that is catching up: otherwise it would
  * begin anew again and again.
  */
-function deletionsDueMs(partition: Partition, nowMs: number, { probes }: WithProbes): number {
+function tombstonesDueMs(partition: Partition, nowMs: number, { probes }: WithProbes): number {
   if (partition.image.replicas.length === 1) return nowMs
   if (partition.areAllInSync) return nowMs - (probes?.knob('cleaner.image-age-ms') ?? IMAGE_AGE_MS_MAX)
   if (partition.leaderRole?.isAnyCatchingUp) return Number.NEGATIVE_INFINITY

@@ -255,7 +255,7 @@ export class LogProcess {
   /** Whether a log needs the journal: its own files may lack batches that are durable. */
   get isJournalNeeded(): boolean {
     const models = this.#partitions === null ? [] : this.machine.models.filter((model) => this.isOpen(model))
-    return models.some((model) => this.find(model).log.settledOffset < this.find(model).log.syncedOffset)
+    return models.some((model) => this.find(model).log.flushedOffset < this.find(model).log.syncedOffset)
   }
 
   /** How often a journal has begun another file. */

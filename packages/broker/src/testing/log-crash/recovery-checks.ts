@@ -18,12 +18,12 @@ import {
   TIME_ENTRY_BYTES,
   TIME_INDEX_SUFFIX,
 } from '@ottla/storage'
-import { MARK_NAME } from '@ottla/storage/testing/internals.ts'
+import { RECOVERY_CHECKPOINT_NAME } from '@ottla/storage/testing/internals.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { LogModel, ModelRecord } from './log-model.ts'
 import type { LogProcess } from './log-process.ts'
 
-const PLAIN_FILES = ['leader-epoch-checkpoint', 'partition.metadata', MARK_NAME]
+const PLAIN_FILES = ['leader-epoch-checkpoint', 'partition.metadata', RECOVERY_CHECKPOINT_NAME]
 const TIMESTAMPS_ASKED = 4
 
 /** How the process before this one has ended. `reopened`: the same process has opened the log again after a failure. */

@@ -52,7 +52,7 @@ export class SignIn {
     try {
       return await send(token)
     } catch (error) {
-      if (this.#account === null || !(error instanceof EtcdError && error.isTokenRefused)) throw error
+      if (this.#account === null || !(error instanceof EtcdError && error.isTokenRejected)) throw error
       this.forget(token)
       return send(await this.tokenFor(member))
     }

@@ -34,7 +34,7 @@ export async function checkAccess(
       `Cannot use etcd at ${channel.endpoints}: it is version ${version}, but 3.4 or later is required`,
     )
   }
-  await checkRights(channel, root)
+  await checkPermissions(channel, root)
   if (compacts && !(await mayCompact(channel)))
     logger.error(CANNOT_COMPACT, { event: 'etcd.compaction-denied', endpoints: channel.endpoints })
 }
@@ -54,7 +54,7 @@ async function versionOf(channel: Pick<EtcdChannel, 'ask'>): Promise<string | nu
 }
 
 /** Sends a transaction whose compare always fails. etcd still checks the permissions for all its operations. */
-async function checkRights(channel: Pick<EtcdChannel, 'ask'>, root: string): Promise<void> {
+async function checkPermissions(channel: Pick<EtcdChannel, 'ask'>, root: string): Promise<void> {
   const key = `${root}~`
   const compare = [{ result: api.COMPARE_EQUAL, target: api.COMPARE_MOD_REVISION, key, modRevision: NEVER }]
   try {

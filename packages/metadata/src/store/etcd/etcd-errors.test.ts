@@ -8,7 +8,7 @@ test('a stale token is distinguished from other errors by etcd’s message', () 
     'etcdserver: invalid auth token',
     'rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old',
   ]) {
-    assert.deepEqual([said(details).isTokenStale, said(details).isTokenRefused], [true, true], details)
+    assert.deepEqual([said(details).isTokenStale, said(details).isTokenRejected], [true, true], details)
   }
   assert.deepEqual([said('etcdserver: permission denied').isTokenStale], [false])
 })

@@ -78,12 +78,12 @@ export class EtcdError extends Error {
    * Whether the credentials were rejected. Nothing was changed, and requests keep failing until an operator changes etcd's users or this
    * broker's credentials.
    */
-  get isAccountRefused(): boolean {
+  get isAccountRejected(): boolean {
     return this.isForbidden || this.isWithoutAccount || /authentication failed/.test(this.details)
   }
 
   /** Whether the token has expired, or users were changed. The request changed nothing. */
-  get isTokenRefused(): boolean {
+  get isTokenRejected(): boolean {
     return this.code === GRPC_CODE.unauthenticated || this.isTokenStale || this.isWithoutAccount
   }
 

@@ -100,7 +100,7 @@ export async function* guardedWatch(
 }
 
 function isRefused(error: unknown): error is EtcdError {
-  return error instanceof EtcdError && error.isTokenRefused
+  return error instanceof EtcdError && error.isTokenRejected
 }
 
 interface WatchGuardOptions {

@@ -41,7 +41,7 @@ const TOO_LARGE: AlarmTexts = {
   events: { begun: 'etcd.change-too-large', over: 'etcd.changes-accepted' },
 }
 
-export interface RefusalsOptions {
+export interface PermanentErrorsOptions {
   readonly channel: Pick<EtcdChannel, 'endpoints'>
   readonly requests: Pick<Requests, 'ask'>
   readonly timers: Timers
@@ -53,8 +53,8 @@ export interface RefusalsOptions {
 const ALARM_CHECK_MS = 10_000
 const REFUSED_PAUSE_MS = 1_000
 
-export class Refusals {
-  readonly #options: RefusalsOptions
+export class PermanentErrors {
+  readonly #options: PermanentErrorsOptions
   readonly #space: AlarmWatch
   readonly #damage: AlarmWatch
   readonly #lockout: AlarmWatch
@@ -62,7 +62,7 @@ export class Refusals {
   /** If etcd rejects credentials that it once accepted, an operator is changing users, and may revert the change. */
   #wasAccountAccepted = false
 
-  constructor(options: RefusalsOptions) {
+  constructor(options: PermanentErrorsOptions) {
     const { logger } = options
     this.#options = options
     this.#space = new AlarmWatch(logger, NO_SPACE)
@@ -117,7 +117,7 @@ export class Refusals {
     if (error.isOutOfSpace) return this.#space
     if (error.isCorrupt) return this.#damage
     if (error.isTooLarge) return this.#limits
-    return error.isAccountRefused && this.#wasAccountAccepted ? this.#lockout : null
+    return error.isAccountRejected && this.#wasAccountAccepted ? this.#lockout : null
   }
 }
 

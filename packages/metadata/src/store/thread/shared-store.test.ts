@@ -6,7 +6,7 @@ import { type MemoryContent, MemoryStore, memoryContent } from '../memory/memory
 import { StoreView } from '../memory/store-view.ts'
 import { type MetadataStore, StoreUnavailable } from '../metadata-store.ts'
 import { SharedStore } from './shared-store.ts'
-import type { StoreQuestion } from './store-calls.ts'
+import type { StoreRequest } from './store-calls.ts'
 import { StoreServer } from './store-server.ts'
 
 interface Sides {
@@ -31,7 +31,7 @@ function share(owned: MemoryStore, content = memoryContent()): SharedStore {
     timers: time,
     reply: copied((reply) => store.handle(reply)),
   })
-  const ask = copied((question: StoreQuestion) => sides.get(store)!.isSilent || server.handle(question))
+  const ask = copied((question: StoreRequest) => sides.get(store)!.isSilent || server.handle(question))
   const store: SharedStore = new SharedStore({ isShared: true, clock: time, timers: time, ask })
   sides.set(store, { content, owned, server, time, isSilent: false })
   return store

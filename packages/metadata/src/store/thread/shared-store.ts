@@ -19,12 +19,12 @@ import {
   StoreUnavailable,
   type WatchEvent,
 } from '../metadata-store.ts'
-import type { StoreCall, StoreCalls, StoreQuestion, StoreReply } from './store-calls.ts'
+import type { StoreCall, StoreCalls, StoreReply, StoreRequest } from './store-calls.ts'
 
 export interface SharedStoreOptions {
   readonly clock: Clock
   readonly timers: Timers
-  readonly ask: (question: StoreQuestion) => void
+  readonly ask: (question: StoreRequest) => void
   /** Whether several brokers use the same owner. */
   readonly isShared: boolean
   /** Overrides the TTL of every lease. With Infinity, leases end only when this store does. */
@@ -140,7 +140,7 @@ export class SharedStore implements MetadataStore {
     const id = ++this.#lastId
     const answer = deferred<StoreCalls[Call]['answer']>()
     this.#asked.set(id, { call, answer: answer as Deferred<unknown> })
-    this.#options.ask({ id, call, ask } as StoreQuestion)
+    this.#options.ask({ id, call, ask } as StoreRequest)
     return answer.promise
   }
 

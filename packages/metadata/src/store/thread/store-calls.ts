@@ -28,7 +28,7 @@ export interface StoreCalls {
 
 export type StoreCall = keyof StoreCalls
 
-export type StoreQuestion = {
+export type StoreRequest = {
   [Call in StoreCall]: { readonly id: number; readonly call: Call; readonly ask: StoreCalls[Call]['ask'] }
 }[StoreCall]
 

@@ -7,7 +7,7 @@
 import type { Timer, Timers } from '@ottla/base/time'
 import { StoreView } from '../memory/store-view.ts'
 import type { Lease, MetadataStore, WatchEvent } from '../metadata-store.ts'
-import type { StoreCall, StoreCalls, StoreQuestion, StoreReply } from './store-calls.ts'
+import type { StoreCall, StoreCalls, StoreReply, StoreRequest } from './store-calls.ts'
 
 export interface StoreServerOptions {
   /** Outlives this server. */
@@ -22,7 +22,7 @@ const LOOKS = 12
 interface HeldLease {
   readonly lease: Lease
   /** The number of liveness checks since the broker's last request. */
-  silentLooks: number
+  idleChecks: number
   timer: Timer | null
 }
 
@@ -43,8 +43,8 @@ export class StoreServer implements AsyncDisposable {
   }
 
   /** Handles a request from the broker. */
-  handle(question: StoreQuestion): void {
-    for (const held of this.#leases.values()) held.silentLooks = 0
+  handle(question: StoreRequest): void {
+    for (const held of this.#leases.values()) held.idleChecks = 0
     void this.#reply(question)
   }
 
@@ -53,7 +53,7 @@ export class StoreServer implements AsyncDisposable {
     await this.#view[Symbol.asyncDispose]()
   }
 
-  async #reply(question: StoreQuestion): Promise<void> {
+  async #reply(question: StoreRequest): Promise<void> {
     const { id } = question
     try {
       this.#options.reply({ id, answer: await this.#answer(question) })
@@ -63,7 +63,7 @@ export class StoreServer implements AsyncDisposable {
     }
   }
 
-  async #answer(question: StoreQuestion): Promise<StoreCalls[StoreCall]['answer']> {
+  async #answer(question: StoreRequest): Promise<StoreCalls[StoreCall]['answer']> {
     switch (question.call) {
       case 'read':
         return await this.#view.read(question.ask.prefix)
@@ -106,7 +106,7 @@ export class StoreServer implements AsyncDisposable {
 
   async #grant(ttlMs: number): Promise<number> {
     const lease = await this.#view.lease(ttlMs)
-    const held: HeldLease = { lease, silentLooks: 0, timer: null }
+    const held: HeldLease = { lease, idleChecks: 0, timer: null }
     this.#leases.set(lease.epoch, held)
     const ended = (): void => {
       held.timer?.cancel()
@@ -120,7 +120,7 @@ export class StoreServer implements AsyncDisposable {
 
   #look(held: HeldLease, pauseMs: number): void {
     held.timer = this.#options.timers.after(pauseMs, () => {
-      if (held.silentLooks++ < LOOKS) this.#look(held, pauseMs)
+      if (held.idleChecks++ < LOOKS) this.#look(held, pauseMs)
       else void held.lease.release()
     })
   }

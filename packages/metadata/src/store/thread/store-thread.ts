@@ -6,7 +6,7 @@ import { NodeDisk } from '@ottla/base/disk'
 import { serveBackgroundThread } from '@ottla/base/threads'
 import { systemTimers } from '@ottla/base/time'
 import { openSqliteStore, type SqliteStore } from '../sqlite-store.ts'
-import type { StoreQuestion, StoreReply } from './store-calls.ts'
+import type { StoreReply, StoreRequest } from './store-calls.ts'
 import { StoreServer } from './store-server.ts'
 
 /** The first message. */
@@ -15,7 +15,7 @@ export interface OpenStoreFile {
   readonly historyRevisionsMax: number | undefined
 }
 
-export type ToStoreThread = OpenStoreFile | StoreQuestion | 'close'
+export type ToStoreThread = OpenStoreFile | StoreRequest | 'close'
 
 /** The thread sends `opened` or the reason why it cannot open the file, then responds to requests, and finally sends `closed`. */
 export type FromStoreThread = StoreReply | 'opened' | 'closed' | { readonly cannotOpen: string }
@@ -42,6 +42,6 @@ function serve(store: SqliteStore, tell: (message: FromStoreThread) => void): (m
   }
   return (message) => {
     if (message === 'close') void close()
-    else server.handle(message as StoreQuestion)
+    else server.handle(message as StoreRequest)
   }
 }
