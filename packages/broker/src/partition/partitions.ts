@@ -245,6 +245,7 @@ export class Partitions implements AsyncDisposable {
       if (!image.replicas.includes(this.#options.brokerId)) this.#removePartition(topic, image.index)
       else if (held === undefined) this.#opener.add({ topic, image })
       else {
+        this.#replication.isrChangeLog.observe(topic.name, held.partition.image, image)
         this.#applyImage(held, topic, image)
         this.#replication.update(held.partition)
         this.#configure(held, topic)

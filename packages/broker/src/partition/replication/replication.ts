@@ -15,6 +15,7 @@ import { IsrChanges } from '../leader/isr-changes.ts'
 import type { Partition, PartitionCluster } from '../partition.ts'
 import { ReplicationQuota } from '../throttle/replication-quota.ts'
 import { FailedLogReports } from './failed-log-reports.ts'
+import { IsrChangeLog } from './isr-change-log.ts'
 import { addressOf, ReplicaFetchers, type ReplicaFetchersOptions } from './replica-fetchers.ts'
 
 const DEAD_CHECK_INTERVAL_MS = 1000
@@ -58,6 +59,7 @@ export class Replication implements AsyncDisposable {
   readonly quotas = { leader: new ReplicationQuota(), follower: new ReplicationQuota() }
   /** Tells the controller of logs that have failed, could not be opened, or need a later leader epoch. */
   readonly failedLogReports: FailedLogReports
+  readonly isrChangeLog: IsrChangeLog
   readonly #options: ReplicationOptions
   readonly #fetchers: ReplicaFetchers
   readonly #deadFollowerWatch: DeadFollowerWatch
@@ -75,6 +77,7 @@ export class Replication implements AsyncDisposable {
     this.#options = options
     this.#fetchers = new ReplicaFetchers({ ...options, ...cluster, quota: this.quotas.follower })
     this.failedLogReports = new FailedLogReports({ ...options, ...cluster })
+    this.isrChangeLog = new IsrChangeLog(options)
     const address = (id: number) => addressOf(id, image(), options.config())
     this.#deadFollowerWatch = new DeadFollowerWatch({ ...options, ...cluster, address })
     const isrChanges = new IsrChanges({ ...options, ...cluster })
@@ -121,6 +124,7 @@ export class Replication implements AsyncDisposable {
     this.#lagTimer?.cancel()
     this.#looksTimer?.cancel()
     this.failedLogReports[Symbol.dispose]()
+    this.isrChangeLog[Symbol.dispose]()
     this.#deadFollowerWatch[Symbol.dispose]()
     await this.#fetchers[Symbol.asyncDispose]()
   }
