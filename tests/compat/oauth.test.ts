@@ -64,7 +64,7 @@ test('clients of four kinds log in with a token, and a token for somebody else i
     const told = (await broker.logLinesFrom(before, 1)).join('\n')
     assert.match(
       told,
-      /Refused the login of user ..?warehouse..? at 127\.0\.0\.1: its token is for the audience ..?web/,
+      /Authentication failed for user ..?warehouse..? at 127\.0\.0\.1: the token has unexpected audience ..?web/,
     )
   })
 

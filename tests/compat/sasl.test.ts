@@ -76,7 +76,7 @@ test('clients of four kinds log in, and a wrong password is told', {
     const { errors } = await run('kcat', ['-b', bootstrap, '-L', '-m', '2', ...kcatOptions(authority.cert, 'barley')])
     assert.match(errors, /Invalid username or password/)
     const told = (await broker.logLinesFrom(before, 4)).join('\n')
-    assert.match(told, /Refused the login of user ."ali." at 127\.0\.0\.1/)
+    assert.match(told, /Authentication failed for user ."ali." at 127\.0\.0\.1/)
     assert.doesNotMatch(broker.logLines.join('\n'), /sesame|barley/)
   })
 

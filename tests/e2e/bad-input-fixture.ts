@@ -64,7 +64,7 @@ export class BadInputFixture implements AsyncDisposable {
   /** The lines that were logged since the last call. */
   async newLogLines(): Promise<string[]> {
     await this.closesOn(int32(MARKER_SIZE))
-    const isMarker = (line: string): boolean => line.includes(`a frame of ${MARKER_SIZE} bytes`)
+    const isMarker = (line: string): boolean => line.includes(`invalid request size of ${MARKER_SIZE} bytes`)
     let lines = await this.broker.logLinesFrom(this.#linesSeen, 1)
     while (!lines.some(isMarker)) lines = await this.broker.logLinesFrom(this.#linesSeen, lines.length + 1)
     const end = lines.findIndex(isMarker)

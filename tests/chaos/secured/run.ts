@@ -9,7 +9,7 @@ import { CertificateAuthority } from '../../support/certificates.ts'
 import { BROKER_IDS, SecurityFixture } from './security-fixture.ts'
 import { SteadyLoad } from './steady-load.ts'
 
-const RELOADED = /uses the changed certificates from now on/
+const RELOADED = /reloaded its certificates/
 
 const say = (text: string): void => void process.stdout.write(`${text}\n`)
 

@@ -1,4 +1,7 @@
-/** Copies and compares the ACLs and quotas of a link's source. Adds what is new there. What is removed or changed there stays here. */
+/**
+ * Copies and compares the ACLs and quotas of a link's source cluster. Only additions are copied: entries that are removed or changed in the
+ * source stay as they are in this cluster.
+ */
 
 import type { Client } from '@ottla/client'
 import { type AdminOptions, alterQuotas, createAcls, hasError, listAcls, listQuotas } from '@ottla/client/admin'
@@ -8,7 +11,7 @@ import { type ComparedClusters, WAIT } from './compared-clusters.ts'
 
 type Clusters = Pick<ComparedClusters, 'source' | 'own' | 'bounds'>
 
-/** The ACLs of a cluster, its users and its tokens are those of its own operators. */
+/** ACLs on the cluster, its users and its tokens belong to that cluster's operators, and are not copied. */
 const OF_APPLICATIONS: ReadonlySet<string> = new Set(['topic', 'group', 'transactionalId'])
 
 /** This cluster rejects an ACL that can apply to no client, and the source may have some. */
@@ -56,7 +59,7 @@ export async function compareAcls({ source, own, bounds, differences }: Compared
   }
 }
 
-/** Each entity of the source, with its limits here if it has any. */
+/** Returns each quota entity of the source, with its quotas in this cluster if it has any. */
 async function pairedQuotas({ source, own, bounds }: Clusters) {
   const theirs = await listQuotas(source, {}, bounds)
   // The order of an entity's parts differs between brokers.

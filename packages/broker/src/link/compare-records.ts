@@ -9,14 +9,14 @@ import { type BatchPosition, type Bounds, contradict, endOfEpoch, fetchBatches }
 /** A topic that both clusters have. */
 export interface SharedTopic {
   readonly name: string
-  /** How many partitions both have. */
+  /** The number of partitions that exist in both clusters. */
   readonly partitions: number
-  /** False: it was promoted, or created here. */
+  /** False if the topic was promoted or created in this cluster. */
   readonly isMirror: boolean
   readonly isCompacted: boolean
   /** Whether its leader epochs show that it was copied from another cluster. False proves nothing. */
   readonly wasCopied: boolean
-  /** The state of each copy, by partition. */
+  /** The mirror state of each partition. */
   readonly copies: ReadonlyMap<number, MirrorDescription>
 }
 
@@ -35,14 +35,14 @@ export interface ComparedLog {
 
 export const COPY_AGAIN = 'Delete the topic here, and the link copies it again'
 
-/** Of each fetch in the comparison of all batches. */
+/** Size limit of each fetch in a full comparison. */
 const FETCH_BYTES_MAX = 1024 * 1024
-/** After this time a response reports how far the comparison of all batches is. */
+/** After this time, a full comparison responds with its progress. */
 const ROUND_MS = 3000
 
 export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic): Promise<ComparedLog[]> {
   const { source, own, bounds, differences } = clusters
-  // The source is read first: a copy that has reached this end is complete as of that moment.
+  // The source is read first, so a mirror that has reached this end offset is complete as of that moment.
   const theirs = await rangesOf(source, topic, bounds)
   const ours = await rangesOf(own, topic, bounds)
   const logs = theirs.map((range, partition) => {
@@ -93,10 +93,10 @@ async function ofMirror(
   const lag = Math.max(0, theirs.end - Math.max(ours.end, theirs.start))
   if (copy?.state === 'failed') {
     const reason = `Cannot copy ${place}, which lacks ${lag} records: ${copy.error}`
-    return { status: 'different', reason, remedy: 'Remove the cause. The link retries where that can help', lag }
+    return { status: 'different', reason, remedy: 'Fix the cause. The link retries if the error is retriable', lag }
   }
   if (await haveDiverged(clusters, log)) {
-    const reason = `${place} has other records than the source, where it was recreated or truncated`
+    const reason = `${place} has diverged from the source, where it was recreated or truncated`
     return { status: 'different', reason, remedy: COPY_AGAIN }
   }
   if (ours.end < theirs.end) {
@@ -109,7 +109,7 @@ async function ofMirror(
   }
   if (ours.start === theirs.start) return null
   const reason = `${place} starts at ${ours.start} here and at ${theirs.start} in the source`
-  // Checked last: an operator who accepts this difference still gets the copy's last records.
+  // Checked last, so that an operator who accepts this difference still gets the mirror's last records.
   if (ours.start > theirs.start && ours.start > (await sourceStart(clusters, log))) {
     return { status: 'different', reason: `${reason}: records were deleted here`, remedy: COPY_AGAIN }
   }
@@ -122,7 +122,7 @@ async function sourceStart({ source, bounds }: ComparedClusters, { topic, partit
   return found!.offset
 }
 
-/** The topic has records of its own after those of the source, and deletes old ones by itself. */
+/** Compares a writable topic, which has its own records after those of the source and applies its own retention. */
 async function ofWritable(clusters: ComparedClusters, log: ComparedLog, topic: SharedTopic): Promise<Finding | null> {
   const { theirs, ours } = log
   if (theirs.start === theirs.end) return null
@@ -131,9 +131,9 @@ async function ofWritable(clusters: ComparedClusters, log: ComparedLog, topic: S
     if (topic.wasCopied) return { status: 'note', reason, remedy: NO_ACTION }
     return { status: 'unknown', reason, remedy: `If the topic was not promoted: ${COPY_AGAIN.toLowerCase()}` }
   }
-  // The end of the copy takes an offset.
+  // The control record that ends mirroring takes one offset.
   if (ours.end > theirs.end && !(await haveDiverged(clusters, log))) return null
-  const reason = `The source has records of ${log.topic}-${log.partition} that are missing here, where the topic is no mirror`
+  const reason = `The source has records of ${log.topic}-${log.partition} that are missing here, where the topic is not a mirror`
   const remedy = `If it was promoted, stop its producers in the source and send their last records again. If not: ${COPY_AGAIN.toLowerCase()}`
   return { status: 'different', reason, remedy }
 }
@@ -146,7 +146,7 @@ async function haveDiverged({ source, own, bounds }: ComparedClusters, log: Comp
   const read = async (client: Client) => (await fetchBatches(client, { topic, partition, offset }, bounds))?.[0]
   const [there, here] = await Promise.all([read(source), read(own)])
   if (there === undefined || here === undefined) return false
-  // A fetch skips the end of a copy. A record of the source at that offset was written after the promotion.
+  // A fetch skips the control record that ends mirroring. A source record at that offset was written after the promotion.
   const isSkipped = batchBaseOffset(here, 0) > offset && batchBaseOffset(there, 0) <= offset
   if (!isSkipped || batchRecordCount(there, 0) === 0) return contradict(there, here)
   const leaderEpoch = batchLeaderEpoch(there, 0)

@@ -1,4 +1,4 @@
-/** What the parts of a comparison share: the clients of both clusters, and the list of differences. */
+/** The shared state of a comparison: the clients of both clusters, and the list of differences. */
 import { forEachAtOnce } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { hasError, type LinkDifference } from '@ottla/client/admin'
@@ -13,14 +13,14 @@ export interface ComparedClusters {
   readonly differences: Differences
 }
 
-/** Who has to act, and how. */
+/** A difference and its remedy. */
 export type Finding = Pick<LinkDifference, 'status' | 'reason' | 'remedy'> & { readonly lag?: number }
 
 export const WAIT = 'Wait for the link'
 export const NO_ACTION = 'No action is needed'
 
 export class Differences {
-  /** One for each name and status: a topic may have thousands of partitions. */
+  /** One entry per name and status, because a topic may have thousands of partitions. */
   readonly #found = new Map<string, { readonly first: LinkDifference; count: number; lag: number }>()
 
   add(name: string, { lag = 0, ...finding }: Finding): void {
@@ -31,7 +31,7 @@ export class Differences {
     found.lag += lag
   }
 
-  /** What cannot be read is unknown, and never taken to be equal or absent. */
+  /** Reports an item that cannot be read as unknown. It is never assumed to be equal or absent. */
   unknown(name: string, error: unknown): void {
     const reason = `Cannot compare: ${textOf(error)}`
     const remedy = hasError(error, 'AUTHORIZATION_FAILED')
@@ -47,7 +47,7 @@ export class Differences {
   }
 }
 
-/** Compares many things concurrently. One that fails is unknown. */
+/** Compares items concurrently. An item whose comparison fails is reported as unknown. */
 export async function compareEach<Item>(
   { differences, bounds }: ComparedClusters,
   items: Iterable<Item>,
@@ -55,7 +55,7 @@ export async function compareEach<Item>(
 ): Promise<void> {
   let lost: unknown = null
   const attempt = async (item: Item): Promise<void> => {
-    // Each of thousands of items would wait for the same timeout.
+    // Otherwise each of thousands of items would wait for the same timeout.
     if (lost !== null) return differences.unknown(nameOf(item), lost)
     await compare(item).catch((error: unknown) => {
       if (!(error instanceof ProtocolError)) lost = error

@@ -1,6 +1,6 @@
 /**
- * Compares this cluster with the source of a link. It reads both clusters with new clients, and uses nothing that the link remembers
- * from its rounds. Whatever the link covers is either equal or in the list of differences; what cannot be read is listed as unknown.
+ * Compares this cluster with the source of a link. The comparison reads both clusters with new clients and uses none of the link's cached
+ * state. Everything that the link covers is either equal or listed as a difference; items that cannot be read are listed as unknown.
  */
 import { matchesWildcards } from '@ottla/base'
 import { Coordinator } from '@ottla/client'
@@ -179,7 +179,7 @@ export class Comparison {
     return true
   }
 
-  /** Tries what the link would do. */
+  /** Finds out why a topic is missing by validating the request that the link would send. */
   async #explainMissing(topic: TopicDescription): Promise<void> {
     const { own, bounds } = this.#clusters
     const { values } = await this.#sourceSettings(topic.name)
@@ -190,7 +190,7 @@ export class Comparison {
       return this.#differences.add(name, { status: 'pending', reason: 'The topic is not copied yet', remedy: WAIT })
     }
     const reason = `The topic is not copied. ${error.message}`
-    this.#differences.add(name, { status: 'different', reason, remedy: 'Remove the cause. The link retries' })
+    this.#differences.add(name, { status: 'different', reason, remedy: 'Fix the cause. The link retries' })
   }
 
   async #compareSettings(mirror: TopicImage): Promise<void> {

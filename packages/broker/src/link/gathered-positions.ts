@@ -1,20 +1,20 @@
 /**
- * Gives the fetcher of a link the partitions that begin or end at about the same time together. At each change the fetcher looks at all
- * its partitions, and it asks for unknown topics one by one: a broker that starts may lead thousands of mirrors.
+ * Batches the partitions that are added to or removed from a link's fetcher at about the same time. On each change the fetcher scans all
+ * its partitions and requests metadata for unknown topics one by one, and a starting broker may lead thousands of mirrors.
  */
 import type { Client } from '@ottla/client'
 import type { Fetcher, PartitionPosition } from '@ottla/client/consumer'
 
 export interface GatheredPositionsOptions {
   readonly fetcher: Fetcher
-  /** Of the source cluster. */
+  /** A client of the source cluster. */
   readonly client: Client
   readonly signal: AbortSignal
   readonly onBug: (error: unknown) => void
 }
 
 const GATHER_MS = 10
-/** Between two attempts to reach the source. */
+/** Interval between attempts to reach the source. */
 const REACH_MS = 1000
 
 export class GatheredPositions {
@@ -58,7 +58,7 @@ export class GatheredPositions {
     this.#isChanging = false
   }
 
-  /** Answers whether the source could be asked. */
+  /** Returns whether the source was reachable. */
   async #findTopics(): Promise<boolean> {
     const { client, signal } = this.#options
     const { timers } = client.ports

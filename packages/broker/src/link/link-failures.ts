@@ -1,4 +1,4 @@
-/** Reports the failures of one part of a link to the broker's task health: each once while it lasts, and then its recovery. */
+/** Reports the failures of one part of a link to the broker's task health. Each failure is reported once, and so is its recovery. */
 import { type Logger, taskFields } from '@ottla/base/logging'
 
 export class LinkFailures implements Disposable {
@@ -16,21 +16,29 @@ export class LinkFailures implements Disposable {
     const reason = textOf(cause)
     if (this.#failing.get(subject) === `${message} ${reason}`) return
     this.#failing.set(subject, `${message} ${reason}`)
-    this.#logger.warn(message, { ...this.#fields(subject), reason })
+    this.#logger.warn(message, { event: 'link.task-failed', ...this.#fields(subject), reason })
   }
 
   recovered(subject: string): void {
-    if (this.#failing.delete(subject)) this.#logger.info('A failure of a link has ended', this.#fields(subject))
+    if (this.#failing.delete(subject))
+      this.#logger.info('Cluster link recovered from a failure', {
+        event: 'link.task-recovered',
+        ...this.#fields(subject),
+      })
   }
 
-  /** Ends the failures whose subjects are gone. */
+  /** Clears the failures whose subjects no longer exist. */
   retain(isPresent: (subject: string) => boolean): void {
     for (const subject of this.#failing.keys()) if (!isPresent(subject)) this.recovered(subject)
   }
 
-  /** The broker that continues the work reports what still fails. */
+  /** The broker that takes over the work reports any failures that persist. */
   [Symbol.dispose](): void {
-    for (const subject of this.#failing.keys()) this.#logger.debug('A link has stopped here', this.#fields(subject))
+    for (const subject of this.#failing.keys())
+      this.#logger.debug('Cluster link stopped on this broker', {
+        event: 'link.task-stopped',
+        ...this.#fields(subject),
+      })
     this.#failing.clear()
   }
 

@@ -1,6 +1,6 @@
 /**
- * Reads one source cluster for all mirror partitions that this broker leads, and appends what comes. `Mirror` knows where a partition
- * stands. A partition that cannot be copied now leaves the reader, and is tried again later or when the cluster's metadata changes.
+ * Fetches from one source cluster for all mirror partitions that this broker leads, and appends the batches. `Mirror` tracks the state of
+ * each partition. A partition that cannot be copied is removed from the reader, and retried later or when the cluster metadata changes.
  */
 import { forEachAtOnce } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -32,7 +32,7 @@ export interface MirroredPartition {
 }
 
 export interface LinkReaderOptions {
-  /** Of the source cluster. The reader disposes it. */
+  /** A client of the source cluster. The reader disposes it. */
   readonly client: Client
   readonly link: string
   readonly logger: Logger
@@ -40,17 +40,17 @@ export interface LinkReaderOptions {
   readonly deleteRecords: (partition: Partition, offset: number) => Promise<unknown>
 }
 
-/** Between two looks at how far the partitions are. */
+/** Interval between checks of the partitions' progress. */
 const LOOK_MS = 500
-/** For the ends of the partitions of a promoted topic, before they are asked again. */
+/** Timeout of a request for the source end offsets of a topic being promoted. The request is then retried. */
 const ENDS_TIMEOUT_MS = 5000
-/** After an error that may pass. */
+/** Backoff after a retriable error. */
 const RETRY_MS = 10_000
-/** After the source did not respond to a check of the last batch, for example because its leader has changed. */
+/** Backoff after the source failed to respond to a check of the last batch, for example because of a leader change. */
 const VERIFY_RETRY_MS = 1000
-/** Fetched records that wait to be appended. */
+/** Limit on fetched bytes that are not yet appended. */
 const BUFFER_BYTES_MAX = 16 * 1024 * 1024
-/** Appended records after which the reader waits for the disk: the source may be much faster. */
+/** The reader waits for an fsync after appending this many bytes, because the source may be much faster than the disk. */
 const UNSYNCED_BYTES_MAX = 16 * 1024 * 1024
 
 const COPY_AGAIN = 'delete the mirror here to copy the topic again, or promote it with --now'
@@ -59,7 +59,7 @@ export class LinkReader implements AsyncDisposable {
   readonly #options: LinkReaderOptions
   readonly #fetcher: Fetcher
   readonly #mirrors = new Map<Partition, Mirror>()
-  /** Those that are being read, by topic and partition. */
+  /** The mirrors being fetched, by topic and partition. */
   readonly #copied = new Map<string, Mirror>()
   readonly #positions: GatheredPositions
   readonly #failures: LinkFailures
@@ -69,7 +69,7 @@ export class LinkReader implements AsyncDisposable {
   #wanted: readonly MirroredPartition[] = []
   #timer: Timer | null = null
   #unsyncedBytes = 0
-  /** A bug has ended the reader: it has to be replaced. */
+  /** Whether an internal error has stopped the reader, which must then be replaced. */
   hasFailed = false
 
   constructor(options: LinkReaderOptions) {
@@ -91,7 +91,7 @@ export class LinkReader implements AsyncDisposable {
     return this.#mirrors.values()
   }
 
-  /** The partitions that this broker leads now. */
+  /** Sets the partitions that this broker currently leads. */
   publish(wanted: readonly MirroredPartition[]): void {
     this.#wanted = wanted
     const led = new Set(wanted.map(({ partition }) => partition))
@@ -142,7 +142,7 @@ export class LinkReader implements AsyncDisposable {
     return !this.#stop.signal.aborted && this.#mirrors.get(mirror.partition) === mirror
   }
 
-  /** Takes the partition out of the reader. */
+  /** Removes the partition from the reader. */
   #pause(mirror: Mirror): void {
     const { position } = mirror
     if (position === null) return
@@ -168,17 +168,21 @@ export class LinkReader implements AsyncDisposable {
   }
 
   #fail(error: unknown): void {
-    this.#options.logger.error('A link has failed, and begins again by itself', { link: this.#options.link, error })
+    this.#options.logger.error('Cluster link failed unexpectedly and will restart', {
+      event: 'link.reader-failed',
+      link: this.#options.link,
+      error,
+    })
     this.hasFailed = true
   }
 
-  /** Null if the partition has left the reader. It may have joined again at another offset. */
+  /** Returns null if the partition was removed from the reader. It may have been added again at another offset. */
   #mirrorOf(batch: FetchedBatch): Mirror | null {
     const mirror = this.#copied.get(placeOf(batch))
     return mirror?.position === batch.position && !this.#stop.signal.aborted ? mirror : null
   }
 
-  /** Returns what to wait for before the next batch. */
+  /** Returns a promise to await before the next batch, or null. */
   #take(batch: FetchedBatch): Promise<void> | null {
     const mirror = this.#mirrorOf(batch)
     if (mirror !== null && batchLastOffset(batch.bytes, 0) >= mirror.verifiedOffset) {
@@ -192,8 +196,8 @@ export class LinkReader implements AsyncDisposable {
   }
 
   /**
-   * A fetch by name cannot notice that the topic was recreated. So the batches of each response are appended only if the source, asked
-   * afterwards, still has the last batch of the copy.
+   * A fetch by topic name cannot detect that the topic was recreated. So the batches of a response are appended only if a later request
+   * confirms that the source still has the mirror's last batch.
    */
   async #verify(mirror: Mirror, batch: FetchedBatch): Promise<void> {
     const fetchedOffset = batch.position!.offset
@@ -244,8 +248,8 @@ export class LinkReader implements AsyncDisposable {
 
   #refused(mirror: Mirror, refusal: BatchRefusal): void {
     if (refusal.error === 'CORRUPT_MESSAGE' && !mirror.isPositionStale)
-      mirror.fail(`The source has sent a batch that overlaps with the copy: ${COPY_AGAIN}`, null)
-    // A new image or another log follows.
+      mirror.fail(`The source sent a batch that overlaps the mirror's log: ${COPY_AGAIN}`, null)
+    // A new metadata image or a new log will follow.
     else if (refusal.error !== 'KAFKA_STORAGE_ERROR') mirror.state = 'waiting'
     else mirror.fail('The log of this mirror has failed', RETRY_MS)
   }
@@ -254,11 +258,11 @@ export class LinkReader implements AsyncDisposable {
     this.#unsyncedBytes += bytes
     if (this.#unsyncedBytes < UNSYNCED_BYTES_MAX) return null
     this.#unsyncedBytes = 0
-    // If the sync fails, the log goes offline, and the next batch is refused.
+    // If the fsync fails, the log goes offline and the next batch is rejected.
     return log.whenSynced().catch(() => undefined)
   }
 
-  /** The source does not have the next record, does not have the topic any more, or refuses this client. */
+  /** Called if the source lacks the next record, no longer has the topic, or rejects this client. */
   async #stopped(position: PartitionPosition, error: Error): Promise<void> {
     const mirror = this.#copied.get(placeOf(position))
     if (mirror?.position !== position) return
@@ -266,7 +270,7 @@ export class LinkReader implements AsyncDisposable {
     mirror.position = null
     const isOutOfRange = error instanceof ProtocolError && error.error === 'OFFSET_OUT_OF_RANGE'
     if (!isOutOfRange) return mirror.fail(error.message, RETRY_MS)
-    // A promotion may end the copy meanwhile.
+    // A promotion may stop mirroring in the meantime.
     const isCurrent = () => this.#holds(mirror) && mirror.position === null && mirror.state === 'copying'
     try {
       const [beginning, end] = [await this.#ask(position, 'beginning'), await this.#ask(position, 'end')]
@@ -323,7 +327,7 @@ export class LinkReader implements AsyncDisposable {
     const { partition } = mirror
     mirror.look()
     const nowMs = this.#options.client.ports.clock.monotonicMs()
-    // A promotion may have ended the copy since it failed.
+    // A promotion may have stopped mirroring since the failure.
     const isDue = mirror.state === 'failed' && mirror.retryAtMs <= nowMs
     if (isDue || mirror.state === 'waiting') void this.#begin(mirror, promotion)
     this.#followStart(mirror)
@@ -337,11 +341,11 @@ export class LinkReader implements AsyncDisposable {
 
   #followStart({ position, partition }: Mirror): void {
     const start = Math.min(position?.logStartOffset ?? 0, partition.highWatermark)
-    // A refusal means that this broker does not lead any more, or that the log is offline.
+    // A rejection means that this broker is no longer the leader, or that the log is offline.
     if (start > partition.logStartOffset) this.#options.deleteRecords(partition, start).catch(() => undefined)
   }
 
-  /** Asks the source where the partitions end that are to be promoted with all their records. */
+  /** Requests the source end offsets of the partitions that must catch up before their promotion. */
   async #askEnds(): Promise<void> {
     if (this.#isAskingEnds) return
     const asked = this.#wanted.flatMap(({ partition, promotion }) => {
@@ -352,7 +356,7 @@ export class LinkReader implements AsyncDisposable {
     this.#isAskingEnds = true
     const { client } = this.#options
     const { signal } = this.#stop
-    // A partition without a leader holds up its own topic only.
+    // A leaderless partition blocks only its own topic.
     const topics = Map.groupBy(asked, ({ partition }) => partition.topicName).values()
     const ask = async (mirrors: readonly Mirror[]): Promise<void> => {
       const places = mirrors.map(({ partition: { topicName: topic, index } }) => ({ topic, partition: index }))
@@ -360,7 +364,7 @@ export class LinkReader implements AsyncDisposable {
       const found = await listOffsets(client, queries, { timeoutMs: ENDS_TIMEOUT_MS, signal })
       for (const [index, mirror] of mirrors.entries()) mirror.lastOffset = found[index]!.offset
     }
-    // What has failed is asked again.
+    // Failed requests are retried on a later call.
     await forEachAtOnce(topics, ask, { signal }).catch(() => undefined)
     this.#isAskingEnds = false
   }
@@ -374,8 +378,9 @@ export class LinkReader implements AsyncDisposable {
 }
 
 /**
- * Appends a batch of the source cluster, with its offset and leader epoch. The caller has checked that it is whole. Rejects it with
- * UNKNOWN_LEADER_EPOCH until the controller has given the partition a later leader epoch than the batch: see `Partition.isBehindCopy`.
+ * Appends a batch of the source cluster, preserving its offset and leader epoch. The caller has checked that the batch is complete. Rejects
+ * it with UNKNOWN_LEADER_EPOCH until the controller has raised the partition's leader epoch above the batch's: see
+ * `Partition.isBehindCopy`.
  */
 function appendMirrored(partition: Partition, batch: Buffer): BatchRefusal | null {
   const { log, refusal, rules } = partition
@@ -392,7 +397,7 @@ function appendMirrored(partition: Partition, batch: Buffer): BatchRefusal | nul
   return replicate(partition, batch, baseOffset)
 }
 
-/** Aborts the transactions that are open in the mirror, and ends the copy: the records of this cluster come next. */
+/** Aborts the mirror's open transactions and ends mirroring. Subsequent records are produced in this cluster. */
 function endMirror(partition: Partition, timestampMs: number): BatchRefusal | null {
   const { log, refusal, rules, topicId, leaderEpoch } = partition
   if (refusal !== null || !rules.isMirror) return refuse(refusal ?? 'NOT_LEADER_OR_FOLLOWER')
@@ -409,7 +414,7 @@ function endMirror(partition: Partition, timestampMs: number): BatchRefusal | nu
   return null
 }
 
-/** The leader syncs and commits a batch that was just appended. The link watches the high watermark itself. */
+/** Has the leader fsync and commit a batch that was just appended. The link watches the high watermark itself. */
 function replicate({ log, leaderRole }: Partition, buffer: Buffer, baseOffset: number): BatchRefusal | null {
   if (log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
   void leaderRole!.appended({ buffer, at: 0, end: buffer.length, acks: 'internal', timeoutMs: 0 }, baseOffset)

@@ -1,8 +1,9 @@
 /**
- * What a link does for the whole cluster, on the broker that is the controller: makes the mirror topics, follows their partitions and
- * settings, brings the offsets of groups, and lets topics take records when their copies have ended.
+ * The cluster-wide work of a link, which runs on the controller: creates mirror topics, syncs their partition counts and settings, copies
+ * group offsets, and makes topics writable once mirroring has ended.
  *
- * It is a client of both clusters and remembers nothing that it cannot ask for again. So another controller can continue at any point.
+ * The reconciler is a client of both clusters and holds no state that it cannot fetch again, so another controller can take over at any
+ * point.
  */
 import { forEachAtOnce, Notifier } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -35,9 +36,9 @@ export interface LinkUpkeepOptions {
   readonly logger: Logger
 }
 
-/** Between two comparisons of the settings of a topic: a cluster may have thousands. */
+/** Interval between comparisons of a topic's settings. A cluster may have thousands of topics. */
 const COMPARE_MS = 30_000
-/** Between two looks at what is promoted: producers wait for it. */
+/** Interval between checks of pending promotions. It is short because producers are waiting. */
 const PROMOTING_MS = 200
 const TIMEOUT_MS = 30_000
 
@@ -101,7 +102,7 @@ export class LinkUpkeep implements AsyncDisposable {
     }
   }
 
-  /** Reports the failure of a step, and its recovery. The next round retries. */
+  /** Runs a step and reports its failure or recovery. The next round retries a failed step. */
   async #attempt(subject: string, message: string, step: () => Promise<void>): Promise<void> {
     try {
       await step()
@@ -111,7 +112,7 @@ export class LinkUpkeep implements AsyncDisposable {
     }
   }
 
-  /** The topics that an operator promotes. */
+  /** The topics whose promotion an operator has requested. */
   get #asked(): readonly TopicImage[] {
     const { topicsById } = this.#options.image()
     if (this.#known?.topicsById !== topicsById) {
@@ -181,7 +182,8 @@ export class LinkUpkeep implements AsyncDisposable {
     if (mirror === undefined) {
       only(await createTopics(own, [newMirror(topic, { link, values })], { signal }))
       const fields = { link, topic: topic.name, adjustments }
-      if (adjustments.length > 0) logger.info('Created a mirror with adjusted settings', fields)
+      if (adjustments.length > 0)
+        logger.info('Created a mirror with adjusted settings', { event: 'mirror.settings-adjusted', ...fields })
       return
     }
     if (mirror.configs.has('mirror.promote') || !isSameTopic(mirror, topic)) return
@@ -196,7 +198,7 @@ export class LinkUpkeep implements AsyncDisposable {
     return configs.get('mirror.link') === this.#options.link
   }
 
-  /** Lets a topic take records as soon as the copies of all its partitions have ended. */
+  /** Makes a topic writable as soon as mirroring has ended for all its partitions. */
   async #promote(): Promise<void> {
     if (this.#asked.length === 0) return
     const { own, link } = this.#options
@@ -205,20 +207,20 @@ export class LinkUpkeep implements AsyncDisposable {
     const byTopic = Map.groupBy(mirrors, ({ topic }) => topic)
     const ended = this.#asked.filter(({ name, partitions }) => {
       const copies = (byTopic.get(name) ?? []).filter(({ state }) => state === 'ended')
-      // While a partition moves, two brokers can tell of it.
+      // During a leader change, two brokers may report the same partition.
       return new Set(copies.map(({ partition }) => partition)).size === partitions.length
     })
     const [forced, caughtUp] = [true, false].map((isNow) =>
       ended.filter(({ configs }) => (configs.get('mirror.promote') === 'now') === isNow),
     )
-    // The source may be gone: nothing is asked there for these.
+    // The source may be unavailable, so a forced promotion does not contact it.
     await this.#release(forced!)
-    // Groups have committed since the last look.
+    // Groups may have committed offsets since the last round.
     await this.#offsets.bring(caughtUp!.flatMap(({ name }) => byTopic.get(name)!))
     await this.#release(caughtUp!)
   }
 
-  /** The topics take records from now on. */
+  /** Makes the topics writable. */
   async #release(topics: readonly TopicImage[]): Promise<void> {
     const { own, logger, link } = this.#options
     const { signal } = this.#stop
@@ -229,14 +231,15 @@ export class LinkUpkeep implements AsyncDisposable {
       })
       const resource = { type: 'topic', name } as const
       const [altered] = await incrementalAlterConfigs(own, [{ resource, changes }], { signal })
-      if (altered!.error === null) logger.info('Promoted a mirror: the topic accepts writes', { link, topic: name })
+      if (altered!.error === null)
+        logger.info('Promoted a mirror: the topic accepts writes', { event: 'mirror.promoted', link, topic: name })
       failure ??= altered!.error
     }
     if (failure !== null) throw failure
   }
 }
 
-/** The outcome of a request for one thing. Throws its error. */
+/** Returns the result of a single-item request, or throws its error. */
 function only<Outcome extends { readonly error: Error | null }>([outcome]: readonly Outcome[]): Outcome {
   if (outcome!.error !== null) throw outcome!.error
   return outcome!

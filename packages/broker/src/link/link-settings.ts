@@ -1,6 +1,6 @@
 /**
- * Owns the settings of a link to another cluster: names and values of Kafka's clients where they have them. Pure, but for the files
- * that TLS settings may name.
+ * The settings of a link to another cluster. Names and values follow Kafka's client settings where those exist. Pure, except for reading
+ * the files that TLS settings name.
  */
 import { parseJaas } from '@ottla/base'
 import { type ClientTls, clientTls } from '@ottla/base/tls'
@@ -11,13 +11,13 @@ type Values = ReadonlyMap<string, string>
 
 export interface LinkSettings {
   readonly bootstrap: string
-  /** Patterns for names of topics and groups, with `*` for any text. */
+  /** Patterns for topic and group names. `*` matches any text. */
   readonly topics: readonly string[]
   readonly groups: readonly string[]
-  /** Whether access control lists, and quotas, come along. */
+  /** Whether ACLs and quotas are copied. */
   readonly acls: boolean
   readonly quotas: boolean
-  /** Between two looks at the topics, settings and groups of the source, in ms. */
+  /** Interval between checks of the source's topics, settings and groups, in ms. */
   readonly intervalMs: number
 }
 
@@ -46,7 +46,7 @@ export class OwnGroups {
   }
 }
 
-/** Whether a link with these settings has to be opened anew. */
+/** Whether the change of settings requires reopening the link. */
 export function isChanged(before: Values, after: Values): boolean {
   const names = new Set([...before.keys(), ...after.keys()])
   names.delete(OWN_GROUPS)
@@ -68,10 +68,10 @@ export function linkSettings(values: Values): LinkSettings {
   }
 }
 
-/** Throws TlsSettingsError, or an Error that says which setting is missing. No message has a part of a password. */
+/** Throws TlsSettingsError, or an Error that names the missing setting. Error messages never contain any part of a password. */
 export function linkLogin(values: Values, readFile: (path: string) => Buffer): LinkLogin {
   const protocol = values.get('security.protocol') ?? 'PLAINTEXT'
-  // A link has its certificates as PEM text, and the default type of Kafka's clients is JKS.
+  // A link stores its certificates as PEM text, whereas Kafka's clients default to JKS.
   const setting = (name: string) => values.get(name) ?? (name.endsWith('store.type') ? 'PEM' : null)
   const tls = protocol.endsWith('SSL') ? clientTls({ setting, readFile }) : null
   return { tls, sasl: protocol.startsWith('SASL') ? saslOf(values) : null }

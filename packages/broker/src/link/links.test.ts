@@ -207,7 +207,7 @@ test('a source that cannot be reached is told, and the copy continues when it is
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(1))
   network.cut('source')
-  await clusters.reach(([mirror]) => mirror?.state === 'failed' && mirror.error === 'The source does not answer')
+  await clusters.reach(([mirror]) => mirror?.state === 'failed' && mirror.error === 'The source is not responding')
   network.heal('source')
   await clusters.reach(([mirror]) => mirror?.state === 'copying' && mirror.error === null)
   await produce(clusters, there, ['b'])

@@ -1,6 +1,6 @@
 /**
- * Runs all links of the cluster on this broker: reads the sources for the partitions that it leads, and does the upkeep while it is the
- * controller. `lifecycle/lazy-links.ts` loads this file with the first link.
+ * Runs all cluster links on this broker: fetches from the sources for the partitions that the broker leads, and runs the reconcilers while
+ * it is the controller. `lifecycle/lazy-links.ts` loads this file when the first link exists.
  */
 
 import { getOrInsert, type Random } from '@ottla/base'
@@ -57,21 +57,21 @@ interface Open {
   upkeep: { readonly work: LinkUpkeep; readonly source: Client; readonly own: Client } | null
 }
 
-/** Between two looks: who is the controller, which logs are open, and whether a source can be reached again. */
+/** Interval between checks for a controller change, for opened logs, and for a source that is reachable again. */
 const LOOK_MS = 1000
-/** At the same time. Each has its own connections to all brokers of both clusters. */
+/** Limit on concurrent comparisons. Each has its own connections to all brokers of both clusters. */
 const COMPARISONS_MAX = 8
 
 export class Links implements AsyncDisposable {
   readonly #options: LinksOptions
   readonly #open = new Map<string, Open>()
-  /** Why a link has no client for its source. */
+  /** Failures to create a source client, by link. */
   readonly #failures = new Map<string, LinkFailures>()
   readonly #comparisons = new Set<Promise<unknown>>()
   readonly #stop = new AbortController()
   #image: MetadataImage
   #timer: Timer | null = null
-  /** Changes come one after the other. */
+  /** Serializes changes. */
   #changing: Promise<void> = Promise.resolve()
   #isOver = false
 
@@ -137,7 +137,7 @@ export class Links implements AsyncDisposable {
     })
   }
 
-  /** Opens and closes links as the metadata has them. Never rejects. */
+  /** Opens and closes links to match the metadata. Never rejects. */
   async #follow(): Promise<void> {
     const names = new Set(configuredNames(this.#image, 'link'))
     for (const [name, { values, reader }] of [...this.#open]) {
@@ -174,7 +174,7 @@ export class Links implements AsyncDisposable {
     return open
   }
 
-  /** Does not connect yet: a source that is gone must not prevent the promotion of its mirrors. */
+  /** Does not connect yet, because an unavailable source must not prevent the promotion of its mirrors. */
   #sourceClient(name: string, values: Values): Client {
     const { network, clock, timers, random, disk } = this.#options
     const { tls, sasl } = linkLogin(values, (path) => disk.readFile(path))
@@ -232,17 +232,17 @@ export class Links implements AsyncDisposable {
 
 interface OwnNetworkOptions {
   readonly timers: Timers
-  /** Towards the other brokers. */
+  /** The network for connections to other brokers. */
   readonly peers: Network
   /** HOST:PORT at which this broker serves other brokers. */
   readonly ownAddress: () => string
-  /** Serves a connection of this broker to itself. */
+  /** Serves a connection from this broker to itself. */
   readonly serveOwn: (connection: Connection) => void
 }
 
 /**
- * The network of a link towards its own cluster. To this broker a link needs no socket and no login: a single broker may have only
- * listeners that require a login, and no user for brokers.
+ * The network through which a link reaches its own cluster. Connections to this broker need no socket and no authentication, because a
+ * single broker may have only authenticated listeners and no inter-broker user.
  */
 class OwnNetwork implements Network {
   readonly #options: OwnNetworkOptions

@@ -1,12 +1,12 @@
-/** Which settings a mirror topic takes over from its source. Pure. */
+/** Determines which settings a mirror topic inherits from its source. Pure. */
 import type { ConfigChange, ConfigEntry, NewTopic, TopicDescription } from '@ottla/client/admin'
 import { type ConfigKey, canonical, TOPIC_KEYS, violation } from '@ottla/config'
 import type { TopicImage } from '@ottla/metadata'
 import { ZERO_UUID } from '@ottla/protocol'
 
 /**
- * These decide which records a topic keeps and takes. Their values are taken over also where the source has them from its brokers,
- * because the brokers here may have others: a mirror must not delete what its source keeps.
+ * These settings determine which records a topic retains and accepts. Their effective values are copied even if they are broker defaults in
+ * the source, because this cluster's defaults may differ: a mirror must not delete records that its source retains.
  */
 const EFFECTIVE: ReadonlySet<string> = new Set([
   'cleanup.policy',
@@ -19,12 +19,12 @@ const EFFECTIVE: ReadonlySet<string> = new Set([
   'retention.ms',
 ])
 
-/** What belongs to the brokers of a cluster, and not to the topic. */
+/** Settings that depend on the cluster's brokers and not on the topic. */
 const OF_BROKERS = /^(diskless|mirror|remote|local)\.|throttled\.replicas$|^preallocate$/
 
 export interface MirrorSettings {
   readonly values: Readonly<Record<string, string>>
-  /** A sentence for each setting of the topic that the mirror does not get as it is. */
+  /** A message for each setting that is not copied unchanged. */
   readonly adjustments: readonly string[]
 }
 
@@ -42,12 +42,12 @@ export function mirrorSettings(entries: readonly ConfigEntry[]): MirrorSettings 
   return { values, adjustments }
 }
 
-/** Earlier versions of Kafka have wider ranges. Null if no valid value is near. */
+/** Earlier Kafka versions allow wider ranges. Returns null if there is no nearby valid value. */
 function nearestValid(key: ConfigKey, value: string): string | null {
   if (violation(key, value) === null) return canonical(key, value)
   const { min = Number.NEGATIVE_INFINITY, max = Number.POSITIVE_INFINITY } = key.valid
   const number = Number(value)
-  // Kafka treats every negative retention as unlimited, and −1 is the least value of such a setting.
+  // Kafka treats any negative retention as unlimited, and −1 is the minimum of such a setting.
   if (number < min) return String(min)
   return number > max ? String(max) : null
 }
@@ -66,7 +66,9 @@ export function isSameTopic({ configs }: TopicImage, { topicId }: TopicDescripti
   return known === ZERO_UUID || topicId === ZERO_UUID || known === topicId
 }
 
-/** A new topic gets it together with its default number of replicas. Without it, one lost machine could lose acknowledged records. */
+/**
+ * A new topic gets this setting along with the default replication factor. Without it, losing one machine could lose acknowledged records.
+ */
 const MIN_IN_SYNC = 'min.insync.replicas'
 
 /** The changes that give the mirror the wanted settings. */

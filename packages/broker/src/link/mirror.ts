@@ -1,9 +1,9 @@
 /**
- * One partition of a mirror topic that this broker leads: where its copy stands, and what comes next. Owns the steps from the start of
- * the copy to its end. `LinkReader` brings the batches.
+ * One partition of a mirror topic that this broker leads: its position and its state, from the start of mirroring to the end. `LinkReader`
+ * supplies the batches.
  *
- * The log itself tells whether the copy has ended: its last batch is a control record then (`CONTROL_MIRROR_END`). So a new leader
- * continues where the last one was, whatever that one knew.
+ * The log itself records the end of mirroring: its last batch is then a `CONTROL_MIRROR_END` control record. So a new leader can resume
+ * without any state from the previous leader.
  */
 import type { Clock } from '@ottla/base/time'
 import type { MirrorState } from '@ottla/client/admin'
@@ -18,11 +18,11 @@ import {
 } from '@ottla/protocol/records'
 import type { Partition } from '../partition/partition.ts'
 
-/** As an operator has asked for it (`mirror.promote`). */
+/** The promotion that an operator has requested (`mirror.promote`). */
 export type Promotion = 'caught-up' | 'now' | null
 
 const LAST_BATCH_BYTES_MAX = 1
-/** A source without new records answers every half second. */
+/** The source is considered unresponsive after this time. Even without new records, it responds every half second. */
 const SILENT_MS = 15_000
 
 export class Mirror {
@@ -31,20 +31,20 @@ export class Mirror {
   readonly sourceId: string
   readonly #clock: Clock
   state: MirrorState = 'starting'
-  /** Why the last attempt has failed. Stays until the source has answered. */
+  /** The reason for the last failure. Cleared when the source responds. */
   error: string | null = null
-  /** After a failure that may pass, in ms of the monotonic clock. */
+  /** Monotonic time of the next attempt after a retriable failure, in ms. */
   retryAtMs = Number.POSITIVE_INFINITY
   position: PartitionPosition | null = null
-  /** The source has these records in the end, so the copy must have them before it ends. Null until that was asked. */
+  /** The source's final end offset, which the mirror must reach before mirroring ends. Null until it has been fetched. */
   lastOffset: number | null = null
-  /** The copy skips offsets that the source has deleted. The next batch shows where they end. */
+  /** Whether the mirror is skipping offsets that the source has deleted. The next batch shows where they end. */
   isSkipping = false
-  /** The batches fetched below this offset are known to continue this log, and not to be of a recreated topic. */
+  /** Batches fetched below this offset are known to continue this log, and not to belong to a recreated topic. */
   verifiedOffset = 0
   /** `Log.truncations` at the last `begin`; −1 if one was in progress. */
   #truncations = 0
-  /** Since when the source has had a record that is missing here. Null: nothing is missing. */
+  /** The time since which the mirror has been lagging. Null if it is caught up. */
   #behindSinceMs: number | null = null
   #sourceOffset = -1
   #answerCount = 0
@@ -56,16 +56,16 @@ export class Mirror {
     this.#clock = options.clock
   }
 
-  /** Where to continue in the source: at the end of the copy, or at the source's start if that is later. */
+  /** Sets the fetch position in the source: the mirror's log end offset, or the source's log start offset if that is higher. */
   begin(offset = this.partition.logEndOffset): PartitionPosition {
     const { topicName: topic, index: partition, log, logEndOffset, lastRecordEpoch } = this.partition
     this.isSkipping = offset > logEndOffset
     this.verifiedOffset = 0
-    // A truncation is counted before the end of the log moves.
+    // A truncation is counted before the log end offset changes.
     this.#truncations = log.isUsable ? log.truncations : -1
     const position = new PartitionPosition({ topic, partition, offset, untilOffset: Number.POSITIVE_INFINITY })
     position.topicId = this.sourceId
-    // The source says so if it lacks records that this copy has.
+    // The epoch lets the source report that it lacks records that the mirror has.
     if (offset > 0 && !this.isSkipping) position.lastEpoch = lastRecordEpoch
     this.position = position
     this.#answerCount = 0
@@ -76,8 +76,9 @@ export class Mirror {
   }
 
   /**
-   * What takes the place of the records below the offset that the source has deleted, perhaps all that it had: markers that abort the open
-   * transactions, because their own may be missing too, or an empty batch. So the next record gets the offset that it has in the source.
+   * Returns the batches that replace the records below `offset`, which the source has deleted (possibly all of its records): abort markers
+   * for open transactions, whose own markers may be deleted too, or an empty batch. The next record thus gets the same offset as in the
+   * source.
    */
   gapBefore(offset: number): Buffer[] {
     const { log, logEndOffset, lastRecordEpoch } = this.partition
@@ -93,7 +94,7 @@ export class Mirror {
     })
   }
 
-  /** Whether the log was restarted since the copy began: a tiered log continues after the records of the object store. */
+  /** Whether the log was reset since mirroring began. A tiered log continues after the records in the object store. */
   get isPositionStale(): boolean {
     return this.partition.log.truncations !== this.#truncations
   }
@@ -105,7 +106,7 @@ export class Mirror {
     this.retryAtMs = retryAfterMs === null ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs() + retryAfterMs
   }
 
-  /** Looks at how far the copy is behind. Called regularly. */
+  /** Updates the lag state. Called periodically. */
   look(): void {
     if (this.position === null) return
     const nowMs = this.#clock.monotonicMs()
@@ -116,13 +117,13 @@ export class Mirror {
     }
     this.#sourceOffset = Math.max(this.position.highWatermark, this.#sourceOffset)
     const isBehind = this.#sourceOffset > this.partition.highWatermark
-    // A copy that is behind may be held up by the disk here, and asks for nothing then.
-    if (!isBehind && nowMs - this.#answeredMs > SILENT_MS) this.error ??= 'The source does not answer'
+    // A lagging mirror may be blocked on the local disk, in which case it sends no fetches.
+    if (!isBehind && nowMs - this.#answeredMs > SILENT_MS) this.error ??= 'The source is not responding'
     if (!isBehind) this.#behindSinceMs = null
     else this.#behindSinceMs ??= nowMs
   }
 
-  /** For operators: a mirror that is only tried again has still failed. */
+  /** The state reported to operators. A mirror that is being retried is still reported as failed. */
   get toldState(): MirrorState {
     const isTried = this.state === 'starting' || this.state === 'copying'
     return isTried && this.error !== null ? 'failed' : this.state
@@ -138,15 +139,15 @@ export class Mirror {
   }
 
   /**
-   * Whether the copy has ended, perhaps under another leader. The last batch may also be the end of an earlier copy, which the source
-   * itself was.
+   * Whether mirroring has ended, possibly under another leader. The last batch may instead be a copied end record, if the source was once a
+   * mirror itself.
    */
   async hasEnded(promotion: Promotion): Promise<boolean> {
-    // Without this, a broker that starts would read the last batches of thousands of mirrors at once.
+    // Otherwise a starting broker would read the last batches of thousands of mirrors at once.
     const last = promotion === null ? null : await this.lastBatch()
     if (last === null || !isControl(batchAttributes(last, 0))) return false
     const ended = endedMirrorOf(last)
-    // Earlier versions do not write the topic.
+    // Earlier versions do not write the topic ID.
     return ended === null || ended === this.partition.topicId
   }
 

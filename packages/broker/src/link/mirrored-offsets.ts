@@ -1,9 +1,10 @@
 /**
- * Copies the offsets of groups from the source of a link, topic by topic and never beyond the copied records. An offset moves backwards
- * only if it is known to be the link's own.
+ * Copies group offsets from the source of a link, topic by topic and never beyond the mirrored records. An offset moves backwards only if
+ * the link is known to have committed it.
  *
- * A group that consumes a mirror here keeps its offsets of that topic. It shows that by a subscription, or by an offset that this link has
- * not committed. The settings of the link record such groups, because another controller may continue while the group is idle.
+ * A group that consumes a mirror in this cluster keeps its own offsets for that topic. Such a group is detected by its subscription, or by
+ * an offset that the link did not commit. The link's settings record these groups, because another controller may take over while the group
+ * is idle.
  */
 import { forEachAtOnce, getOrInsert } from '@ottla/base'
 import { type Client, Coordinator, retryRequest } from '@ottla/client'
@@ -19,7 +20,7 @@ export interface MirroredOffsetsOptions {
   readonly own: Client
   readonly isWanted: (groupId: string) => boolean
   readonly ownGroups: () => OwnGroups
-  /** Another controller commits offsets for the link as soon as this broker is not the controller any more. */
+  /** As soon as this broker is no longer the controller, the new controller commits offsets for the link. */
   readonly isController: () => boolean
   readonly signal: AbortSignal
 }
@@ -28,10 +29,10 @@ type Offsets = ReadonlyMap<string, number>
 
 interface FollowedGroup {
   readonly groupId: string
-  /** Remembered, because there may be thousands of groups to ask for every few seconds. */
+  /** Cached, because thousands of groups may be queried every few seconds. */
   readonly there: Coordinator
   readonly here: Coordinator
-  /** The offsets here that are known to be the link's own, by partition. */
+  /** The offsets in this cluster that the link is known to have committed, by partition. */
   readonly committed: Map<string, number>
 }
 
@@ -42,13 +43,13 @@ interface FollowedTopic {
   readonly ours: Offsets
 }
 
-/** For the requests of one group. The next round retries. */
+/** Timeout of the requests for one group. The next round retries. */
 const TIMEOUT_MS = 5000
 
 export class MirroredOffsets {
   readonly #options: MirroredOffsetsOptions
   readonly #groups = new Map<string, FollowedGroup>()
-  /** Two rounds at the same time would take the offsets of each other for those of the group. */
+  /** Rounds are serialized: concurrent rounds would mistake each other's commits for the group's own. */
   #round: Promise<unknown> = Promise.resolve()
 
   constructor(options: MirroredOffsetsOptions) {
@@ -56,8 +57,8 @@ export class MirroredOffsets {
   }
 
   /**
-   * Resolves with the errors of the groups that a cluster rejects permanently. Rejects if a cluster is unavailable, or if a group cannot be
-   * read at the moment; all other groups have their offsets then.
+   * Resolves with the errors of the groups that a cluster rejects permanently. Rejects if a cluster is unavailable, or if a group is
+   * temporarily unreadable; in that case the offsets of all other groups have been copied.
    */
   async bring(mirrors: readonly MirrorDescription[]): Promise<ReadonlyMap<string, Error>> {
     const round = this.#round.then(async () => await this.#bring(mirrors))
@@ -78,7 +79,7 @@ export class MirroredOffsets {
     const marks = ownGroups()
     let passing: Error | null = null
     const follow = async (groupId: string): Promise<void> => {
-      // Each of thousands of groups would wait for the same cluster.
+      // Otherwise each of thousands of groups would wait for the same unavailable cluster.
       if (passing !== null && !(passing instanceof ProtocolError)) return
       try {
         await this.#follow(this.#groupOf(groupId), { ends, marks })
@@ -134,7 +135,7 @@ export class MirroredOffsets {
       return present !== undefined && own !== undefined && present !== own && present !== row.offset
     }
     if (wanted.some(isForeign)) return await this.#mark('append', OwnGroups.item(groupId, topic))
-    // An offset that equals the source's is as good as the link's own. So a new controller learns which ones are.
+    // An offset that equals the source's is treated as committed by the link. This is how a new controller identifies the link's offsets.
     for (const row of wanted) if (ours.get(placeOf(row)) === row.offset) committed.set(placeOf(row), row.offset)
     const offsets = wanted.filter((row) => {
       const present = ours.get(placeOf(row)) ?? -1
@@ -145,9 +146,9 @@ export class MirroredOffsets {
     if (hasOffsets) await this.#mark('append', OwnGroups.item(groupId, topic))
   }
 
-  /** Returns false if a member here subscribes to the topic. */
+  /** Returns false if a member in this cluster subscribes to the topic. */
   async #commit({ groupId, here, committed }: FollowedGroup, rows: readonly CommittedOffset[]): Promise<boolean> {
-    // If the response is lost, the offsets may be committed or not.
+    // If the response is lost, the outcome of the commit is unknown.
     for (const row of rows) committed.delete(placeOf(row))
     const offsets = rows.map(({ topic, partition, offset, metadata }) => ({ topic, partition, offset, metadata }))
     const bounds = { timeoutMs: TIMEOUT_MS, signal: this.#options.signal }
@@ -169,7 +170,7 @@ export class MirroredOffsets {
 
   async #mark(operation: 'append' | 'subtract', value: string): Promise<void> {
     const { own, link: name, isController, signal } = this.#options
-    // The offset may be from the next controller.
+    // The next controller may have committed the offset.
     if (!isController()) return
     const changes = [{ name: OWN_GROUPS, operation, value }]
     const [outcome] = await incrementalAlterConfigs(own, [{ resource: { type: 'link', name }, changes }], { signal })

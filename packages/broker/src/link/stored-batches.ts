@@ -1,4 +1,4 @@
-/** Reads single stretches of a partition from either cluster of a link, and decides whether two batches are the same. */
+/** Reads ranges of a partition from either cluster of a link, and compares batches. */
 
 import { type Client, retryRequest } from '@ottla/client'
 import { FETCH_BY_NAME_MAX } from '@ottla/client/admin'
@@ -21,8 +21,8 @@ export interface Bounds {
 }
 
 /**
- * The batches from the offset on: none only at the end of the log. Null if the offset is out of range. Rejects with ProtocolError or as a
- * lost connection does.
+ * Returns the batches from the offset on, which are empty only at the end of the log. Returns null if the offset is out of range. Rejects
+ * with ProtocolError or a connection error.
  */
 export async function fetchBatches(client: Client, read: BatchRead, bounds: Bounds): Promise<Buffer[] | null> {
   const canRetry = (error: unknown) => error instanceof ProtocolError && error.error === 'REQUEST_TIMED_OUT'
@@ -63,7 +63,7 @@ export async function endOfEpoch(
   return row.endOffset
 }
 
-/** Whether the leader takes the topic's id in a fetch (KIP-516, Kafka 3.1), and so rejects one for a recreated topic. */
+/** Whether the leader supports topic IDs in Fetch (KIP-516, Kafka 3.1), and so rejects a fetch for a recreated topic. */
 export async function fetchesById(client: Client, place: Omit<BatchPosition, 'offset'>, bounds: Bounds) {
   return (await leaderConnection(client, place, bounds)).versionOf(Fetch, {}) > FETCH_BY_NAME_MAX
 }

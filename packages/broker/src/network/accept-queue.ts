@@ -1,29 +1,29 @@
 /**
- * Lets the new connections of one listener in, one after the other and no faster than the limits allow. Those that wait are not
- * read, so their clients notice only that the answer takes longer.
+ * Admits the new connections of one listener in arrival order, within the connection rate limits. Queued connections are not read, so their
+ * clients see only higher latency.
  */
 import type { Connection as Socket } from '@ottla/base/network'
 import type { Timer, Timers } from '@ottla/base/time'
 
-/** Connections that are closed later, so that their clients do not come back at once. Further ones are closed at once. */
+/** Maximum number of connections whose close is delayed to slow down reconnects. Further connections are closed immediately. */
 const CLOSED_LATER_MAX = 1000
 
 export interface EntranceOptions {
   readonly timers: Timers
-  /** How many connections may wait behind the one whose turn it is. */
+  /** Maximum number of connections queued after the head of the queue. */
   readonly waitingMax: () => number
-  /** Counts a connection, and returns how long it must wait. */
+  /** Records a new connection and returns its throttle time. */
   readonly waitMs: () => number
   /** Must set the handlers of the connection. */
   readonly enter: (socket: Socket) => void
-  /** Too many connections wait. */
+  /** Called when the queue is full. */
   readonly refuse: (socket: Socket) => void
 }
 
 export class Entrance implements Disposable {
   readonly #options: EntranceOptions
   readonly #waiting: WaitingSocket[] = []
-  /** Runs while the first of `#waiting` has its turn. */
+  /** Runs while the head of `#waiting` is throttled. */
   #turn: Timer | null = null
   readonly #closedLater = new Map<Socket, Timer>()
 
@@ -78,7 +78,7 @@ export class Entrance implements Disposable {
     this.#closedLater.delete(socket)
   }
 
-  /** Closes all connections that wait. */
+  /** Closes all queued connections. */
   [Symbol.dispose](): void {
     this.#turn?.cancel()
     for (const { socket } of this.#waiting.splice(0)) socket.destroy()
@@ -89,7 +89,7 @@ export class Entrance implements Disposable {
   }
 }
 
-/** A connection that nobody reads yet. With TLS even the handshake waits. */
+/** A queued connection that is not read yet. With TLS, the handshake is delayed too. */
 class WaitingSocket {
   readonly socket: Socket
   isClosed = false

@@ -1,18 +1,17 @@
 /**
- * Connections of browsers and scripts at a listener for Kafka clients. Such a connection begins with an HTTP request, and a service
- * of `ottla start` answers it. Without services, one short answer says what this port is. Node's HTTP server is loaded with the
- * first such connection.
+ * HTTP connections on a Kafka listener. A connection that starts with an HTTP request is handled by a service of `ottla start`. Without
+ * services, a short response explains what the port is for. Node's HTTP server is loaded on the first HTTP connection.
  */
 import type { HttpConnections, HttpHandler } from '@ottla/base/http'
 import type { Connection as Socket } from '@ottla/base/network'
 
 /**
- * Of one listener. A browser has up to six, and a page that shows what happens now keeps one. Beyond this, the one that has been idle for the
- * longest time is closed.
+ * Limit per listener. A browser opens up to six connections, and a page with live updates holds one. Above the limit, the connection that
+ * has been idle longest is closed.
  */
 export const BROWSER_CONNECTIONS_MAX = 1000
 
-/** What a browser is told where no console answers. */
+/** The response body if there is no console. */
 export const NO_CONSOLE =
   'This port is for Kafka clients. The console for the browser is part of `ottla start`, unless --no-console is set.\n'
 export const ONLY_FOR_BROKERS =
@@ -20,9 +19,9 @@ export const ONLY_FOR_BROKERS =
 
 export interface BrowserConnection {
   readonly socket: Socket
-  /** What has arrived of the first request. Null: nothing was read yet. */
+  /** The bytes of the first request received so far. Null if nothing has been read. */
   readonly begin: Buffer | null
-  /** Who the client is by its certificate, if it has one. */
+  /** The principal from the client certificate, if there is one. */
   readonly principal: string | null
   /** Called once, when the connection has closed. */
   readonly closed?: () => void
@@ -33,7 +32,7 @@ export class BrowserConnections implements Disposable {
   readonly #open = new Set<Socket>()
   #http: Promise<HttpConnections> | null = null
 
-  /** A text instead of a handler says why there is none. */
+  /** If `answer` is a string, it is the response body that explains why there is no handler. */
   constructor(answer: HttpHandler | string) {
     this.#answer = answer
   }

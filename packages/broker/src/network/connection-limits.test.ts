@@ -13,7 +13,7 @@ test('clients that use up all connections do not keep out brokers with their own
   const limits = new ConnectionLimits()
   const config = brokerConfig({ ...TWO_LISTENERS, 'max.connections': '1' })
   assert.equal(limits.admit('client', config, 'PLAINTEXT'), null)
-  assert.match(limits.admit('client', config, 'PLAINTEXT')!, /max\.connections=1 are open/)
+  assert.match(limits.admit('client', config, 'PLAINTEXT')!, /max\.connections=1 reached/)
   assert.equal(limits.admit('broker', config, 'BROKERS'), null)
 })
 
@@ -21,7 +21,7 @@ test('a listener may have a limit of its own', () => {
   const limits = new ConnectionLimits()
   const config = brokerConfig({ ...TWO_LISTENERS, 'listener.name.plaintext.max.connections': '1' })
   assert.equal(limits.admit('client', config, 'PLAINTEXT'), null)
-  assert.match(limits.admit('client', config, 'PLAINTEXT')!, /listener\.name\.plaintext\.max\.connections=1 are open/)
+  assert.match(limits.admit('client', config, 'PLAINTEXT')!, /listener\.name\.plaintext\.max\.connections=1 reached/)
   for (let i = 0; i < 3; i++) assert.equal(limits.admit('broker', config, 'BROKERS'), null)
   const closed = { ...TWO_LISTENERS, 'listener.name.plaintext.max.connections': '0' }
   assert.throws(() => brokerConfig(closed), /no client could connect there/)
@@ -36,7 +36,7 @@ test('the limit of an address counts however the address is written', () => {
     assert.equal(limits.admit(client, config, 'PLAINTEXT'), null)
     assert.match(
       limits.admit(client, config, 'PLAINTEXT') ?? 'admitted',
-      /max\.connections\.per\.ip=1 are open/,
+      /max\.connections\.per\.ip=1 reached/,
       written,
     )
   }
@@ -49,7 +49,7 @@ test('the listener between brokers has no more connections than max.connections 
     [1, 2].map(() => limits.admit('broker', config, 'BROKERS')),
     [null, null],
   )
-  assert.match(limits.admit('broker', config, 'BROKERS')!, /max\.connections=2 are open/)
+  assert.match(limits.admit('broker', config, 'BROKERS')!, /max\.connections=2 reached/)
   limits.left('broker', 'BROKERS')
   assert.equal(limits.admit('broker', config, 'BROKERS'), null)
 })
@@ -59,7 +59,7 @@ test('the listener between brokers may have more connections than the clients to
   const own = { 'listener.name.brokers.max.connections': '3' }
   const config = brokerConfig({ ...TWO_LISTENERS, 'max.connections': '1', ...own })
   for (let i = 0; i < 3; i++) assert.equal(limits.admit('broker', config, 'BROKERS'), null)
-  assert.match(limits.admit('broker', config, 'BROKERS')!, /listener\.name\.brokers\.max\.connections=3 are open/)
+  assert.match(limits.admit('broker', config, 'BROKERS')!, /listener\.name\.brokers\.max\.connections=3 reached/)
   assert.equal(limits.excess(config), 2)
 })
 
@@ -70,7 +70,7 @@ test('dynamic limits that would keep out every client are ignored, for one broke
       const limits = new ConnectionLimits()
       const config = written.withDynamic({ [whose]: new Map(Object.entries(changes)) })
       assert.equal(limits.admit('10.0.0.1', config, 'PLAINTEXT'), null)
-      assert.match(limits.admit('10.0.0.1', config, 'PLAINTEXT')!, /max\.connections=1 are open/, 'the file counts')
+      assert.match(limits.admit('10.0.0.1', config, 'PLAINTEXT')!, /max\.connections=1 reached/, 'the file counts')
     }
   }
 })
@@ -80,7 +80,7 @@ test('a dynamic limit of 0 applies if the file has exceptions', () => {
   const config = written.withDynamic({ cluster: new Map([['max.connections.per.ip', '0']]) })
   const limits = new ConnectionLimits()
   for (const address of ['10.0.0.1', '127.0.0.1', '::1']) assert.equal(limits.admit(address, config, 'PLAINTEXT'), null)
-  assert.match(limits.admit('10.0.0.2', config, 'PLAINTEXT')!, /max\.connections\.per\.ip=0 are open/)
+  assert.match(limits.admit('10.0.0.2', config, 'PLAINTEXT')!, /max\.connections\.per\.ip=0 reached/)
 })
 
 test('a host has its own limit by its name', async () => {
@@ -99,8 +99,8 @@ test('a host has its own limit by its name', async () => {
   for (const address of ['10.0.0.1', '10.0.0.1', '10.0.0.2']) {
     assert.equal(limits.admit(address, config, 'PLAINTEXT'), null)
   }
-  assert.match(limits.admit('10.0.0.1', config, 'PLAINTEXT')!, /max\.connections\.per\.ip=2 are open/)
-  assert.match(limits.admit('10.0.0.2', config, 'PLAINTEXT')!, /max\.connections\.per\.ip=1 are open/)
+  assert.match(limits.admit('10.0.0.1', config, 'PLAINTEXT')!, /max\.connections\.per\.ip=2 reached/)
+  assert.match(limits.admit('10.0.0.2', config, 'PLAINTEXT')!, /max\.connections\.per\.ip=1 reached/)
 })
 
 test('a host that has moved has its limit at the new address after the next change of the settings', async () => {
@@ -113,5 +113,5 @@ test('a host that has moved has its limit at the new address after the next chan
     throw new Error('EAI_AGAIN')
   }
   assert.deepEqual(await limits.learnHosts(config, offline), [])
-  assert.match(limits.admit('10.0.0.2', config, 'PLAINTEXT')!, /max\.connections\.per\.ip=0 are open/)
+  assert.match(limits.admit('10.0.0.2', config, 'PLAINTEXT')!, /max\.connections\.per\.ip=0 reached/)
 })

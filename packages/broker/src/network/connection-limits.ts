@@ -1,6 +1,6 @@
 /**
- * Counts the connections of one broker, in total, by listener and by address, and refuses a new one beyond the limits. Owns the
- * addresses of hosts that have limits by their names, and what the metrics tell of clients that got in or not.
+ * Counts the connections of one broker in total, per listener and per address, and refuses new connections above the limits. Also owns the
+ * resolved addresses of hosts that are limited by name, and the connection and authentication counters.
  */
 import { Counter } from '@ottla/base'
 import { type BrokerConfig, configForConnections } from '@ottla/config'
@@ -12,7 +12,7 @@ export class ConnectionLimits {
   readonly rates = new ConnectionRates((host) => this.#addresses.get(host))
   readonly #byAddress = new Map<string, number>()
   readonly #byListener = new Map<string, number>()
-  /** What became of clients since the start. */
+  /** Connection and authentication outcomes since startup. */
   readonly outcomes = { logins: new Counter(), refusedLogins: new Counter(), refused: new Counter() }
   #count = 0
   #lastId = 0
@@ -26,9 +26,9 @@ export class ConnectionLimits {
   }
 
   /**
-   * Counts a new connection and returns null, or returns the reason why it is refused. As in Kafka, `max.connections` limits
-   * each listener and all listeners together. If brokers connect through their own listener, its connections are limited
-   * alone: otherwise clients could use up all connections, and replicas would fall out of sync.
+   * Counts a new connection and returns null, or returns the reason for refusing it. As in Kafka, `max.connections` limits each listener
+   * and all listeners together. A dedicated inter-broker listener is limited separately: otherwise clients could exhaust the connections,
+   * and replicas would drop out of the ISR.
    */
   admit(address: string, given: BrokerConfig, listener: string): string | null {
     const full = this.fullBecause(given, listener)
@@ -37,33 +37,33 @@ export class ConnectionLimits {
     const ofAddress = this.#byAddress.get(address) ?? 0
     const ofListener = this.#byListener.get(listener) ?? 0
     const perIpMax = this.#exceptionFor(address, config) ?? config.connectionsPerIpMax
-    if (ofAddress >= perIpMax) return `max.connections.per.ip=${perIpMax} are open from it`
+    if (ofAddress >= perIpMax) return `max.connections.per.ip=${perIpMax} reached`
     this.#count++
     this.#byAddress.set(address, ofAddress + 1)
     this.#byListener.set(listener, ofListener + 1)
     return null
   }
 
-  /** The reason why the listener takes no further connection from anywhere, or null. */
+  /** Returns the reason why the listener accepts no more connections from any address, or null. */
   fullBecause(given: BrokerConfig, listener: string): string | null {
     const { connectionsMax } = configForConnections(given)
     const ofListener = this.#byListener.get(listener) ?? 0
     const ownMax = given.listenerConnectionsMax(listener)
-    if (ofListener >= ownMax) return `listener.name.${listener.toLowerCase()}.max.connections=${ownMax} are open`
+    if (ofListener >= ownMax) return `listener.name.${listener.toLowerCase()}.max.connections=${ownMax} reached`
     const isApart = given.isOnlyForBrokers(listener)
-    // Its own limit may also be the higher one.
+    // The inter-broker listener's own limit may exceed the broker-wide limit.
     if (isApart && Number.isFinite(ownMax)) return null
-    return (isApart ? ofListener : this.#count) >= connectionsMax ? `max.connections=${connectionsMax} are open` : null
+    return (isApart ? ofListener : this.#count) >= connectionsMax ? `max.connections=${connectionsMax} reached` : null
   }
 
-  /** How many connections are open beyond `max.connections`: it may have become lower, and brokers may take more. */
+  /** Number of open connections above `max.connections`. The limit may have been lowered, and inter-broker connections may exceed it. */
   excess(config: BrokerConfig): number {
     return Math.max(0, this.#count - configForConnections(config).connectionsMax)
   }
 
   /**
-   * Finds the address of each host that has a limit by its name. As in Kafka, a change of the settings finds them again.
-   * Returns the hosts that have no address: their limits have no effect. Where `addressOf` rejects, a host keeps the one it had.
+   * Resolves each host that is limited by name. As in Kafka, a configuration change resolves the hosts again. Returns the hosts without an
+   * address, whose limits have no effect. If `addressOf` rejects, the host keeps its previous address.
    */
   async learnHosts(config: BrokerConfig, addressOf: (host: string) => Promise<string>): Promise<string[]> {
     const unknown: string[] = []

@@ -1,7 +1,6 @@
 /**
- * How fast new connections may come: to the whole broker and to each listener (`max.connection.creation.rate`), and from each
- * address (the quota `connection_creation_rate`). Rates are measured as those of other quotas. Pure: the caller passes the time of a
- * monotonic clock.
+ * Connection rate limits: broker-wide and per listener (`max.connection.creation.rate`), and per address (the `connection_creation_rate`
+ * quota). Rates are measured as for other quotas. Pure: the caller passes in the monotonic time.
  */
 import { LayeredMap } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
@@ -9,7 +8,7 @@ import type { EntityQuotas } from '../quotas/client-quotas.ts'
 import { SampledRate } from '../quotas/sampled-rate.ts'
 import { addressKey, isAddress } from '../security/address-range.ts'
 
-/** Addresses whose connections are counted. Beyond this, the address is forgotten that has not come for the longest time. */
+/** Maximum number of tracked addresses. Above it, the least recently seen address is evicted. */
 const ADDRESSES_MAX = 10_000
 
 export interface Arrival {
@@ -22,22 +21,22 @@ export interface Arrival {
 export class ConnectionRates {
   readonly #all = new SampledRate()
   readonly #byListener = new Map<string, SampledRate>()
-  /** In the order of their last connection. */
+  /** Ordered by the time of the last connection. */
   readonly #byAddress = new Map<string, SampledRate>()
   readonly #addressOf: (host: string) => string | undefined
   #quotas: ReadonlyMap<string, EntityQuotas> = new Map()
-  /** Limits by the key of the address, and of hosts by their names. */
+  /** Limits by address key, and by host name. */
   readonly #addressLimits = new Map<string, number>()
   readonly #hostLimits = new Map<string, number>()
-  /** For each address without a limit of its own. */
+  /** The default for addresses without their own limit. */
   #otherLimit: number | undefined
 
-  /** `addressOf` returns what is known of the host. */
+  /** `addressOf` returns the resolved address of a host, if known. */
   constructor(addressOf: (host: string) => string | undefined) {
     this.#addressOf = addressOf
   }
 
-  /** Takes the quotas of the newest metadata image. Returns whether those of addresses have changed. */
+  /** Applies the quotas of the latest metadata image. Returns whether the IP quotas have changed. */
   publish(quotas: ReadonlyMap<string, EntityQuotas>): boolean {
     const before = this.#quotas
     this.#quotas = quotas
@@ -56,14 +55,14 @@ export class ConnectionRates {
     return true
   }
 
-  /** Hosts that have a limit by their names. */
+  /** Hosts that are limited by name. */
   get hosts(): string[] {
     return [...this.#hostLimits.keys()]
   }
 
   /**
-   * Counts a new connection. Returns how long its listener must wait before it lets the connection in. As in Kafka, brokers with a
-   * listener of their own do not wait because of clients.
+   * Records a new connection and returns how long the listener must wait before admitting it. As in Kafka, a dedicated inter-broker
+   * listener is not throttled because of clients.
    */
   waitMs({ listener, config, nowMs }: Arrival): number {
     const ofListener = Number(config.listenerText(listener, 'max.connection.creation.rate'))
@@ -73,7 +72,8 @@ export class ConnectionRates {
   }
 
   /**
-   * Counts a new connection for its address. If too many come from there, returns for how long, and the connection counts nowhere.
+   * Records a new connection for its address. If the address exceeds its quota, returns the throttle time, and the connection is not
+   * counted in any rate.
    */
   tooFastMs(address: string, arrival: Arrival): number {
     const key = addressKey(address)
@@ -91,7 +91,7 @@ export class ConnectionRates {
     return tooFastMs
   }
 
-  /** An address has several forms, and may have several names. The lowest limit counts, on all brokers. */
+  /** An address has several notations and may have several names. The lowest limit applies, on all brokers. */
   #limitAddress(key: string, perSecond: number): void {
     this.#addressLimits.set(key, lower(this.#addressLimits.get(key), perSecond))
   }
@@ -114,7 +114,7 @@ function lower(one: number | undefined, other: number): number {
   return one === undefined ? other : Math.min(one, other)
 }
 
-/** As in Kafka, nobody waits longer than a window. */
+/** As in Kafka, the throttle time is capped at one quota window. */
 function count(rate: SampledRate, perSecond: number, { config, nowMs }: Pick<Arrival, 'config' | 'nowMs'>): number {
   const windows = config.clientQuotaWindows
   rate.record(1, windows, nowMs)

@@ -413,7 +413,7 @@ test('a broken frame closes the connection with one line in the log, after the r
   await fixture.time.settle()
   assert.deepEqual([fixture.arrived(), fixture.client.ended], [[1], true])
   assert.equal(fixture.logger.lines.length, 1)
-  assert.match(fixture.logger.lines[0]!.message, /a frame of -1 bytes/)
+  assert.match(fixture.logger.lines[0]!.message, /invalid request size of -1 bytes/)
 })
 
 test('a finishing connection answers the requests in flight, accepts no more and closes', async () => {

@@ -1,12 +1,12 @@
 /**
- * One client's connection: reads requests, and sends replies in the order of the requests.
+ * One client connection: reads requests and sends responses in request order.
  *
- * A request starts when all earlier ones have their replies, so that a later reply never shows an older state. The exceptions are in
- * handlers/dispatch/pipelined-requests.ts. The socket is read until a request arrives that cannot start, so a client that disconnects
- * during a long poll is noticed at once.
+ * A request starts when all earlier requests have their responses, so a later response never shows an older state. The exceptions are in
+ * handlers/dispatch/pipelined-requests.ts. The socket is read until a request arrives that cannot start, so a disconnect during a long poll
+ * is detected immediately.
  *
- * Three limits bound the memory that a client can use: requests in flight, reply bytes that the client has not read, and the byte budget
- * for frames. At a limit the socket is paused, and also while the turn has no time left for requests (turn-budget.ts).
+ * Three limits bound a client's memory: requests in flight, unread response bytes, and the byte budget for frames. The socket is paused at
+ * any of these limits, and while the event loop turn has used up its time for requests (turn-budget.ts).
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -22,24 +22,24 @@ import type { FrameShare } from './request-memory.ts'
 import type { SaslLogin } from './sasl-authenticator.ts'
 import type { TurnBudget } from './turn-budget.ts'
 
-/** Requests whose reply has not been handed to the socket yet; librdkafka pipelines up to thousands of produces. */
+/** Maximum number of requests whose response has not been written to the socket. librdkafka pipelines thousands of produce requests. */
 export const REQUESTS_IN_FLIGHT_MAX = 2_048
-/** No further request starts while the client has more unread reply bytes than this, in the socket or before it. */
+/** No new request starts while the client's unread response bytes, in the socket or queued for it, exceed this limit. */
 export const UNREAD_REPLY_BYTES_MAX = 1_048_576
 
 export interface ClientConnectionOptions {
   readonly socket: Socket
   readonly client: ClientIdentity
   readonly requests: Pick<RequestDispatcher, 'handle'>
-  /** For a listener with SASL: handles the requests until the client has logged in, and hands on the later ones. */
+  /** On a SASL listener: handles requests until the client has authenticated, and forwards later requests. */
   readonly login?: (connection: ClientConnection) => SaslLogin
   readonly frameBytesMax: number
-  /** For a listener with TLS. Returns the principal, or null if the client is not accepted. */
+  /** On a TLS listener: returns the principal, or null if the client is rejected. */
   readonly principalOf?: (certificate: Buffer) => string | null
-  /** The client has shown a certificate, could not begin with TLS, or was refused before its login. */
+  /** Called when the client has presented a certificate, failed the TLS handshake, or been rejected before authentication. */
   readonly identified?: (isAccepted: boolean) => void
   readonly frames: FrameShare
-  /** A request waits for bytes of `frames`. */
+  /** Called when a request has to wait for memory from `frames`. */
   readonly waits?: () => void
   readonly pool: FramePool
   readonly turn: TurnBudget
@@ -47,24 +47,24 @@ export interface ClientConnectionOptions {
   readonly timers: Timers
   readonly logger: Pick<Logger, 'debug' | 'warn' | 'error'>
   readonly onClose: (connection: ClientConnection) => void
-  /** The client speaks HTTP. Takes the socket over; the connection then does nothing more, and does not call `onClose`. */
+  /** Called if the client speaks HTTP. Takes over the socket; the connection then stops and does not call `onClose`. */
   readonly http?: (connection: ClientConnection, begin: Buffer) => void
 }
 
 /**
- * What reading from a socket or writing to it costs of a processor core, measured with one request at a time. The clock would also count
- * the time in which the system runs other processes.
+ * Estimated CPU cost of a socket read or write, measured with one request at a time. Timing each call would also include the time that the
+ * system spends on other processes.
  */
 const TRANSFER_MS = 0.03
 const TRANSFER_BYTE_MS = 0.3 / 1_000_000
 
-/** The share of its unread replies that a client must take between two calls of `isUnread`. */
+/** The fraction of its unread responses that a client must read between two calls of `isUnread`. */
 const PROGRESS_MIN = 0.01
 
-/** Stands for a reply that will never come although the client waits for it. */
+/** Placeholder for a response that the client expects but that will never be sent. */
 const NEVER = 'never'
 
-/** A place in the order of replies. `reply` is undefined while it is not known, and null if the request has none. */
+/** A position in the response order. `reply` is undefined while the response is pending, and null if the request has no response. */
 interface Slot {
   reply: EncodedReply | typeof NEVER | null | undefined
 }
@@ -74,36 +74,36 @@ export class ClientConnection {
   readonly #socket: Socket
   readonly #assembler: FrameAssembler
   readonly #login: SaslLogin | null
-  /** The login, if the listener has SASL: it hands on the requests of a client that has logged in. */
+  /** The authenticator on a SASL listener, which forwards the requests of an authenticated client. Otherwise the dispatcher. */
   readonly #requests: Pick<RequestDispatcher, 'handle'>
   readonly #slots: Slot[] = []
   #slotsHead = 0
-  /** Bytes of replies that are ready and not handed to the socket yet. */
+  /** Bytes of completed responses not yet written to the socket. */
   #unsentBytes = 0
   #flushAsked = false
-  /** Requests that have started, and whose reply is not known yet. */
+  /** Number of started requests whose response is pending. */
   #unanswered = 0
-  /** The API whose requests may start behind the unanswered ones; null if none may. */
+  /** The API whose requests may be pipelined after the pending ones. Null if no request may start. */
   #pipelinedKey: number | null = null
   /** Whether a handler has called `holdNext`, and its promise has not settled. */
   #isHeld = false
-  /** Whether the connection waits for time in a later turn of the event loop. */
+  /** Whether the connection is waiting for a later event loop turn. */
   #isResting = false
-  /** Set while a quota keeps the client waiting. */
+  /** Set while the client is throttled by a quota. */
   #pause: { readonly endMs: number; readonly timer: Timer } | null = null
   #socketPaused = false
   #closed = false
-  /** Set when the client has sent something that ends the connection. Earlier replies are still sent. */
+  /** Set when client input requires closing the connection. Earlier responses are still sent. */
   #ending = false
-  /** Whether `destroy` was called. The connection counts until the socket has closed. */
+  /** Whether `destroy` was called. The connection counts toward the limits until the socket has closed. */
   isLeaving = false
-  /** Whether a request will get no reply, so that no later one may get one either. */
+  /** Whether a response was dropped, in which case no later response may be sent. */
   #isCutShort = false
   #lastActiveMs: number
-  /** What the client had taken of its replies at the last check; −1 if none was unread. */
+  /** Response bytes that the client had read at the last check; −1 if there were no unread responses. */
   #takenAtLook = -1
   #receivedBytes = 0
-  /** How many bytes both sides had sent at the last call of `idleSinceMs`, and when that last was another number. */
+  /** Bytes transferred in both directions as of the last call of `idleSinceMs`, and when that number last changed. */
   #movedBytes = 0
   #lastMovedMs = Number.NEGATIVE_INFINITY
 
@@ -121,8 +121,8 @@ export class ClientConnection {
       frame: (buffer, start, end) => this.#handle(buffer, start, end),
       stalled: (stalled) => this.#setPaused(stalled),
       ...(options.waits && { waits: options.waits }),
-      // Producers must not delay what followers and members of groups send: a producer waits for the followers itself.
-      // Clients that have not logged in yet are not urgent either.
+      // Produce requests must not delay the requests of followers and group members, because producers themselves wait for the followers.
+      // Unauthenticated clients get no priority either.
       isUrgent: (apiKey) => apiKey !== Produce.key && this.#login?.isOpen !== true,
       http: (begin) => this.#leaveToHttp(begin),
       refused: (reason) => this.#refuse(reason),
@@ -141,8 +141,8 @@ export class ClientConnection {
   }
 
   /**
-   * Monotonic milliseconds of the last request or reply. While one of them is on its way, of the last call that has found more of it
-   * sent: a large one may take longer than a connection may be idle.
+   * Monotonic time of the last request or response, in ms. During a transfer, the time of the last call that saw progress, because a large
+   * message may take longer than the idle timeout.
    */
   idleSinceMs(): number {
     const { bufferedBytes, takenBytes } = this.#socket
@@ -157,25 +157,25 @@ export class ClientConnection {
     return this.#slots.length - this.#slotsHead
   }
 
-  /** Whether the other side has proven to be a broker of the cluster. */
+  /** Whether the peer has proven that it is a broker of this cluster. */
   get isOfBroker(): boolean {
     return this.#options.client.isBroker
   }
 
-  /** Whether the client waits for a reply, for example of a long poll. Such a connection is not idle. */
+  /** Whether the client is waiting for a response, for example in a long poll. Such a connection is not idle. */
   get busy(): boolean {
     return this.requestsInFlight > 0
   }
 
   /**
-   * Whether the connection holds memory for a partly received request that has hardly grown since the last call, while
-   * others wait for memory.
+   * Whether the connection holds memory for a partial request that has barely progressed since the last call, while other connections wait
+   * for memory.
    */
   isStuck(): boolean {
     return this.#assembler.isTooSlow()
   }
 
-  /** Whether the client has taken hardly anything of its unread replies since the last call. */
+  /** Whether the client has read almost none of its pending responses since the last call. */
   isUnread(): boolean {
     const before = this.#takenAtLook
     const { bufferedBytes, takenBytes } = this.#socket
@@ -183,32 +183,29 @@ export class ClientConnection {
     return before >= 0 && bufferedBytes > 0 && takenBytes - before < bufferedBytes * PROGRESS_MIN
   }
 
-  /** Whether the client should have logged in by now. */
+  /** Whether the authentication timeout has expired. */
   isLate(nowMs: number): boolean {
     return this.#login?.isLate(nowMs) === true
   }
 
-  /** Whether the client has sent half a request since this time, and has not logged in. */
+  /** Whether the client is unauthenticated and has left a request incomplete since `sinceMs`. */
   hasHalfLogin(sinceMs: number): boolean {
     return this.#login?.isOpen === true && this.#assembler.holdsBytes && this.#lastActiveMs <= sinceMs
   }
 
-  /** What holds after the login. Called while its last request is handled. */
+  /** Sets the limits that apply after authentication. Called while the last authentication request is handled. */
   allowFrames(limits: { readonly frameBytesMax: number; readonly share: FrameShare }): void {
     this.#options.client.memory = limits.share
     this.#assembler.allow(limits)
   }
 
-  /** Starts to handle requests, including those that have arrived before. */
+  /** Starts handling requests, including any that have already arrived. */
   begin(): void {
     this.#login?.begin()
     this.#assembler.ready()
   }
 
-  /**
-   * Accepts no further request. Requests in flight are still answered, except for long polls, and then the connection
-   * closes.
-   */
+  /** Stops accepting requests. Requests in flight still get responses, except for long polls, and then the connection closes. */
   finish(): void {
     this.#ending = true
     this.#options.client.abortClosed()
@@ -227,10 +224,10 @@ export class ClientConnection {
       const principal = principalOf(certificate)
       identified?.(principal !== null)
       if (principal !== null) client.principal = principal
-      else this.#refuse('no rule of ssl.principal.mapping.rules matches the name in its certificate')
+      else this.#refuse('no rule in ssl.principal.mapping.rules matches the certificate subject')
     } catch (error) {
       identified?.(false)
-      this.#refuse(`the name in its certificate cannot be read: ${error}`)
+      this.#refuse(`cannot parse the certificate subject: ${error}`)
     }
   }
 
@@ -251,9 +248,9 @@ export class ClientConnection {
   }
 
   /**
-   * Replies still leave. Requests that have arrived are kept, and the client's socket is not read. Of several pauses the one
-   * that ends last counts. A request that has arrived in part is still read and served: its memory would be missing for other
-   * clients until the end of the pause.
+   * Throttles the client: responses are still sent, received requests are held, and the socket is not read. If pauses overlap, the latest
+   * end applies. A partly received request is still read and served, because its memory would otherwise be unavailable to other clients
+   * until the pause ends.
    */
   #pauseFor(ms: number): void {
     const endMs = this.#options.clock.monotonicMs() + ms
@@ -323,15 +320,15 @@ export class ClientConnection {
     slot.reply = NEVER
     if (!(error instanceof ConnectionCloseError)) {
       this.#options.logger.error(
-        'A request failed by a mistake of the broker, so its connection is closed: the client connects again. Please report this error',
-        { error, client: this.#options.client.address },
+        'Closing the connection after an internal error in a request handler; the client will reconnect. Please report this bug',
+        { event: 'connection.handler-failed', error, client: this.#options.client.address },
       )
     }
     this.#ending = true
     this.#flush()
   }
 
-  /** Sends all replies at the head of the order that are ready, in one write. */
+  /** Sends all completed responses at the head of the queue in one write. */
   readonly #flush = (): void => {
     this.#flushAsked = false
     if (this.#closed) return
@@ -360,7 +357,7 @@ export class ClientConnection {
     this.#continue()
   }
 
-  /** Clients match replies by their order, so after a missing reply no later one may be sent. */
+  /** Clients match responses to requests by order, so no response may follow a missing one. */
   #cutShort(): void {
     this.#isCutShort = true
     this.#dropSlots()
@@ -418,7 +415,7 @@ export class ClientConnection {
     else this.#socket.resume()
   }
 
-  /** Only a connection that begins so is one for HTTP. */
+  /** A connection is treated as HTTP only if its first bytes are an HTTP request. */
   #leaveToHttp(begin: Buffer): boolean {
     const { http, client } = this.#options
     if (http === undefined || this.#receivedBytes !== begin.length || this.#ending) return false
@@ -429,9 +426,10 @@ export class ClientConnection {
   }
 
   #refuse(reason: string): void {
-    // As in Kafka, a client that does not even try to log in counts like one with a wrong password.
+    // As in Kafka, a client that does not attempt to authenticate is counted as a failed authentication.
     if (this.#login?.isOpen === true) this.#options.identified?.(false)
-    this.#options.logger.warn(`Closing the connection of ${this.#options.client.address}: ${reason}`, {
+    this.#options.logger.warn(`Closing the connection from ${this.#options.client.address}: ${reason}`, {
+      event: 'connection.request-rejected',
       listener: this.#options.client.listener,
       connectionId: this.#options.client.connectionId,
     })
@@ -459,10 +457,13 @@ export class ClientConnection {
   #logLoss(error: Error): void {
     const { logger, client, identified } = this.#options
     if (!(error instanceof HandshakeError)) {
-      logger.debug('Connection closed', { error, client: client.address })
+      logger.debug('Connection closed', { event: 'connection.closed', error, client: client.address })
       return
     }
     identified?.(false)
-    logger.warn(`No TLS connection with ${client.address}: ${error.message}`, { listener: client.listener })
+    logger.warn(`TLS handshake with ${client.address} failed: ${error.message}`, {
+      event: 'tls.handshake-failed',
+      listener: client.listener,
+    })
   }
 }

@@ -130,8 +130,8 @@ test('a client that speaks TLS or HTTP is refused, however large a frame may be'
   const hello = Buffer.from('16030100c8010000c40303', 'hex')
   for (const frameBytesMax of [FRAME_BYTES_MAX, 0x7fff_ffff]) {
     for (const [bytes, told] of [
-      [hello, /begins with TLS/],
-      [Buffer.from('GET / HTTP/1.1\r\n'), /a frame of/],
+      [hello, /TLS handshake on a plaintext listener/],
+      [Buffer.from('GET / HTTP/1.1\r\n'), /invalid request size of/],
     ] as const) {
       for (const split of [0, 2, 4]) {
         const fixture = new Fixture({ frameBytesMax })

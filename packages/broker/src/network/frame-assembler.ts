@@ -1,24 +1,23 @@
 /**
- * Cuts the bytes of one connection into frames: an int32 size, followed by that many bytes.
+ * Splits the bytes of one connection into frames: an int32 size, followed by that many bytes.
  *
- * A frame that is complete in one read is handed over in place, without a copy. Any other frame needs bytes of the budget
- * before its body is read, and is then assembled in a pooled buffer. While it waits for the budget, or while the connection
- * cannot take the next frame, the assembler stalls: it keeps what was read (one read at most), and the connection pauses its
- * socket. Small frames that others may wait for do not wait while the budget is used up. Frames are views of the buffer, and valid only
- * during the call.
+ * A frame that is complete in one read is delivered in place, without a copy. Any other frame must reserve bytes from the budget before its
+ * body is read, and is assembled in a pooled buffer. While the frame waits for the budget, or the connection cannot accept the next frame,
+ * the assembler stalls: it buffers at most one read, and the connection pauses its socket. Small urgent frames, which other requests may
+ * depend on, do not wait when the budget is exhausted. Frames are views of the buffer, valid only during the callback.
  */
 import { assert, freeBuffer } from '@ottla/base'
 import type { FramePool } from './frame-pool.ts'
 import type { FrameShare } from './request-memory.ts'
 
 const SIZE_BYTES = 4
-/** A request begins with the key of its API. */
+/** A request starts with its API key. */
 const KEY_BYTES = 2
-/** Stands for the key of a frame that is too short to have one. */
+/** Placeholder for the API key of a frame that is too short to contain one. */
 const NO_KEY = -1
-/** The largest frame that may exceed the budget. The fetch of a follower with 3,000 partitions has room in it. */
+/** The largest frame that may exceed the budget. A follower fetch for 3,000 partitions fits. */
 const URGENT_BYTES_MAX = 128 * 1024
-/** Such frames may take the budget up to this multiple. */
+/** Urgent frames may use up to this multiple of the budget. */
 const URGENT_SHARE = 5 / 4
 
 export interface FrameAssemblerOptions {
@@ -26,50 +25,50 @@ export interface FrameAssemblerOptions {
   readonly share: FrameShare
   readonly pool: FramePool
   /**
-   * Whether the connection takes a request of this API now. If not, the assembler stalls until `ready` is called. The frame gets no
-   * bytes of the budget meanwhile, because the wait may last as long as a long poll.
+   * Whether the connection can start a request of this API now. If not, the assembler stalls until `ready` is called. The frame reserves no
+   * memory meanwhile, because the wait may be as long as a long poll.
    */
   readonly mayStart: (apiKey: number) => boolean
-  /** The connection takes one frame, in [start, end) of the buffer, and hands it on. Returns whether the next frame can follow at once. */
+  /** Delivers one frame, at [start, end) of the buffer. Returns whether the next frame may follow immediately. */
   readonly frame: (buffer: Buffer, start: number, end: number) => boolean
-  /** The socket has to pause (true), or may continue (false). */
+  /** Called when the socket must pause (true) or may resume (false). */
   readonly stalled: (stalled: boolean) => void
-  /** A frame waits for bytes of the budget. */
+  /** Called when a frame has to wait for the budget. */
   readonly waits?: () => void
-  /** Whether a request of this kind gets its memory although the budget is used up. */
+  /** Whether a request of this API gets memory even if the budget is exhausted. */
   readonly isUrgent?: (apiKey: number) => boolean
   /**
-   * The client has sent the begin of an HTTP request instead of a size. Gets a copy of what was read from there on, and returns whether
-   * somebody else answers it. Nothing more is read here then.
+   * Called if the client has sent the start of an HTTP request instead of a size. Receives a copy of the bytes read from there on, and
+   * returns whether an HTTP handler takes over. If so, the assembler stops reading.
    */
   readonly http?: (begin: Buffer) => boolean
   /** The client sent an invalid size. Nothing more is read. */
   readonly refused: (reason: string) => void
 }
 
-/** The share of a frame that must arrive between two calls of `isTooSlow`. */
+/** The fraction of a frame that must arrive between two calls of `isTooSlow`. */
 const GROWTH_MIN = 0.01
 
-/** The first three bytes of a client that speaks TLS: a handshake, in the version 1.0 or 1.2 of the record layer. */
+/** The first three bytes from a TLS client: a handshake record of version 1.0 or 1.2. */
 const TLS_BEGINNINGS = [0x160301, 0x160303]
-/** Its sixth byte. Of Kafka's requests only Fetch has it there, and none is so large. */
+/** The sixth byte from a TLS client. Among Kafka requests only Fetch has this value there, and no Fetch request is that large. */
 const CLIENT_HELLO = 1
 
-/** The first four bytes of a request. As a size, each is more than a gigabyte. */
+/** The first four bytes of an HTTP request. Read as a frame size, each exceeds a gigabyte. */
 const HTTP_BEGINNINGS = ['GET ', 'HEAD', 'POST', 'PUT ', 'DELE', 'OPTI', 'PATC'].map((text) =>
   Buffer.from(text).readInt32BE(),
 )
 
-/** All of these beginnings are larger sizes. */
+/** Read as frame sizes, all of these prefixes exceed this value. */
 const OTHERS_LEAST = 0x1603_0000
 
-/** Whether the client speaks TLS or HTTP, also where a request may be so large: it would wait for ever. */
+/** Whether the client speaks TLS or HTTP. Checked even if the size limit allows such a frame, because the client would otherwise hang. */
 function isOther(size: number, bytes: Buffer, bodyAt: number): boolean {
   if (size < OTHERS_LEAST) return false
   return HTTP_BEGINNINGS.includes(size) || (TLS_BEGINNINGS.includes(size >>> 8) && bytes[bodyAt + 1] === CLIENT_HELLO)
 }
 
-/** Of the request that begins there. Buffer's methods would allocate for the check of their arguments. */
+/** Reads the API key of the request at `at`. Buffer's methods would allocate to validate their arguments. */
 export function apiKeyAt(bytes: Buffer, at: number): number {
   return (bytes[at]! << 8) | bytes[at + 1]!
 }
@@ -78,22 +77,22 @@ export class FrameAssembler {
   readonly #options: FrameAssemblerOptions
   #frameBytesMax: number
   #share: FrameShare
-  /** Bytes that were read but not cut into frames yet, kept while stalled: those from `#keptFrom` on. They count in the budget. */
+  /** Bytes buffered during a stall and not yet split into frames, starting at `#keptFrom`. They are charged to the budget. */
   #kept: Buffer | null = null
   #keptFrom = 0
-  /** The size of the next frame and the first byte of its key, as far as they have arrived. */
+  /** The received part of the next frame's size and of the first byte of its API key. */
   readonly #prefix = Buffer.alloc(SIZE_BYTES + 1)
   #prefixFilled = 0
-  /** The frame that is being assembled, its size, and how much of it has arrived. It counts in the budget. */
+  /** The frame being assembled, its size, and the bytes received so far. The frame is charged to the budget. */
   #body: Buffer | null = null
   #bodySize = 0
   #bodyCharge = 0
-  /** Where the charge was taken: `#share` may have changed since. */
+  /** The pool that was charged for the frame. `#share` may have changed since. */
   #bodyShare: FrameShare
   #bodyFilled = 0
-  /** How much of it had arrived at the last check; −1 if there was none. */
+  /** Bytes of the frame received at the last check; −1 if there was no check. */
   #filledAtLook = -1
-  /** Set while a frame waits for bytes of the budget. */
+  /** Set while a frame waits for the budget. */
   #withdraw: (() => void) | null = null
   /** True at first, until the connection is ready for the first frame. */
   #ownerBusy = true
@@ -106,24 +105,24 @@ export class FrameAssembler {
     this.#bodyShare = options.share
   }
 
-  /** Whether only a part of the next frame has arrived. */
+  /** Whether the next frame is only partly received. */
   get hasPartialFrame(): boolean {
     return this.#prefixFilled > 0 || this.#body !== null || this.#kept !== null
   }
 
-  /** Whether a part of a frame has arrived, and holds bytes of the budget for all of it. */
+  /** Whether a partly received frame has reserved its full size from the budget. */
   get holdsBytes(): boolean {
     return this.#body !== null
   }
 
-  /** Whether the next frame has bytes of the budget, or waits for them. */
+  /** Whether the next frame has reserved memory or is waiting for it. */
   get isAssembling(): boolean {
     return this.#body !== null || this.#withdraw !== null
   }
 
   /**
-   * Whether a frame that holds bytes of the budget grows too slowly: since the last call it has got less than a hundredth of its
-   * size, although the client could have sent more. So a client cannot keep the memory by sending byte by byte.
+   * Whether a frame with reserved memory is arriving too slowly: less than 1% of its size since the last call, although the client could
+   * have sent more. This prevents a client from holding memory by sending one byte at a time.
    */
   isTooSlow(): boolean {
     const before = this.#filledAtLook
@@ -131,9 +130,9 @@ export class FrameAssembler {
     return before >= 0 && this.#filledAtLook >= 0 && this.#filledAtLook - before < this.#bodySize * GROWTH_MIN
   }
 
-  /** Gives the frames after the present one another limit and budget. Called while a frame is handed over. */
+  /** Changes the size limit and the budget for subsequent frames. Called while a frame is being delivered. */
   allow({ frameBytesMax, share }: Pick<FrameAssemblerOptions, 'frameBytesMax' | 'share'>): void {
-    assert(this.#kept === null && this.#withdraw === null, 'Nothing counts in the old budget except the present frame')
+    assert(this.#kept === null && this.#withdraw === null, 'Only the current frame is charged to the old budget')
     this.#frameBytesMax = frameBytesMax
     this.#share = share
   }
@@ -146,19 +145,19 @@ export class FrameAssembler {
     if (isStalled) this.#options.stalled(true)
   }
 
-  /** The connection takes no frame until it calls `ready`. */
+  /** Stops delivering frames until the connection calls `ready`. */
   rest(): void {
     this.#ownerBusy = true
   }
 
-  /** The connection can take frames again. */
+  /** Resumes delivering frames. */
   ready(): void {
     if (!this.#ownerBusy || this.#closed) return
     this.#ownerBusy = false
     this.#goOn()
   }
 
-  /** Returns all buffers and bytes of the budget. */
+  /** Releases all buffers and reserved bytes. */
   close(): void {
     if (this.#closed) return
     this.#closed = true
@@ -183,7 +182,7 @@ export class FrameAssembler {
     if (!this.#isStalled() && !this.#closed) this.#options.stalled(false)
   }
 
-  /** Returns where it had to stop, or the length of `bytes`. */
+  /** Returns the position at which processing stopped, or the length of `bytes`. */
   #cut(bytes: Buffer, from: number): number {
     let at = from
     while (at < bytes.length && !this.#closed && !this.#isStalled()) {
@@ -192,7 +191,7 @@ export class FrameAssembler {
     return at
   }
 
-  /** The usual case: the frame is complete in what was read. Otherwise begins to assemble it. */
+  /** Fast path for a frame that is complete in this read. Otherwise starts assembling the frame. */
   #takeWhole(bytes: Buffer, at: number): number {
     const bodyAt = at + SIZE_BYTES
     if (bodyAt > bytes.length) return this.#assemble(bytes, at)
@@ -214,7 +213,7 @@ export class FrameAssembler {
       if (!this.#accepts(size, bytes, at)) return bytes.length
       if (size >= KEY_BYTES && at < bytes.length) this.#prefix[this.#prefixFilled++] = bytes[at++]!
     }
-    // The key comes with the next read. Clients that use TLS may send the size by itself.
+    // The API key arrives with the next read. TLS clients may send the size separately.
     if (at === bytes.length) return at
     const apiKey = size < KEY_BYTES ? NO_KEY : (this.#prefix[SIZE_BYTES]! << 8) | bytes[at]!
     if (!this.#mayStart(apiKey) || !this.#admit(size, this.#options.isUrgent?.(apiKey) === true)) return at
@@ -238,8 +237,8 @@ export class FrameAssembler {
     }
     this.#options.refused(
       TLS_BEGINNINGS.includes(size >>> 8)
-        ? 'it begins with TLS, and this listener is one without TLS'
-        : `a frame of ${size} bytes; the size must be between 1 and socket.request.max.bytes=${this.#frameBytesMax}, less before a login`,
+        ? 'received a TLS handshake on a plaintext listener'
+        : `invalid request size of ${size} bytes; the size must be between 1 and socket.request.max.bytes=${this.#frameBytesMax} (the limit is lower before authentication)`,
     )
     return false
   }
@@ -304,7 +303,7 @@ export class FrameAssembler {
     this.#options.stalled(true)
   }
 
-  /** Copies the bytes behind those that are kept already. */
+  /** Appends a copy of the bytes to those already buffered. */
   #keep(bytes: Buffer): void {
     const from = this.#keptFrom
     const kept = this.#takeKept()

@@ -9,7 +9,7 @@ const POOLED_LOG2_MAX = 22
 
 export class FramePool {
   readonly #bytesMax: number
-  /** By the logarithm of the size. */
+  /** Indexed by log2 of the buffer size. */
   readonly #free: (FreeList<Buffer> | undefined)[] = []
   #pooledBytes = 0
 
@@ -21,7 +21,7 @@ export class FramePool {
     return this.#pooledBytes
   }
 
-  /** The length of the buffer that `take(size)` gives. */
+  /** The length of the buffer that `take(size)` returns. */
   capacityOf(size: number): number {
     const log2 = classOf(size)
     return log2 > POOLED_LOG2_MAX ? size : 1 << log2
@@ -37,7 +37,7 @@ export class FramePool {
     return buffer
   }
 
-  /** Takes back a buffer that `take` returned. It must not be used any more. */
+  /** Returns a buffer from `take` to the pool. The caller must not use it afterwards. */
   give(buffer: Buffer): void {
     const log2 = classOf(buffer.length)
     if (log2 > POOLED_LOG2_MAX || buffer.length !== 1 << log2 || this.#pooledBytes + buffer.length > this.#bytesMax) {

@@ -51,7 +51,7 @@ test('a certificate that OpenSSL refuses does not replace the one in use, and no
   disk.replaceFile(PATH, Buffer.from(weak.key + weak.chain))
   await time.run(CERTIFICATE_CHECK_MS * 3)
   assert.equal(tls.settings.identity!.chain, chain, 'Each new connection would fail with the broker')
-  assert.match(logger.lines[0]!.message, /keeps its old certificates: .*key too small/)
+  assert.match(logger.lines[0]!.message, /keeps the old ones: .*key too small/)
   assert.throws(open, ConfigError)
 })
 
@@ -93,7 +93,7 @@ test('files that are out of reach for a while change nothing', async () => {
   }
   await time.run(CERTIFICATE_CHECK_MS * 3)
   assert.equal(tls.settings.identity!.chain, chain)
-  assert.match(logger.lines[0]!.message, /keeps its old certificates: .*Cannot reach/)
+  assert.match(logger.lines[0]!.message, /keeps the old ones: .*Cannot reach/)
   files.stat = (path) => disk.stat(path)
   files.readFile = (path) => disk.readFile(path)
   disk.replaceFile(PATH, Buffer.from(second.key + second.chain))
@@ -109,14 +109,14 @@ test('an expired certificate is told once, and does not replace a valid one', as
   await time.run(CERTIFICATE_CHECK_MS * 3)
   assert.deepEqual(
     logger.lines.map(({ message }) => message),
-    ['The certificate of listener FRONT has expired, so clients refuse it: replace the key store'],
+    ['The certificate of listener FRONT has expired, so clients reject it: replace the keystore'],
   )
   disk.replaceFile(PATH, Buffer.from(long.key + long.chain))
   await time.run(CERTIFICATE_CHECK_MS * 2)
   disk.replaceFile(PATH, Buffer.from(second.key + second.chain))
   await time.run(CERTIFICATE_CHECK_MS * 2)
   assert.equal(tls.settings.identity!.chain, long.chain)
-  assert.match(logger.lines.at(-1)!.message, /keeps its old certificates: the new one has expired/)
+  assert.match(logger.lines.at(-1)!.message, /keeps the old ones: the new certificate has expired/)
 })
 
 test('brokers that would not accept each other do not get so far', async () => {
@@ -126,7 +126,7 @@ test('brokers that would not accept each other do not get so far', async () => {
   disk.replaceFile(PATH, Buffer.from(second.key + second.chain))
   await time.run(CERTIFICATE_CHECK_MS * 2)
   assert.equal(tls.settings.identity!.chain, chain)
-  assert.match(logger.lines[0]!.message, /keeps its old certificates: .*ssl.truststore lacks the authority/)
+  assert.match(logger.lines[0]!.message, /keeps the old ones: .*ssl.truststore lacks the authority/)
   assert.throws(open, /lacks the authority/)
   assert.throws(fixture({ 'ssl.keystore.location': PATH }, true).open, /lacks the authority/)
 })
@@ -146,7 +146,7 @@ test('a broker that alone has certificates of a new authority says so, and with 
   using tls = open()
   assert.deepEqual(await change(second, second.chain), ['info', 'warn'])
   assert.equal(tls.settings.identity!.chain, second.chain)
-  assert.match(logger.lines.at(-1)!.message, /do not accept each other any more/)
+  assert.match(logger.lines.at(-1)!.message, /no longer trust each other/)
   assert.deepEqual(await change(second, second.chain + chain), ['info'])
   assert.deepEqual(await change({ key, chain }, second.chain + chain), ['info'])
   assert.deepEqual(await change({ key, chain }, chain), ['info'])
@@ -171,7 +171,7 @@ for (const [purpose, clientAuth, told] of [
 test('a listener that wants certificates of nobody in particular says so', () => {
   const { logger, open } = fixture({ 'ssl.keystore.location': PATH, 'ssl.client.auth': 'required' })
   using _ = open()
-  assert.match(logger.lines[0]!.message, /any public authority/)
+  assert.match(logger.lines[0]!.message, /any public CA/)
 })
 
 test('a listener has its own settings before those of all listeners', () => {

@@ -1,7 +1,6 @@
 /**
- * The certificates of one listener with TLS, from Kafka's `ssl.*` settings. Notices when a file has changed, and reads it again
- * once it has stopped changing: the next connections get the new certificate. Files that cannot be used change nothing. Also
- * makes the principals of clients from their certificates.
+ * The certificates of one TLS listener, from Kafka's `ssl.*` settings. A changed file is reloaded once it has stopped changing, and new
+ * connections use the new certificate. Invalid files leave the current certificates in place. Also maps client certificates to principals.
  */
 
 import { X509Certificate } from 'node:crypto'
@@ -22,21 +21,21 @@ import { ANONYMOUS } from '../handlers/request/client-identity.ts'
 import { subjectName } from '../security/distinguished-name.ts'
 import { PrincipalRuleError, PrincipalRules } from '../security/principal-rules.ts'
 
-/** Between two looks at the files, in ms. */
+/** Interval between checks for changed files, in ms. */
 export const CERTIFICATE_CHECK_MS = 10_000
-/** A file that has not changed for this time, in ms, is taken as written to its end. */
+/** A file that is unchanged for this long, in ms, is considered completely written. */
 export const CERTIFICATE_SETTLED_MS = 1_000
 
-/** Paths of files, each with the time of its last change. Null where the file is missing or out of reach. */
+/** Modification times by file path. Null if the file is missing or inaccessible. */
 type FileTimes = ReadonlyMap<string, bigint | null>
 
 export interface ListenerTlsOptions {
   /** The name of the listener. */
   readonly name: string
   readonly config: () => BrokerConfig
-  /** Whether clients log in after the handshake. Then SASL names them, not their certificates. */
+  /** Whether clients authenticate with SASL after the handshake. If so, the principal comes from SASL and not from the certificate. */
   readonly hasSasl: boolean
-  /** Whether other brokers connect to it, with the same settings on their side. */
+  /** Whether this is the inter-broker listener. The other brokers use the same settings on their side. */
   readonly isBetweenBrokers: boolean
   /** Whether the cluster has other brokers, which may connect while `inter.broker.listener.name` changes. */
   readonly hasPeers: boolean
@@ -51,11 +50,11 @@ export class ListenerTls implements Disposable {
   readonly #principals: PrincipalRules
   #settings: ServerTls
   #peer: ClientTls
-  /** Made when first asked for. */
+  /** Created on first use. */
   #visitor: ClientTls | null = null
   /** The files that were read. */
   #files: FileTimes = new Map()
-  /** What the last look has found, if the files had changed. */
+  /** The modification times at the last check, if the files had changed. */
   #changing: FileTimes | null = null
   #isExpiryTold = false
   #timer: Timer | null = null
@@ -71,14 +70,14 @@ export class ListenerTls implements Disposable {
       throw new ConfigError([`Cannot open listener "${options.name}" with TLS: ${error.message}`])
     }
     if (this.#settings.clientCertificate !== 'none' && this.#settings.trusted === null) {
-      const why = 'accepts clients with a certificate of any public authority: set ssl.truststore.location'
-      options.logger.warn(`Listener ${options.name} ${why}`)
+      const why = 'accepts client certificates from any public CA: set ssl.truststore.location'
+      options.logger.warn(`Listener ${options.name} ${why}`, { event: 'tls.truststore-missing' })
     }
     this.#tellExpiry()
     this.#checkLater(CERTIFICATE_CHECK_MS)
   }
 
-  /** A new object after a change. */
+  /** Replaced by a new object on each reload. */
   get settings(): ServerTls {
     return this.#settings
   }
@@ -89,15 +88,15 @@ export class ListenerTls implements Disposable {
   }
 
   /**
-   * For a client in the process of the broker that connects for somebody else: it has no certificate, as that would give it the
-   * rights of a broker, and it also trusts the certificate of this listener. A new object after a change.
+   * Settings for an in-process client that connects on behalf of a user. The client has no certificate, which would give it a broker's
+   * permissions, and it also trusts this listener's certificate. Replaced by a new object on each reload.
    */
   get visitor(): ClientTls {
     this.#visitor ??= { ...this.#peer, identity: null, trusted: trustedWithOwn(this.#settings) }
     return this.#visitor
   }
 
-  /** Null if no rule matches the name in the certificate. */
+  /** Returns null if no rule matches the certificate subject. */
   principalOf(certificate: Buffer): string | null {
     if (this.#options.hasSasl) return ANONYMOUS
     const name = this.#principals.nameOf(subjectName(certificate))
@@ -112,11 +111,11 @@ export class ListenerTls implements Disposable {
     const setting = (wanted: string): string | null =>
       wanted === 'ssl.client.auth' ? clientAuth : config().listenerText(name, wanted)
     const sources: TlsSources = {
-      // A trust store that nothing uses need not be readable.
+      // An unused truststore need not be readable.
       setting: (wanted) =>
         wanted.startsWith('ssl.truststore.') && !hasPeers && clientAuth === 'none' ? null : setting(wanted),
       readFile: (path) => {
-        // Before the file is read: a change during the reading is noticed later.
+        // Record the time before reading, so that a change during the read is detected later.
         seen.set(path, this.#changedAt(path))
         return files.readFile(path)
       },
@@ -156,18 +155,22 @@ export class ListenerTls implements Disposable {
     try {
       const [settings, peer] = this.#read()
       const [oldEndMs, newEndMs] = [endMsOf(this.#settings), endMsOf(settings)]
-      if (newEndMs <= clock.wallMs() && newEndMs < oldEndMs) throw new TlsSettingsError('the new one has expired')
+      if (newEndMs <= clock.wallMs() && newEndMs < oldEndMs)
+        throw new TlsSettingsError('the new certificate has expired')
       const isApart = this.#options.isBetweenBrokers && !isAccepted(this.#settings, settings)
       ;[this.#settings, this.#peer, this.#visitor] = [settings, peer, null]
       this.#isExpiryTold = false
-      logger.info(`Listener ${name} uses the changed certificates from now on`, taskFields('certificate-reload', name))
-      if (isApart) logger.warn(APART)
+      logger.info(`Listener ${name} reloaded its certificates`, {
+        event: 'tls.certificates-reloaded',
+        ...taskFields('certificate-reload', name),
+      })
+      if (isApart) logger.warn(APART, { event: 'tls.peers-untrusted' })
     } catch (error) {
       if (!(error instanceof TlsSettingsError)) throw error
-      logger.error(
-        `Listener ${name} keeps its old certificates: ${error.message}`,
-        taskFields('certificate-reload', name),
-      )
+      logger.error(`Listener ${name} failed to reload its certificates and keeps the old ones: ${error.message}`, {
+        event: 'tls.reload-failed',
+        ...taskFields('certificate-reload', name),
+      })
     }
   }
 
@@ -175,10 +178,10 @@ export class ListenerTls implements Disposable {
     const { name, clock, logger } = this.#options
     if (this.#isExpiryTold || endMsOf(this.#settings) > clock.wallMs()) return
     this.#isExpiryTold = true
-    logger.error(
-      `The certificate of listener ${name} has expired, so clients refuse it: replace the key store`,
-      taskFields('certificate-reload', name),
-    )
+    logger.error(`The certificate of listener ${name} has expired, so clients reject it: replace the keystore`, {
+      event: 'tls.certificate-expired',
+      ...taskFields('certificate-reload', name),
+    })
   }
 
   [Symbol.dispose](): void {
@@ -187,9 +190,9 @@ export class ListenerTls implements Disposable {
 }
 
 const APART =
-  'This broker and those with the old certificates do not accept each other any more: replace the certificates of the others now, and next time let all brokers trust both authorities first'
+  'This broker and brokers with the old certificates no longer trust each other. Replace their certificates now. In future rotations, make all brokers trust both CAs first'
 
-/** Whether a broker with the settings before the change, and one with those after it, accept each other. */
+/** Whether a broker with the old settings and a broker with the new settings trust each other. */
 function isAccepted(before: ServerTls, after: ServerTls): boolean {
   const [old, changed] = [
     { ...before, trusted: after.trusted },
@@ -202,7 +205,7 @@ function isSame(one: FileTimes, other: FileTimes | null): boolean {
   return other !== null && one.entries().every(([path, changedAt]) => other.get(path) === changedAt)
 }
 
-/** Null if the public authorities are enough. */
+/** Returns null if the public CAs are sufficient. */
 function trustedWithOwn(settings: ServerTls): string | null {
   const { identity, trusted } = settings
   if (trusted === null && refusalOfItself({ ...settings, clientCertificate: 'none' }) === null) return null

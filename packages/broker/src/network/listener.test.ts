@@ -36,7 +36,7 @@ test('connections are served up to the limit, and the next is closed until anoth
   const refused = await fixture.connect({ host: 'late' })
   await fixture.time.settle()
   assert.equal(refused.ended, true)
-  assert.match(fixture.logger.lines.at(-1)!.message, /Refused a connection of late: max\.connections=3 are open/)
+  assert.match(fixture.logger.lines.at(-1)!.message, /Refused a connection from late: max\.connections=3 reached/)
   clients[0]![Symbol.dispose]()
   await fixture.time.settle()
   assert.equal(await isServed(await fixture.connect({ host: 'late' })), true)
@@ -144,7 +144,7 @@ test('connections that could not be accepted are logged once a second', async ()
   })
   for (let i = 0; i < 3; i++) fail?.(new NetworkError('Cannot accept: too many open files', 'EMFILE'))
   await time.run(1000)
-  const told = { level: 'warn', message: 'Cannot accept: too many open files', fields: { connections: 3 } }
+  const told = { level: 'warn', message: 'Cannot accept: too many open files', fields: { event: 'connection.accept-failed', connections: 3 } }
   assert.deepEqual(logger.lines, [told])
 })
 
@@ -175,7 +175,7 @@ test('a client that has stopped to read is closed if others wait for memory, and
     client.send(Fetch, 12, fetchRequest())
   }
   await fixture.time.run(60_000)
-  const closed = () => fixture.logger.lines.filter(({ message }) => /does not read its replies/.test(message)).length
+  const closed = () => fixture.logger.lines.filter(({ message }) => /with unread responses/.test(message)).length
   assert.equal(closed(), 0, 'nobody waits')
   const reader = await fixture.connect()
   reader.send(Fetch, 12, fetchRequest())
@@ -230,7 +230,7 @@ test('a client has ten seconds to take something of its reply, however short the
     client.send(Fetch, 12, fetchRequest())
   }
   await fixture.time.run(4_000)
-  assert.equal(fixture.logger.lines.filter(({ message }) => /does not read its replies/.test(message)).length, 0)
+  assert.equal(fixture.logger.lines.filter(({ message }) => /with unread responses/.test(message)).length, 0)
 })
 
 test('connections are limited by address, with exceptions', async () => {
@@ -335,7 +335,7 @@ test('clients that are refused without an end write few lines, and the others ar
   warn(WARNINGS_MAX + 5)
   await timers.run(1000)
   assert.equal(logger.lines.length, WARNINGS_MAX + 1)
-  assert.equal(logger.lines.at(-1)!.message, '5 more warnings about clients were not logged')
+  assert.equal(logger.lines.at(-1)!.message, 'Suppressed 5 more warnings about client connections')
   warn(WARNINGS_PER_SECOND + 7)
   await timers.run(1000)
   assert.equal(logger.lines.length, WARNINGS_MAX + 1 + WARNINGS_PER_SECOND + 1)

@@ -1,6 +1,6 @@
 /**
- * One listening socket and its connections: limits, closing of idle connections, orderly stop. `ConnectionLimits` counts the
- * connections of all listeners of the broker.
+ * One listening socket and its connections: limits, idle timeouts and graceful shutdown. `ConnectionLimits` counts connections across all
+ * listeners of the broker.
  */
 import { ByteBudget, type Deferred, deferred } from '@ottla/base'
 import type { HttpHandler } from '@ottla/base/http'
@@ -23,25 +23,25 @@ import { RequestMemory } from './request-memory.ts'
 import { SaslLogin } from './sasl-authenticator.ts'
 import type { TurnBudget } from './turn-budget.ts'
 
-/** Time in which clients can read their last replies while the broker stops. */
+/** Grace period for clients to read their last responses during shutdown. */
 const STOP_GRACE_MS = 3_000
-/** Idle connections are searched at this interval, or at a tenth of the allowed idle time if that is shorter. */
+/** Interval between sweeps for idle connections. A tenth of the idle timeout is used if that is shorter. */
 const IDLE_SWEEP_MS_MAX = 10_000
-/** In this time a client on a slow line has made some progress with what it sends and takes. */
+/** Even a client on a slow link makes some progress sending and receiving within this time. */
 const PROGRESS_MS = 10_000
 
 const NOT_ACCEPTED_MS = 1_000
 /**
- * For the requests of all clients of a listener that have not logged in yet. They have no part in the budget of the others:
- * half a request of a stranger must not let a client wait.
+ * Memory for the requests of all unauthenticated clients of a listener. It is separate from the main budget, so that a partial request from
+ * an unauthenticated client cannot delay authenticated clients.
  */
 const LOGIN_FRAME_BYTES_MAX = 8 * 1_048_576
-/** How long half a request may hold these bytes while other clients wait for them to log in. */
+/** How long a partial request may hold this memory while other clients need it to authenticate. */
 export const HALF_LOGIN_MS_MAX = 1_000
 
-/** Warnings that are written at once. */
+/** Burst size of the warning rate limit. */
 export const WARNINGS_MAX = 1000
-/** Warnings a second that are written after that. */
+/** Warnings logged per second once the burst is used up. */
 export const WARNINGS_PER_SECOND = 20
 
 export interface ListenerOptions {
@@ -49,16 +49,16 @@ export interface ListenerOptions {
   readonly host: string
   readonly port: number
   readonly tls?: ListenerTls
-  /** For a listener with SASL: its mechanisms by name. */
+  /** On a SASL listener: the enabled mechanisms by name. */
   readonly mechanisms?: ReadonlyMap<string, SaslMechanism>
   readonly network: Network
-  /** Answers browsers. Without it, or on a listener for brokers only, they learn only what this port is. */
+  /** Handles HTTP requests. If absent, or on an inter-broker listener, the response only explains what the port is for. */
   readonly http?: HttpHandler
   readonly config: () => BrokerConfig
   /** Whether other brokers serve the cluster while this one is still starting. */
   readonly othersServe: () => boolean
   readonly limits: ConnectionLimits
-  /** A broker has taken a connection on a listener that only brokers have, so there may be too many. */
+  /** Called after a connection to the dedicated inter-broker listener, which may have exceeded the broker-wide limit. */
   readonly makeRoom?: () => void
   readonly requests: RequestDispatcher
   readonly authorizer: Authorizer
@@ -82,7 +82,7 @@ export class BrokerListener implements AsyncDisposable {
   #listening: Listening | null = null
   #sweep: Timer | null = null
   #progress: Timer | null = null
-  /** Set while a client waits for memory to log in. */
+  /** Set while a client waits for memory to authenticate. */
   #halfLogins: Timer | null = null
   #drained: Deferred<void> | null = null
   #isServing = false
@@ -101,7 +101,7 @@ export class BrokerListener implements AsyncDisposable {
       waitingMax: () => options.config().listenBacklog,
       waitMs: () => options.limits.rates.waitMs(this.#arrival()),
       enter: (socket) => this.#enter(socket),
-      refuse: (socket) => this.#refuse(socket, 'too many others wait for max.connection.creation.rate'),
+      refuse: (socket) => this.#refuse(socket, 'too many connections are throttled by max.connection.creation.rate'),
     })
   }
 
@@ -135,8 +135,7 @@ export class BrokerListener implements AsyncDisposable {
   }
 
   #accept(socket: Socket): void {
-    // Many clients try one broker after the other and wait half a minute for each. Recovering the logs may take longer than
-    // that.
+    // Many clients try the brokers one at a time and wait 30 seconds for each. Log recovery may take longer than that.
     if (!this.#isServing && this.#options.othersServe()) return refuseSocket(socket)
     this.#entrance.arrive(socket)
   }
@@ -148,7 +147,10 @@ export class BrokerListener implements AsyncDisposable {
     const tooFastMs = limits.rates.tooFastMs(socket.remoteAddress, this.#arrival())
     if (tooFastMs > 0) {
       limits.outcomes.refused.add()
-      this.#clientLog.warn(`Refused a connection of ${socket.remoteAddress}: beyond its quota connection_creation_rate`)
+      this.#clientLog.warn(
+        `Refused a connection from ${socket.remoteAddress}: connection_creation_rate quota exceeded`,
+        { event: 'connection.quota-exceeded' },
+      )
       return this.#entrance.closeAfter(socket, tooFastMs)
     }
     const refusal = limits.admit(socket.remoteAddress, config(), this.name)
@@ -173,7 +175,7 @@ export class BrokerListener implements AsyncDisposable {
       },
       onClose: (closed) => this.#closed(closed, socket.remoteAddress),
       http: (left, begin) => {
-        // It still counts in the limits, and has its own rules for time.
+        // The connection still counts toward the limits, but HTTP timeouts apply to it.
         this.#connections.delete(left)
         const principal = client.principal === ANONYMOUS ? null : client.principal
         const closed = (): void => limits.left(socket.remoteAddress, this.name)
@@ -185,7 +187,10 @@ export class BrokerListener implements AsyncDisposable {
     if (config().isOnlyForBrokers(this.name)) this.#options.makeRoom?.()
   }
 
-  /** Serves a part of this broker itself. It needs no login, has all rights, and does not count in the limits for connections. */
+  /**
+   * Serves an internal connection of this broker. It needs no authentication, has all permissions, and is exempt from the connection
+   * limits.
+   */
   serveOwn(socket: Socket, brokerId: number): void {
     const { http: _, ...options } = this.#options
     const { config, frames, limits, authorizer } = options
@@ -212,11 +217,13 @@ export class BrokerListener implements AsyncDisposable {
 
   #refuse(socket: Socket, reason: string): void {
     this.#options.limits.outcomes.refused.add()
-    this.#clientLog.warn(`Refused a connection of ${socket.remoteAddress}: ${reason}`)
+    this.#clientLog.warn(`Refused a connection from ${socket.remoteAddress}: ${reason}`, {
+      event: 'connection.refused',
+    })
     refuseSocket(socket)
   }
 
-  /** Clients that have to log in may send little before. `SaslLogin` handles their requests until then. */
+  /** On a SASL listener, only small requests are allowed before authentication. `SaslLogin` handles them. */
   #loginAndLimits(
     client: ClientIdentity,
   ): Pick<ClientConnectionOptions, 'frameBytesMax' | 'frames' | 'login' | 'waits'> {
@@ -242,7 +249,7 @@ export class BrokerListener implements AsyncDisposable {
     return { frameBytesMax, frames: this.#loginFrames.of(client.address), login, waits: () => this.#closeHalfLogins() }
   }
 
-  /** A few strangers with half a request each could otherwise keep everybody from logging in. */
+  /** Otherwise a few unauthenticated clients with partial requests could block all authentication. */
   #closeHalfLogins(): void {
     const { clock, timers } = this.#options
     this.#halfLogins ??= timers.after(HALF_LOGIN_MS_MAX, () => {
@@ -254,17 +261,20 @@ export class BrokerListener implements AsyncDisposable {
     })
   }
 
-  /** Refused clients reconnect at once, so one log line counts all refusals of a second. */
+  /** Refused clients reconnect immediately, so one log line summarizes all refusals of a second. */
   #notAccepted(error: NetworkError): void {
     this.#notAcceptedCount++
     this.#notAcceptedTimer ??= this.#options.timers.after(NOT_ACCEPTED_MS, () => {
-      this.#options.logger.warn(error.message, { connections: this.#notAcceptedCount })
+      this.#options.logger.warn(error.message, {
+        event: 'connection.accept-failed',
+        connections: this.#notAcceptedCount,
+      })
       this.#notAcceptedCount = 0
       this.#notAcceptedTimer = null
     })
   }
 
-  /** Starts to serve. Before that, connections wait, or are closed if other brokers serve. */
+  /** Starts serving. Until then, connections wait, or are closed if other brokers are available. */
   serve(): void {
     this.#isServing = true
     for (const connection of this.#connections) connection.begin()
@@ -298,7 +308,7 @@ export class BrokerListener implements AsyncDisposable {
   #watchProgress(): void {
     const { timers, frames } = this.#options
     this.#progress = timers.after(PROGRESS_MS, () => {
-      // At the end of the turn, so that a broker that was suspended first reads what has arrived meanwhile.
+      // Deferred to the end of the turn, so that a broker that was suspended first reads the data that arrived meanwhile.
       if (frames.areRequestsWaiting) timers.endOfTurn(() => this.#closeStuck())
       timers.endOfTurn(() => this.#closeUnread())
       this.#watchProgress()
@@ -306,42 +316,39 @@ export class BrokerListener implements AsyncDisposable {
   }
 
   /**
-   * Closes connections that reserve memory for a large frame and do not send it, while other clients wait for memory. It
-   * would take long until such a connection counts as idle.
+   * Closes connections that reserve memory for a large frame but do not send it while other clients wait for memory. The idle timeout would
+   * take too long.
    */
   #closeStuck(): void {
     for (const connection of this.#connections) {
       if (!connection.isStuck()) continue
-      this.#options.logger.warn('Closing a connection that has sent only half a request while others wait for memory', {
-        listener: this.name,
-        client: connection.address,
-      })
+      this.#options.logger.warn(
+        'Closing a connection with a stalled partial request because other clients are waiting for memory',
+        { event: 'connection.request-stalled', listener: this.name, client: connection.address },
+      )
       connection.destroy()
     }
   }
 
   /**
-   * Closes connections whose replies do not leave, while other clients wait for the memory that these hold. The process of such a
-   * client is stalled, or its network is gone.
+   * Closes connections whose unread responses hold memory that other clients are waiting for. Such a client is stalled or has lost its
+   * network.
    */
   #closeUnread(): void {
     const areOthersWaiting = this.#options.replyBytes.waiting > 0
     for (const connection of this.#connections) {
       if (!connection.isUnread() || !areOthersWaiting) continue
       this.#options.logger.warn(
-        'Closing a connection whose client does not read its replies while others wait for memory',
-        {
-          listener: this.name,
-          client: connection.address,
-        },
+        'Closing a connection with unread responses because other clients are waiting for memory',
+        { event: 'connection.responses-unread', listener: this.name, client: connection.address },
       )
       connection.destroy()
     }
   }
 
-  /** Accepts no more connections, waits a while for the requests in flight, and then closes everything. */
+  /** Stops accepting connections, gives requests in flight a grace period, and then closes all connections. */
   async [Symbol.asyncDispose](): Promise<void> {
-    // Disposed last: connections write warnings until they have closed.
+    // Disposed last, because connections log warnings until they have closed.
     using _ = this.#clientLog
     this.#sweep?.cancel()
     this.#progress?.cancel()
@@ -376,15 +383,15 @@ interface ClientLogOptions {
 }
 
 /**
- * The log of one listener for what happens to single connections. Whoever reaches the port can cause warnings, and refused
- * clients come back at once. So after many warnings only a few a second are written, and the others are counted.
+ * A listener's rate-limited log for events of individual connections. Anyone who can reach the port can cause warnings, and rejected
+ * clients reconnect immediately. After a burst, only a few warnings per second are logged and the rest are counted.
  */
 export class ClientLog implements Pick<Logger, 'debug' | 'warn' | 'error'>, Disposable {
   readonly #options: ClientLogOptions
-  /** Warnings that may still be written. */
+  /** Number of warnings that may still be logged. */
   #left = WARNINGS_MAX
   #leftOut = 0
-  /** Runs until `#left` is full again. */
+  /** Runs until `#left` is refilled. */
   #second: Timer | null = null
 
   constructor(options: ClientLogOptions) {
@@ -412,7 +419,11 @@ export class ClientLog implements Pick<Logger, 'debug' | 'warn' | 'error'>, Disp
   #endSecond(): void {
     const { name: listener, logger, timers } = this.#options
     this.#left = Math.min(WARNINGS_MAX, this.#left + WARNINGS_PER_SECOND)
-    if (this.#leftOut > 0) logger.warn(`${this.#leftOut} more warnings about clients were not logged`, { listener })
+    if (this.#leftOut > 0)
+      logger.warn(`Suppressed ${this.#leftOut} more warnings about client connections`, {
+        event: 'connection.warnings-suppressed',
+        listener,
+      })
     this.#leftOut = 0
     this.#second = this.#left < WARNINGS_MAX ? timers.after(1000, () => this.#endSecond()) : null
   }

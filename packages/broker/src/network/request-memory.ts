@@ -1,21 +1,21 @@
 /**
- * Divides the memory for requests among clients. Without a limit for each client, a few requests that one client sends slowly would hold
- * all of it, and those of all others would wait.
+ * Divides the request memory among clients. Without a per-client limit, a few slowly sent requests from one client could hold all the
+ * memory and block all other clients.
  *
- * A request first waits for the other requests of its client, and then for those of all clients.
+ * A request first waits for its client's budget, and then for the global budget.
  */
 import { ByteBudget, getOrInsert } from '@ottla/base'
 
-/** The part of the memory that one client can hold. */
+/** The fraction of the memory that one client may hold. */
 const CLIENT_SHARE = 7 / 8
 
-/** What the connections of a client use of the memory. */
+/** The request memory available to the connections of one client. */
 export type FrameShare = Pick<ByteBudget, 'usedBytes' | 'bytesMax' | 'take' | 'takeNow' | 'give' | 'add' | 'remove'>
 
 export class RequestMemory {
   readonly #all: ByteBudget
   readonly #clientBytesMax: number
-  /** Of the clients that hold memory or wait for it. */
+  /** The budgets of the clients that hold memory or are waiting for it. */
   readonly #clients = new Map<string, ByteBudget>()
 
   constructor(all: ByteBudget) {
@@ -31,16 +31,16 @@ export class RequestMemory {
     return this.#all.waiting > 0 || this.#clients.values().some(({ waiting }) => waiting > 0)
   }
 
-  /** `client` is a principal or an address: all connections with the same name have one share. */
+  /** `client` is a principal or an address. All connections with the same name share one budget. */
   of(client: string): FrameShare {
     return new ClientShare(this, client)
   }
 
-  /** As `ByteBudget.take`. */
+  /** See `ByteBudget.take`. */
   take(client: string, bytes: number, admitted: () => void): (() => void) | null {
     const own = this.#ownOf(client)
     let withdraw: (() => void) | null = null
-    /** Whether the request has to wait for those of other clients. */
+    /** Returns whether the request has to wait for the global budget. */
     const waitsForOthers = (): boolean => {
       const leave = this.#all.take(this.#counted(bytes), admitted)
       if (leave === null) return false
@@ -66,13 +66,13 @@ export class RequestMemory {
     this.#all.takeNow(this.#counted(bytes))
   }
 
-  /** First to other clients, then to the next request of this one. */
+  /** Released bytes go to other clients first, and then to this client's next request. */
   give(client: string, bytes: number): void {
     this.#all.give(this.#counted(bytes))
     this.#giveOwn(client, bytes)
   }
 
-  /** A single request may be larger than the share of its client. The rest of the memory stays free for the others also then. */
+  /** A single request may exceed its client's budget. Even then, the rest of the memory stays available to other clients. */
   #counted(bytes: number): number {
     return Math.min(bytes, this.#clientBytesMax)
   }

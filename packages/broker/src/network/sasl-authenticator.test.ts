@@ -72,7 +72,7 @@ test('a wrong password is refused after a while, and the log names the user with
   assert.match(refusal!.errorMessage!, /Invalid username or password/)
   assert.equal(await client.call(Metadata, 4, METADATA), null)
   const lines = fixture.logger.lines.map(({ message }) => message)
-  assert.ok(lines.includes('Refused the login of user "alice" at laptop'), lines.join('\n'))
+  assert.ok(lines.includes('Authentication failed for user "alice" at laptop'), lines.join('\n'))
   assert.doesNotMatch(JSON.stringify(fixture.logger.lines), /hush/)
 })
 
@@ -101,10 +101,10 @@ test('an unknown mechanism is answered with the known ones', async () => {
   const refusal = await client.receive(SaslHandshake, 1)
   assert.deepEqual([errorName(refusal!.errorCode), refusal!.mechanisms], ['UNSUPPORTED_SASL_MECHANISM', ['PLAIN']])
   assert.equal(await client.call(SaslHandshake, 1, { mechanism: 'PLAIN' }), null)
-  const told = fixture.logger.lines.filter(({ message }) => message.includes('Refused the login'))
+  const told = fixture.logger.lines.filter(({ message }) => message.includes('Authentication failed'))
   assert.match(
     told.map(({ message }) => message).join('\n'),
-    /^.* at [^\n]*: it asks for "GSSAPI", but there is PLAIN$/,
+    /^.* at [^\n]*: unsupported SASL mechanism "GSSAPI"; enabled mechanisms are PLAIN$/,
   )
 })
 
@@ -148,7 +148,7 @@ for (const [what, next] of [
     say(SaslAuthenticate, { authBytes: Buffer.from('token') })
     if (next !== null) say<AnyApi>(next[0], next[1])
     const lines = logger.lines.map(({ message }) => message)
-    assert.deepEqual(lines, ['Refused the login of user "ann" at laptop: it is late'])
+    assert.deepEqual(lines, ['Authentication failed for user "ann" at laptop: it is late'])
   })
 }
 

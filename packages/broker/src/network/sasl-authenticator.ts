@@ -1,11 +1,11 @@
 /**
- * The login of one connection on a listener with SASL. Until it is complete, a client may send only ApiVersions, SaslHandshake
- * and SaslAuthenticate, in small frames, and has little time. From then on requests go to the dispatcher.
+ * Authenticates one connection on a SASL listener. Until authentication completes, the client may send only ApiVersions, SaslHandshake and
+ * SaslAuthenticate, in small frames and within a short timeout. After that, requests go to the dispatcher.
  *
- * A session ends with the user's credential, or after `connections.max.reauth.ms`. Before and after its end, the client can log
- * in again on the open connection (KIP-368). Any other request after the end closes the connection.
+ * A session expires with the user's credential, or after `connections.max.reauth.ms`. The client can re-authenticate on the open connection
+ * before or after expiry (KIP-368). Any other request after expiry closes the connection.
  *
- * In version 0 of SaslHandshake the tokens that follow are frames without a header, and a refusal is a closed connection.
+ * With SaslHandshake v0, the SASL tokens are frames without a header, and a failure is signalled by closing the connection.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -27,26 +27,26 @@ import type { Dispatched, Frame, RequestDispatcher } from '../handlers/dispatch/
 import type { ClientIdentity } from '../handlers/request/client-identity.ts'
 import { LoginError, type SaslExchange, type SaslMechanism } from '../security/sasl/mechanism.ts'
 
-/** How long a client may take to log in. */
+/** Authentication timeout. */
 export const LOGIN_MS_MAX = 10_000
-/** A client may begin to log in again this long after it last did so. */
+/** Minimum interval between the starts of two re-authentications. */
 const AGAIN_MS_MIN = 1_000
-/** The part of a user's name that the log shows. */
+/** Maximum length of a user name in the log. */
 const LOGGED_NAME_MAX = 100
 
 export interface SaslLoginOptions {
   readonly requests: Pick<RequestDispatcher, 'handle' | 'refuse'>
   readonly mechanisms: ReadonlyMap<string, SaslMechanism>
-  /** How long a session with this mechanism may last. Not positive: for ever. */
+  /** The maximum session lifetime for this mechanism. Unlimited if not positive. */
   readonly sessionMsMax: (mechanism: string) => number
-  /** A refusal is sent after this time, so that passwords cannot be tried quickly. */
+  /** Delay before a failed authentication is reported, which slows down password guessing. */
   readonly refusalDelayMs: number
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Pick<Logger, 'warn'>
-  /** The first login is complete: from now on the client may send requests of the usual size. */
+  /** Called after the first successful authentication. The client may then send requests of the normal size. */
   readonly loggedIn: () => void
-  /** The connection closes after the replies to the requests so far. */
+  /** Closes the connection after the responses to the requests received so far. */
   readonly refused: () => void
 }
 
@@ -54,22 +54,22 @@ interface Exchange {
   readonly mechanism: string
   readonly steps: SaslExchange
   readonly hasHeaders: boolean
-  /** The log has a line about it. */
+  /** Whether the failure has been logged. */
   isRefusalLogged: boolean
 }
 
-/** What a login has led to. */
+/** The result of a successful authentication. */
 interface Session {
   readonly mechanism: string
   readonly principal: string
-  /** Monotonic. Infinite if the session does not end. */
+  /** Monotonic expiry time. Infinity if the session does not expire. */
   readonly endMs: number
 }
 
 export class SaslLogin {
   readonly #options: SaslLoginOptions
   #beganMs = Number.POSITIVE_INFINITY
-  /** The login that is under way. */
+  /** The SASL exchange in progress. */
   #exchange: Exchange | null = null
   #session: Session | null = null
   #beganAgainMs = Number.NEGATIVE_INFINITY
@@ -78,12 +78,12 @@ export class SaslLogin {
     this.#options = options
   }
 
-  /** The client's time begins: the broker handles requests from now on. */
+  /** Starts the authentication timeout. Called when the broker starts handling requests. */
   begin(): void {
     this.#beganMs = this.#options.clock.monotonicMs()
   }
 
-  /** Whether the client has not logged in yet. */
+  /** Whether the client has not authenticated yet. */
   get isOpen(): boolean {
     return this.#session === null
   }
@@ -93,9 +93,9 @@ export class SaslLogin {
   }
 
   /**
-   * Takes each request of the connection. Before the login: ApiVersions, SaslHandshake, then SaslAuthenticate with the steps of the
-   * mechanism. After it: all others, and a new login before the session ends. Throws where Kafka closes the connection without a reply;
-   * the message says why.
+   * Handles each request of the connection. Before authentication: ApiVersions, SaslHandshake, then one SaslAuthenticate for each step of
+   * the mechanism. Afterwards: all other requests, and re-authentication before the session expires. Throws, with the reason, where Kafka
+   * closes the connection without a response.
    */
   handle(client: ClientIdentity, frame: Frame, receivedMs: number): Dispatched {
     const exchange = this.#exchange
@@ -107,12 +107,12 @@ export class SaslLogin {
     if (exchange !== null && key === SaslAuthenticate.key) return this.#authenticate(client, exchange, reader)
     if (exchange !== null) return this.#interrupted(client, exchange, frame)
     if (key === ApiVersions.key) {
-      // Only this request reaches the dispatcher before the login. It counts in no quota.
+      // This is the only request that reaches the dispatcher before authentication. It is exempt from quotas.
       client.isLoggingIn = true
       return this.#options.requests.handle(client, frame, receivedMs)
     }
     if (key === SaslHandshake.key) return this.#handshake(client, reader)
-    throw new Error(`it has sent a request with API key ${key} before its login`)
+    throw new Error(`unexpected request with API key ${key} before authentication`)
   }
 
   #handshake({ address, listener }: ClientIdentity, reader: Reader): Dispatched {
@@ -122,8 +122,11 @@ export class SaslLogin {
     const mechanism = mechanisms.get(request.mechanism)
     if (mechanism === undefined) {
       const asked = JSON.stringify(request.mechanism.slice(0, LOGGED_NAME_MAX))
-      const what = `it asks for ${asked}, but there is ${names.join(', ')}`
-      this.#options.logger.warn(`Refused the login of a client at ${address}: ${what}`, { listener })
+      const what = `unsupported SASL mechanism ${asked}; enabled mechanisms are ${names.join(', ')}`
+      this.#options.logger.warn(`Authentication failed for a client at ${address}: ${what}`, {
+        event: 'authentication.mechanism-unsupported',
+        listener,
+      })
       const reply = { errorCode: errorCode('UNSUPPORTED_SASL_MECHANISM'), mechanisms: names }
       return this.#refuse(encoded(SaslHandshake, header, reply))
     }
@@ -163,11 +166,11 @@ export class SaslLogin {
     }
   }
 
-  /** As in Kafka, the handshake succeeds if a client logs in again with another mechanism, and then it is cut off. */
+  /** As in Kafka, if a client re-authenticates with a different mechanism, the handshake succeeds and the connection is then closed. */
   #checkMechanism({ mechanism }: Exchange): void {
     const before = this.#session?.mechanism ?? mechanism
     if (mechanism !== before)
-      throw new Error(`it has logged in with ${before}, and wants to do so again with ${mechanism}`)
+      throw new Error(`cannot change the SASL mechanism from ${before} to ${mechanism} during re-authentication`)
   }
 
   /** Throws LoginError. */
@@ -195,7 +198,7 @@ export class SaslLogin {
     return { answer, sessionLifetimeMs: lifetimeMs ?? 0 }
   }
 
-  /** Null if the session does not end. */
+  /** Returns null if the session does not expire. */
   #lifetimeMs(mechanism: string, credentialEndMs: number | undefined): number | null {
     const { clock, sessionMsMax } = this.#options
     const mostMs = sessionMsMax(mechanism)
@@ -204,7 +207,7 @@ export class SaslLogin {
     return limits.length === 0 ? null : Math.min(...limits)
   }
 
-  /** A request after the login. */
+  /** Handles a request from an authenticated client. */
   #serve(session: Session, client: ClientIdentity, frame: Frame, receivedMs: number): Dispatched {
     if (session.endMs !== Number.POSITIVE_INFINITY) {
       const reader = new Reader(frame.buffer, frame.start, frame.end)
@@ -214,9 +217,9 @@ export class SaslLogin {
         this.#beganAgainMs = receivedMs
         return this.#handshake(client, reader)
       }
-      // A broker has proven more than a password (cluster/commands/introduction.ts).
+      // A broker has proven its identity by more than a password (cluster/commands/introduction.ts).
       const isOver = receivedMs > session.endMs && !client.isBroker
-      if (isOver) throw new Error('its session has ended, and it has not logged in again')
+      if (isOver) throw new Error('the SASL session expired and the client did not re-authenticate')
     }
     return this.#options.requests.handle(client, frame, receivedMs)
   }
@@ -224,13 +227,16 @@ export class SaslLogin {
   #interrupted({ address, listener }: ClientIdentity, exchange: Exchange, frame: Frame): Dispatched {
     const error = new ProtocolError(
       'ILLEGAL_SASL_STATE',
-      'The client has begun to log in, and must complete the login first',
+      'Unexpected request during SASL authentication: the client must complete authentication first',
     )
     const refusal = this.#options.requests.refuse(frame, error)
-    // kafkajs goes on so after a refused token.
+    // kafkajs continues with other requests after its token is rejected.
     if (!exchange.isRefusalLogged) {
-      const what = `it has sent a request with API key ${frame.buffer.readInt16BE(frame.start)} during its login`
-      this.#options.logger.warn(`Closing the connection of ${address}: ${what}`, { listener })
+      const what = `unexpected request with API key ${frame.buffer.readInt16BE(frame.start)} during authentication`
+      this.#options.logger.warn(`Closing the connection from ${address}: ${what}`, {
+        event: 'authentication.unexpected-request',
+        listener,
+      })
     }
     return this.#refuse(refusal)
   }
@@ -242,10 +248,14 @@ export class SaslLogin {
     const { mechanism } = exchange
     const name = error.user === null ? 'a client' : `user ${JSON.stringify(error.user.slice(0, LOGGED_NAME_MAX))}`
     const why = error.reason === null ? '' : `: ${error.reason}`
-    this.#options.logger.warn(`Refused the login of ${name} at ${address}${why}`, { listener, mechanism })
+    this.#options.logger.warn(`Authentication failed for ${name} at ${address}${why}`, {
+      event: 'authentication.failed',
+      listener,
+      mechanism,
+    })
   }
 
-  /** The connection takes no further request, sends the refusal later, and then closes. */
+  /** Stops accepting requests, sends the error response after a delay, and then closes the connection. */
   #refuse({ reply }: Dispatched): Dispatched {
     const { timers, refusalDelayMs, refused } = this.#options
     refused()
@@ -257,7 +267,9 @@ function read<A extends AnyApi>(api: A, reader: Reader): { header: RequestHeader
   const header = readRequestHeader(reader, () => api.flexible)
   const [first, last] = api.versions
   if (header.apiVersion < first || header.apiVersion > last) {
-    throw new Error(`${api.name} version ${header.apiVersion} is not served, only ${first} to ${last}`)
+    throw new Error(
+      `${api.name} version ${header.apiVersion} is not supported; supported versions are ${first} to ${last}`,
+    )
   }
   return { header, request: api.request.at(header.apiVersion).read(reader) as RequestOf<A> }
 }

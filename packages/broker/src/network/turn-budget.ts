@@ -1,19 +1,18 @@
 /**
- * Limits the time that all connections together spend on requests in one turn of the event loop. Otherwise a thousand
- * clients with waiting requests would delay timers and syncs until the last of them is served.
+ * Limits the total time that connections spend on requests in one event loop turn. Otherwise a thousand clients with pending requests would
+ * delay timers and fsyncs until the last one is served.
  *
- * Once the time is used up, connections with further requests wait. They are called one after the other in the following
- * turns, in the order in which they began to wait.
+ * Once the time is used up, connections with more requests wait. They are resumed in FIFO order in the following turns.
  */
 import type { Clock, Timers } from '@ottla/base/time'
 
-/** No request of a turn starts after this time. The end of the turn, with its writes and replies, comes on top. */
+/** No request starts after this much time in a turn. The writes and responses at the end of the turn take additional time. */
 export const TURN_MS_MAX = 20
 
 export class TurnBudget {
   readonly #clock: Clock
   readonly #timers: Timers
-  /** When the time of this turn ends; null if no request was handled in it yet. */
+  /** The deadline of this turn. Null until the turn has handled a request. */
   #untilMs: number | null = null
   /** The waiting connections, each at most once. */
   #resting: (() => void)[] = []
@@ -23,7 +22,7 @@ export class TurnBudget {
     this.#timers = options.timers
   }
 
-  /** Whether a connection with a request has to wait. The first call in a turn starts its time. */
+  /** Whether a connection with a request has to wait. The first call in a turn starts the clock. */
   isSpent(): boolean {
     if (this.#resting.length > 0) return true
     const nowMs = this.#clock.monotonicMs()
@@ -41,10 +40,10 @@ export class TurnBudget {
     this.#timers.endOfTurn(this.#endTurn)
   }
 
-  /** Calls waiting connections in the time that is left of this turn. The rest is called in the following turns. */
+  /** Resumes waiting connections for the rest of this turn's time. The others are resumed in the following turns. */
   readonly #endTurn = (): void => {
     let served = 0
-    // At least one connection is called, even if the others have used up the time.
+    // At least one connection is resumed, even if the time is already used up.
     while (served < this.#resting.length && (served === 0 || this.#clock.monotonicMs() < this.#untilMs!)) {
       this.#resting[served++]!()
     }

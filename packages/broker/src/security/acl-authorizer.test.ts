@@ -26,6 +26,6 @@ test('entries that can apply to nobody are told once, at the start', () => {
   authorizer.publish(new Map([...acls, ['a', { ...ACL, host: 'a' }]]))
   assert.deepEqual(
     logger.lines.map(({ fields }) => fields),
-    [{ count: 3, first: 'deny User:a at localhost for topic t' }],
+    [{ event: 'acl.unmatchable', count: 3, first: 'deny User:a at localhost for topic t' }],
   )
 })

@@ -1,4 +1,4 @@
-/** The authorizer that is switched on by `authorizer.class.name`: its rules follow the access control lists of the image. */
+/** The authorizer that `authorizer.class.name` enables. Its rules follow the ACLs in the metadata image. */
 import { ByteBudget, LayeredMap } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { BrokerConfig } from '@ottla/config'
@@ -7,12 +7,12 @@ import { AclRules, type AclRulesOptions } from './acl-rules.ts'
 import { isHostOfClients } from './address-range.ts'
 import type { Authorizer } from './authorizer.ts'
 
-/** Whether a client can have the principal and the address of the entry. */
+/** Whether the ACL's principal and host can match any client. */
 export function canApply({ host, principal }: Pick<Acl, 'host' | 'principal'>): boolean {
   return isHostOfClients(host) && isOfClients(principal)
 }
 
-/** Beyond this, a right is looked up with each request. */
+/** Memory limit of the authorization caches. Above it, permissions are looked up on each request. */
 const REMEMBERED_BYTES_MAX = 32 * 1_048_576
 
 export class AclAuthorizer implements Authorizer {
@@ -21,7 +21,7 @@ export class AclAuthorizer implements Authorizer {
   readonly #logger: Pick<Logger, 'warn'>
   #acls: ReadonlyMap<string, Acl> | null = null
 
-  /** Null if the settings name no authorizer. */
+  /** Returns null if no authorizer is configured. */
   static for(config: BrokerConfig, logger: Pick<Logger, 'warn'>): AclAuthorizer | null {
     if (!config.hasAuthorizer) return null
     const allowsUnlisted = config.boolean('allow.everyone.if.no.acl.found')
@@ -33,7 +33,7 @@ export class AclAuthorizer implements Authorizer {
     this.#logger = logger
   }
 
-  /** Whether the rules have changed. */
+  /** Returns whether the rules have changed. */
   publish(acls: ReadonlyMap<string, Acl>): boolean {
     if (acls === this.#acls) return false
     if (this.#acls === null) this.#tellUseless(acls)
@@ -45,15 +45,19 @@ export class AclAuthorizer implements Authorizer {
     return true
   }
 
-  /** Earlier versions took every text for a host, and every type of principal, as Kafka does. */
+  /** Earlier versions accepted any string as a host, and any principal type, as Kafka does. */
   #tellUseless(acls: ReadonlyMap<string, Acl>): void {
     const useless = [...acls.values()].filter((acl) => !canApply(acl))
     const [first] = useless
     if (first === undefined) return
     const { principal, resourceType, resourceName, host, permission } = first
     this.#logger.warn(
-      'Entries of access control lists apply to nobody, as their host is neither an IP address nor a range, or their principal does not begin with "User:": remove them, and add them as they are meant',
-      { count: useless.length, first: `${permission} ${principal} at ${host} for ${resourceType} ${resourceName}` },
+      'Some ACLs can never match a client, because their host is not an IP address or range, or their principal does not start with "User:". Remove them and add corrected ACLs',
+      {
+        event: 'acl.unmatchable',
+        count: useless.length,
+        first: `${permission} ${principal} at ${host} for ${resourceType} ${resourceName}`,
+      },
     )
   }
 }

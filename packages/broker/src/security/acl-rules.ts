@@ -1,12 +1,12 @@
 /**
- * The decisions of Kafka's StandardAuthorizer, from all access control lists. Pure. The entries are indexed by resource and
- * principal when the rules are made, so a decision costs a few look-ups however many entries there are.
+ * The decision logic of Kafka's StandardAuthorizer. Pure. ACLs are indexed by resource and principal when the rules are built, so a
+ * decision costs a few lookups regardless of the number of ACLs.
  *
  * 1. Super users may do everything.
- * 2. The entries that apply are those of the resource's name, of each prefix of it, and of the name `*`.
- * 3. An operation is denied if an entry for the principal (or `User:*`) and the client's address denies it. Otherwise it is
- *    allowed if such an entry allows it, or another operation that implies it.
- * 4. If there is no entry for the resource, for nobody, `allow.everyone.if.no.acl.found` decides.
+ * 2. The matching ACLs are those for the resource name, for any prefix of it, and for the name `*`.
+ * 3. An operation is denied if an ACL for the principal (or `User:*`) and the client's address denies it. Otherwise it is allowed if such
+ *    an ACL allows it, or allows an operation that implies it.
+ * 4. If the resource has no ACL for any principal, `allow.everyone.if.no.acl.found` decides.
  */
 
 import { getOrInsert, LayeredMap } from '@ottla/base'
@@ -18,7 +18,7 @@ const EVERYBODY = 'User:*'
 const EVERY = '*'
 const EVERY_OPERATION = ~0
 
-/** What an allowed operation allows besides. A denied operation denies only itself. */
+/** The operation that an allowed operation implies. Denials imply nothing. */
 const IMPLIED: { readonly [operation in AclOperationName]?: AclOperation } = {
   read: 'describe',
   write: 'describe',
@@ -26,7 +26,7 @@ const IMPLIED: { readonly [operation in AclOperationName]?: AclOperation } = {
   alter: 'describe',
   alterConfigs: 'describeConfigs',
 }
-/** Kafka asks for this name when it wants to know whether a client may do something with any resource. */
+/** The resource name that Kafka uses to check whether a client is authorized for any resource of a type. */
 const ANY_NAME = 'hardcode'
 
 export interface AclRulesOptions {
@@ -41,14 +41,14 @@ interface Rights {
   denied: number
 }
 
-/** What the entries of one resource pattern say about one principal. */
+/** The permissions of one principal on one resource pattern. */
 class Grants {
   readonly #everywhere: Rights = { allowed: 0, denied: 0 }
-  /** Null if no entry names an address, as is usual. */
+  /** Null in the usual case that no ACL names an address. */
   #byAddress: Map<string, Rights> | null = null
   #byRange: { readonly range: AddressRange; readonly rights: Rights }[] | null = null
 
-  /** The operations that an entry allows, at any address. */
+  /** The operations that some ACL allows, for any host. */
   allowed = 0
 
   add({ host, operation, permission }: Acl): void {
@@ -58,7 +58,7 @@ class Grants {
     this.allowed |= rights.allowed
   }
 
-  /** Adds to `sum` what applies to this address. */
+  /** Adds the permissions for this address to `sum`. */
   collect(address: string, sum: Rights): void {
     join(sum, this.#everywhere)
     if (this.#byAddress !== null) join(sum, this.#byAddress.get(addressKey(address)))
@@ -80,7 +80,7 @@ class Grants {
   }
 }
 
-/** The entries of one resource pattern. Immutable. */
+/** The ACLs of one resource pattern. Immutable. */
 interface Pattern {
   readonly acls: readonly Acl[]
   readonly byPrincipal: ReadonlyMap<string, Grants>
@@ -94,7 +94,7 @@ export interface AclChange {
   readonly removed: readonly Acl[]
 }
 
-/** What the patterns with these names say about one principal. Immutable. */
+/** The permissions of one principal, by pattern name. Immutable. */
 class NamedGrants {
   readonly byName: ReadonlyMap<string, Grants>
   #lengths: readonly number[] | null = null
@@ -109,7 +109,7 @@ class NamedGrants {
     return this.#lengths
   }
 
-  /** The operations that any of the patterns allows, at any address. */
+  /** The operations that any of the patterns allows, for any host. */
   get allowed(): number {
     this.#allowed ??= this.byName.values().reduce((sum, grants) => sum | grants.allowed, 0)
     return this.#allowed
@@ -136,7 +136,7 @@ class Patterns {
     if (this.prefixed === before?.prefixed) this.#prefixLengths = before.#prefixLengths
   }
 
-  /** What applies to this client. Costs as much as the client has entries, whatever the others have. */
+  /** Returns the client's permissions on the resource. The cost depends only on the client's own ACLs. */
   rightsOf(client: Requester, name: string): Rights {
     const rights: Rights = { allowed: 0, denied: 0 }
     this.#collectLiteral(client, name, rights)
@@ -159,7 +159,7 @@ class Patterns {
     }
   }
 
-  /** Whether an entry allows the client the operation for a name that no other entry denies. */
+  /** Whether an ACL allows the client the operation on some name that no other ACL denies. */
   allowsAny(client: Requester, bit: number): boolean {
     const every: Rights = { allowed: 0, denied: 0 }
     this.#collectLiteral(client, EVERY, every)
@@ -176,7 +176,7 @@ class Patterns {
     )
   }
 
-  /** Whether there is an entry for the name, for anybody. */
+  /** Whether the name has an ACL for any principal. */
   hasAnyFor(name: string): boolean {
     if (this.literal.has(name) || this.literal.has(EVERY)) return true
     this.#prefixLengths ??= lengthsOf(this.prefixed.keys())
@@ -197,7 +197,7 @@ export class AclRules implements AccessRules {
     this.#patterns = changedTypes(new Map(), { added: [...acls], removed: [] })
   }
 
-  /** The rules after a change. Costs as much as the resources that the change names have entries, however many others there are. */
+  /** Returns the rules after a change. The cost is proportional to the number of ACLs on the changed resources only. */
   with(change: AclChange): AclRules {
     const rules = new AclRules([], this.#options)
     rules.#patterns = changedTypes(this.#patterns, change)
@@ -260,7 +260,7 @@ function patternOf(acls: readonly Acl[]): Pattern {
   return { acls, byPrincipal }
 }
 
-/** Costs as much as the change has entries, however many patterns their principals have. */
+/** The cost is proportional to the number of changed ACLs, regardless of how many patterns their principals have. */
 function changedPrincipals(
   before: GrantsByPrincipal,
   { added, removed }: AclChange,
@@ -281,7 +281,7 @@ function changedPrincipals(
   return after
 }
 
-/** The names of the patterns with an entry that allows the client the operation. Others may deny it. */
+/** Yields the names of the patterns with an ACL that allows the client the operation. Other ACLs may still deny it. */
 function* namesAllowed(byPrincipal: GrantsByPrincipal, client: Requester, bit: number): Generator<string, void, void> {
   for (const one of principalsOf(client)) {
     const grants = byPrincipal.get(one)
@@ -294,7 +294,7 @@ function principalsOf({ principal }: Requester): readonly string[] {
   return principal === EVERYBODY ? [EVERYBODY] : [principal, EVERYBODY]
 }
 
-/** The lengths of the names, each once, in rising order. */
+/** Returns the distinct name lengths in ascending order. */
 function lengthsOf(names: IteratorObject<string>): readonly number[] {
   return [...new Set(names.map(({ length }) => length))].sort((a, b) => a - b)
 }

@@ -1,12 +1,12 @@
 /**
- * IP addresses and ranges of them (`10.0.0.0/8`) in access control lists. Pure. An address has one key, however it is written:
- * `::1`, `[::1]` and `0:0:0:0:0:0:0:1` are the same, and an IPv4 address in the form of IPv6 is the IPv4 address.
+ * IP addresses and CIDR ranges (`10.0.0.0/8`) in ACLs. Pure. All notations of an address have the same key: `::1`, `[::1]` and
+ * `0:0:0:0:0:0:0:1` are equal, and an IPv4-mapped IPv6 address equals the IPv4 address.
  */
 
 const IPV4_BITS = 32
 const IPV6_BITS = 128
 const GROUPS = 8
-/** ::ffff:0:0/96, where IPv6 has the IPv4 addresses. */
+/** ::ffff:0:0/96, the prefix of IPv4-mapped IPv6 addresses. */
 const MAPPED = 0xffffn
 
 interface Address {
@@ -14,14 +14,14 @@ interface Address {
   readonly value: bigint
 }
 
-/** All addresses whose first bits have this value. */
+/** All addresses with a given prefix. */
 export interface AddressRange {
   readonly bits: number
   readonly length: number
   readonly value: bigint
 }
 
-/** The same for two texts exactly if they name the same address. A text that is no address is its own key. */
+/** Two strings have the same key if and only if they denote the same address. A string that is not an address is its own key. */
 export function addressKey(text: string): string {
   const address = parseAddress(text)
   return address === null ? text : `${address.bits}:${address.value}`
@@ -31,7 +31,7 @@ export function isAddress(text: string): boolean {
   return parseAddress(text) !== null
 }
 
-/** Whether an entry of an access control list with this host can apply to a client. */
+/** Whether an ACL with this host can match a client. */
 export function isHostOfClients(text: string): boolean {
   return text === '*' || isAddress(text) || parseRange(text) !== null
 }
@@ -67,7 +67,7 @@ function parseIpv4(text: string): bigint | null {
 }
 
 function parseIpv6(text: string): bigint | null {
-  // The name of a network interface may follow the address. Java also reads the form of a URL: [::1].
+  // A zone ID may follow the address. Java also accepts the URL notation, [::1].
   const [address = ''] = text.replace(/^\[(.*)\]$/, '$1').split('%', 1)
   const halves = address.split('::')
   if (halves.length > 2 || !address.includes(':')) return null

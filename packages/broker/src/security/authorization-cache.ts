@@ -1,6 +1,5 @@
 /**
- * The rights of one connection, as far as they were asked for. They are kept until the rules or the principal change, so that
- * a request about a topic costs one look-up.
+ * Caches the authorization results of one connection until the rules or the principal change, so that authorizing a topic costs one lookup.
  */
 import {
   type AccessRules,
@@ -11,11 +10,11 @@ import {
   type ResourceType,
 } from './authorizer.ts'
 
-/** More topics than clients use in practice. When it is full, the memory starts anew. */
+/** More topics than clients use in practice. The cache is cleared when it is full. */
 const TOPICS_MAX = 1000
-/** No topic has a longer name. Clients may ask for any, and names that are remembered take memory. */
+/** The maximum length of a topic name. Clients may send longer names, which would waste cache memory. */
 const NAME_LENGTH_MAX = 249
-/** What a name takes besides its letters. */
+/** Overhead of a cache entry, in addition to the name. */
 const ENTRY_BYTES = 100
 
 /** The owner disposes it with the connection. */
@@ -53,7 +52,7 @@ export class KnownRights implements Disposable {
     const known = this.#topics.get(name)
     if (known !== undefined) return known
     const allowed = rules.allowed(client, 'topic', name)
-    // A client without rights may name any topics, on any number of connections.
+    // Denials are not cached: an unauthorized client could name any number of topics, on any number of connections.
     if (allowed !== 0) this.#remember(name, allowed)
     return allowed
   }

@@ -1,6 +1,6 @@
 /**
- * Decides which client may do what. Handlers ask `authorize` of a request's context wherever Kafka checks an ACL. Without
- * `authorizer.class.name` everything is allowed; with it, `acl-rules.ts` decides by the access control lists.
+ * Authorization. Handlers call `authorize` on the request context wherever Kafka checks an ACL. Without `authorizer.class.name` everything
+ * is allowed; with it, `acl-rules.ts` evaluates the ACLs.
  */
 import type { ByteBudget } from '@ottla/base'
 import { ACL_OPERATIONS, type AclOperationName, type AclResourceType } from '@ottla/protocol'
@@ -8,29 +8,29 @@ import { ACL_OPERATIONS, type AclOperationName, type AclResourceType } from '@ot
 export type AclOperation = Exclude<AclOperationName, 'all'>
 export type ResourceType = AclResourceType
 
-/** Kafka's only name of a resource of type cluster. */
+/** The only valid name of a cluster resource in Kafka. */
 export const CLUSTER_RESOURCE_NAME = 'kafka-cluster'
 
-/** The client of a request, as far as its rights depend on it. */
+/** The attributes of a client that authorization depends on. */
 export interface Requester {
   /** `type:name` */
   readonly principal: string
-  /** Its IP address. */
+  /** The client's IP address. */
   readonly address: string
 }
 
-/** Immutable: other rules are another object. */
+/** Immutable: a change of the rules creates a new object. */
 export interface AccessRules {
-  /** The operations that the client may do with the resource, as `operationBit`s. */
+  /** The operations that the client may perform on the resource, as `operationBit`s. */
   allowed(client: Requester, type: ResourceType, name: string): number
-  /** Whether the client may do the operation with at least one resource that exists or may come to exist. */
+  /** Whether the client may perform the operation on at least one existing or future resource. */
   allowsSomewhere(client: Requester, operation: AclOperation, type: ResourceType): boolean
 }
 
 export interface Authorizer {
-  /** The rules of this moment; null: everybody may do everything. */
+  /** The current rules. Null if everything is allowed. */
   readonly rules: AccessRules | null
-  /** For what all connections together remember of the rules. Null: they remember nothing. */
+  /** The memory budget for the authorization caches of all connections. Null disables caching. */
   readonly remembered: ByteBudget | null
 }
 

@@ -1,7 +1,6 @@
 /**
- * The subject of a certificate as text, as Java writes it (RFC 2253): the last part first, short names for a few attributes,
- * and for all others the dotted identifier with the value as hexadecimal DER. Kafka's rules and access control lists name
- * clients by this text.
+ * Formats a certificate subject as Java does (RFC 2253): components in reverse order, short names for a few attributes, and the dotted OID
+ * with a hexadecimal DER value for all others. Kafka's principal mapping rules and ACLs identify clients by this string.
  */
 import { type DerValue, derValues, objectIdentifier } from '@ottla/base/tls'
 
@@ -20,11 +19,11 @@ const VERSION = 0xa0
 /** UTF8String, PrintableString, TeletexString, IA5String, GeneralString and BMPString. Java reads all of them as UTF-8. */
 const TEXTS: ReadonlySet<number> = new Set([0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e])
 
-/** `certificate` is DER, and its signature has been checked. Throws DerError if it is damaged. */
+/** `certificate` is DER, and its signature has been verified. Throws DerError if it is malformed. */
 export function subjectName(certificate: Buffer): string {
   const [signed] = derValues(derValues(certificate)[0]!.content)
   const fields = derValues(signed!.content)
-  // Before the subject: the version, which may be missing, serial number, algorithm, issuer and validity.
+  // The subject follows the optional version, the serial number, the algorithm, the issuer and the validity.
   const subject = fields[fields[0]!.tag === VERSION ? 5 : 4]!
   return derValues(subject.content)
     .toReversed()
@@ -37,7 +36,7 @@ function attribute({ content }: DerValue): string {
   const identifier = objectIdentifier(type!.content)
   const name = NAMES[identifier]
   if (name !== undefined && TEXTS.has(value!.tag)) return `${name}=${escaped(value!.content.toString())}`
-  // The whole value with tag and length: what remains of the content behind the identifier.
+  // The whole value, including tag and length: the rest of the content after the OID.
   const der = content.subarray(type!.content.length + 2)
   return `${name ?? identifier}=#${der.toString('hex')}`
 }

@@ -1,20 +1,20 @@
 /**
- * `ssl.principal.mapping.rules`: makes the name of a user from the subject of a certificate. A rule is DEFAULT (the whole
- * name) or RULE:pattern/replacement/ with L or U behind it for lower or upper case. The first rule whose pattern matches the
- * whole name counts.
+ * `ssl.principal.mapping.rules`: maps a certificate subject to a user name. A rule is DEFAULT (the whole subject) or
+ * RULE:pattern/replacement/, optionally followed by L or U for lower or upper case. The first rule whose pattern matches the whole subject
+ * applies.
  */
 import { JavaPatternError, javaPattern } from '@ottla/base'
 
 interface Rule {
   readonly whole: RegExp
   readonly every: RegExp
-  /** Whether the pattern has all groups that the replacement names. Otherwise nobody gets a name, as in Kafka. */
+  /** Whether the pattern has all groups that the replacement refers to. If not, the rule yields no name, as in Kafka. */
   readonly isComplete: boolean
   readonly replacement: string
   readonly letters: string
 }
 
-/** The text is no list of rules. */
+/** The setting is not a valid list of rules. */
 export class PrincipalRuleError extends Error {
   override readonly name = 'PrincipalRuleError'
 }
@@ -23,7 +23,7 @@ export class PrincipalRuleError extends Error {
 const RULE = /^\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)\/((?:\\.|[^\\/])*)\/([LU]?))?\s*(?:,|$)/
 
 export class PrincipalRules {
-  /** Null is DEFAULT. */
+  /** Null stands for DEFAULT. */
   readonly #rules: readonly (Rule | null)[]
 
   /** Throws PrincipalRuleError. */
@@ -75,8 +75,8 @@ function hasEveryGroup(pattern: RegExp, replacement: string): boolean {
 }
 
 /**
- * `found` is what String.replace passes: the match, its groups, a number, the text and, if groups have
- * names, these. As in Java, `$12` may be `$1` and a 2.
+ * `found` holds the arguments of a String.replace callback: the match, its groups, the offset, the input and any named groups. As in Java,
+ * `$12` may mean `$1` followed by a 2.
  */
 function expanded(replacement: string, found: readonly unknown[]): string {
   const groups = found.findIndex((item) => typeof item === 'number') - 1

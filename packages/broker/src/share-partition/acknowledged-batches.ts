@@ -1,17 +1,17 @@
-/** What a consumer says of records: as the protocol has it, and as ranges. Pure. */
+/** Consumer acknowledgements, in their wire format and as ranges. Pure. */
 
-/** A type in an acknowledgement of a consumer. `unprocessed` is Ottla's own: a release that does not count as a delivery. */
+/** Acknowledgement types. `unprocessed` is an Ottla extension: a release that does not increase the delivery count. */
 export const ACK_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4, unprocessed: 100 } as const
 
 export interface AcknowledgedBatch {
   readonly firstOffset: number
   /** Inclusive. */
   readonly lastOffset: number
-  /** A single one for all records, or one for each. */
+  /** One type for all records, or one type per record. */
   readonly acknowledgeTypes: readonly number[]
 }
 
-/** Neighbours with the same type as one range, without what lies below `startOffset`. */
+/** Yields ranges of consecutive offsets with the same type, omitting offsets below `startOffset`. */
 export function* typedRanges(
   { firstOffset, lastOffset, acknowledgeTypes: types }: AcknowledgedBatch,
   startOffset: number,

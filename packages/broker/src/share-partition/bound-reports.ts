@@ -8,7 +8,7 @@ import type { ShareCounters } from './share-counters.ts'
 export interface BoundReportsOptions {
   readonly counters: ShareCounters
   readonly clock: Clock
-  /** Its lines name the group and the partition. */
+  /** A child logger with the group and the partition as fields. */
   readonly logger: Logger
 }
 
@@ -39,7 +39,8 @@ export class BoundReports {
     if (wasFull || !isFull) return
     this.#options.counters.stalls++
     this.#options.logger.warn(
-      'A share group reads no new records of a partition until some delayed ones are finished: too many are scattered in it. Add partitions, or give delayed records a topic of their own',
+      'Share group stopped reading new records from a partition because too many delayed records are scattered in it. It resumes when some are finished. Add partitions, or move delayed records to a separate topic',
+      { event: 'share-partition.stalled' },
     )
   }
 
@@ -52,8 +53,8 @@ export class BoundReports {
     if (clock.monotonicMs() < this.#nextLockLimitLogMs) return
     this.#nextLockLimitLogMs = clock.monotonicMs() + LOCK_LIMIT_LOG_INTERVAL_MS
     logger.info(
-      'A share group has reached share.partition.max.record.locks, and gets no new records of the partition until some are finished. If members are idle, raise it or add partitions',
-      { locked, waiting, limit: recordsInFlightMax },
+      'Share group reached share.partition.max.record.locks and receives no new records from the partition until some are finished. If members are idle, raise the limit or add partitions',
+      { event: 'share-partition.lock-limit-reached', locked, waiting, limit: recordsInFlightMax },
     )
   }
 
@@ -62,8 +63,8 @@ export class BoundReports {
     this.#options.counters.indexCoarsenings += coarsenings - this.#coarsenings
     this.#coarsenings = coarsenings
     this.#options.logger.info(
-      'The index of delayed records of a share partition is full and has merged its ranges, so more of the log is read for each due record. If they come late, add partitions',
-      { offsetsPerRange: rangeSize },
+      'The delayed-record index of a share partition is full and has merged its ranges, so more of the log is read for each due record. If records are delivered late, add partitions',
+      { event: 'share-partition.index-coarsened', offsetsPerRange: rangeSize },
     )
   }
 }

@@ -1,7 +1,7 @@
-/** What the errors of the share coordinator mean for a share partition and its consumers. Pure. */
+/** Maps share coordinator errors to their effect on a share partition and its consumers. Pure. */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 
-/** Errors of a write after which the state in memory is worth nothing. */
+/** Write errors that invalidate the in-memory state. */
 export const FINAL_ERRORS: ReadonlySet<ErrorName> = new Set([
   'FENCED_LEADER_EPOCH',
   'FENCED_STATE_EPOCH',
@@ -16,7 +16,7 @@ export function errorOf(error: unknown): ErrorName {
   throw error
 }
 
-/** The error that clients get for an error of the share coordinator. As in Kafka. */
+/** Maps a share coordinator error to the error returned to clients, as Kafka does. */
 export function clientError(error: ErrorName): ErrorName {
   switch (error) {
     case 'NOT_COORDINATOR':

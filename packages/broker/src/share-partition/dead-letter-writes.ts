@@ -11,13 +11,13 @@ export interface DeadLetterWritesOptions {
   readonly logger: Logger
   /** The records that need a dead letter. */
   readonly pending: () => readonly DeadRange[]
-  /** A write has ended. If it has failed, `stored` has the records whose letters were stored before that. */
+  /** Called when a write ends. After a failure, `stored` contains the records whose dead letters were stored before it. */
   readonly onEnded: (stored: readonly DeadRange[]) => void
 }
 
 const RETRY_MS = 100
 const RETRY_MS_MAX = 2_000
-/** While the writes fail, there is a warning about every five minutes. */
+/** While writes keep failing, a warning is logged about every five minutes. */
 const FAILURES_PER_WARNING = 150
 
 export class DeadLetterWrites {
@@ -70,6 +70,7 @@ export class DeadLetterWrites {
       logger.warn(
         'Cannot write dead letters. Their records stay unfinished and count against share.partition.max.record.locks until a retry succeeds. Check errors.deadletterqueue.topic.name of the group, that this topic has errors.deadletterqueue.group.enable=true, and that the records can be read',
         {
+          event: 'dead-letters.write-failed',
           ...taskFields('dead-letters'),
           group: source.id.groupId,
           topic: source.partition.topicName,

@@ -1,9 +1,10 @@
 /**
- * Writes a record to another topic for each record that a share group archives (KIP-1191). The group names the topic, and the topic must
- * allow it. A letter has the place of its record and the reason in its headers, under Kafka's names. If the group wants it, the letter also
- * has the record's key, value and headers, unless they are deleted, corrupt or too large for the topic.
+ * Writes a dead letter to another topic for each record that a share group archives (KIP-1191). The group names the topic, and the topic
+ * must allow dead letters. The headers of a dead letter contain the record's position and the cause, under Kafka's names. If the group
+ * enables copying, the dead letter also contains the record's key, value and headers, unless they are deleted, corrupt or too large for the
+ * topic.
  *
- * A record is finished only after its letter is stored (dead-letter-writes.ts). So a letter can be written twice.
+ * A record is finished only after its dead letter is stored (dead-letter-writes.ts), so a dead letter may be written twice.
  */
 
 import type { LogFields, Logger } from '@ottla/base/logging'
@@ -50,7 +51,7 @@ export interface DeadLetterSource {
   readonly partition: Partition
 }
 
-/** The setting of a topic that may get dead letters. */
+/** The topic setting that allows dead letters. */
 const ALLOWING = 'errors.deadletterqueue.group.enable'
 const HEADER_PREFIX = '__dlq.errors.'
 const MESSAGES: Readonly<Record<DeadRange['cause'], string>> = {
@@ -58,9 +59,12 @@ const MESSAGES: Readonly<Record<DeadRange['cause'], string>> = {
   exhausted: 'Offset delivery count exceeded the threshold.',
   deleted: 'Offset was deleted from the log before it was finished.',
 }
-/** A longer range of deleted records gets a single letter. A group that was absent for long may have missed billions. */
+/**
+ * A longer range of deleted records gets a single dead letter. A group that was offline for a long time may have missed billions of
+ * records.
+ */
 const DELETED_LETTERS_MAX = 1000
-/** Letters are written when their keys and values have this size, or when there are so many. */
+/** A batch of dead letters is written when its keys and values reach this size, or at the count below. */
 const BATCH_BYTES = 256 * 1024
 const BATCH_LETTERS = 1000
 const PRODUCE_MS_MAX = 5_000
@@ -73,8 +77,8 @@ export class DeadLetters {
   }
 
   /**
-   * Yields the parts of `ranges` whose letters are stored, in their order. Throws if the remaining letters may not be stored. Writes nothing
-   * if the group has no topic for them.
+   * Yields the parts of `ranges` whose dead letters are stored, in order. Throws if the remaining dead letters may not have been stored.
+   * Writes nothing if the group has no dead-letter topic.
    */
   async *write(source: DeadLetterSource, ranges: readonly DeadRange[]): AsyncGenerator<readonly DeadRange[]> {
     const { settings, counts, probes } = this.#parts
@@ -124,13 +128,13 @@ export class DeadLetters {
 
   #warnUnreadable({ id, partition }: DeadLetterSource, fields: LogFields): void {
     const from = { group: id.groupId, topic: partition.topicName, partition: partition.index }
-    this.#parts.logger.warn('Dead letters have no keys and values, because their records cannot be read', {
-      ...from,
-      ...fields,
-    })
+    this.#parts.logger.warn(
+      'Writing dead letters without keys and values, because the original records cannot be read',
+      { event: 'dead-letters.records-unreadable', ...from, ...fields },
+    )
   }
 
-  /** In one batch, if `max.message.bytes` of the topic allows it. Yields the letters of each batch that is stored. */
+  /** Writes one batch if the topic's `max.message.bytes` allows it, otherwise several. Yields the dead letters of each stored batch. */
   async *#store(
     topic: TopicImage,
     source: DeadLetterSource,
@@ -139,7 +143,7 @@ export class DeadLetters {
     const builder = new BatchBuilder({ bytesMax: Infinity })
     const timestampMs = this.#parts.clock.wallMs()
     for (const { range, offset, copied } of letters) {
-      // A record that was sent back from the dead letters may still have the headers of its previous letter.
+      // A record that was redriven from the dead-letter topic may still have the headers of its previous dead letter.
       const own = copied?.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX)) ?? []
       builder.append({
         timestampMs,
@@ -220,7 +224,7 @@ async function* inBatches(letters: AsyncIterable<Letter>): AsyncGenerator<readon
   if (batch.length > 0) yield batch
 }
 
-/** The records that these consecutive letters stand for. */
+/** Returns the record ranges of these consecutive dead letters. */
 function rangesOf(letters: readonly Letter[]): DeadRange[] {
   return Array.from(
     Map.groupBy(letters, ({ range }) => range),
@@ -250,7 +254,7 @@ function headersOf(
   ]
 }
 
-/** Whether no retry can read the record. */
+/** Whether the read error is permanent, so that retrying cannot help. */
 function isPermanent(error: unknown): boolean {
   if (error instanceof RemoteLogError) return error.cause instanceof CorruptLogError
   return error instanceof CorruptLogError || isUndecodable(error)

@@ -1,8 +1,8 @@
-/** What the state machine of a share partition (in-flight-records.ts) takes and returns. Owns types and the stored states. */
+/** The input and output types of the share-partition state machine (in-flight-records.ts), and the stored states. */
 import type { OffsetRange, OffsetSet } from '@ottla/base'
 import type { DelayedRange } from './due-index.ts'
 
-/** Kafka's numbers, in requests and records. `archiving`: the dead letter is not stored yet (KIP-1191). */
+/** Kafka's state codes, used in requests and records. `archiving`: the dead letter is not stored yet (KIP-1191). */
 export const STORED_STATES = { available: 0, acknowledged: 2, archiving: 3, archived: 4 } as const
 
 export interface StateBatch {
@@ -17,11 +17,11 @@ export interface StoredRecords {
   readonly startOffset: number
   /** Ascending. */
   readonly batches: readonly StateBatch[]
-  /** Further finished records, if there are too many for batches. */
+  /** Additional finished records, if there are too many to store as batches. */
   readonly finished?: OffsetSet | undefined
 }
 
-/** What is written of a share partition. */
+/** The share-partition state in one write. */
 export interface RecordChanges extends Omit<StoredRecords, 'finished'> {
   /** How many records from `startOffset` on are finished. */
   readonly deliveryCompleteCount: number
@@ -37,7 +37,7 @@ export interface DeliveryRules {
   readonly hasDeadLetters?: boolean
 }
 
-/** Consecutive records that no consumer gets any more, although none has accepted them. */
+/** Consecutive records that will not be delivered again, although no consumer has accepted them. */
 export interface DeadRange extends OffsetRange {
   readonly deliveryCount: number
   /** `exhausted`: the delivery limit is reached. `deleted`: by retention or DeleteRecords. */
@@ -46,15 +46,15 @@ export interface DeadRange extends OffsetRange {
 
 /** The unfinished records that the leader has read. */
 export interface RecordCounts {
-  /** A consumer has them. */
+  /** Records that a consumer has acquired. */
   readonly locked: number
-  /** They came back from a consumer, and wait for the next one or for their dead letter. */
+  /** Released records that wait for redelivery or for their dead letter. */
   readonly waiting: number
-  /** They were not due when they were last read. */
+  /** Records that were not due when they were last read. */
   readonly delayed: number
 }
 
-/** A batch of the log. Without records that consumers see: control records, aborted ones, and batches that compaction has emptied. */
+/** A batch of the log. `hasRecords` is false for control batches, aborted batches, and batches that compaction has emptied. */
 export interface LogBatch extends OffsetRange {
   readonly hasRecords: boolean
   /** Ascending. */
@@ -65,6 +65,6 @@ export interface LogBatch extends OffsetRange {
 export interface BatchesRead {
   readonly from: number
   readonly batches: readonly LogBatch[]
-  /** The wall time at which their delayed records were found. */
+  /** The wall time at which the due times were evaluated. */
   readonly nowMs: number
 }

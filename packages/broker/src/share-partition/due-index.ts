@@ -1,10 +1,10 @@
 /**
- * The index of delayed records: ranges of offsets, each with a time before which none of its waiting records is due. When that time has
- * come, the range is read again, which finds the due records and the next time. So memory does not grow with the number of records: if
- * there are too many ranges, adjacent ones are merged, and each read takes longer. Pure.
+ * The index of delayed records: offset ranges, each with the earliest time at which one of its waiting records can be due. At that time the
+ * range is read again, which finds the due records and the next due time. Memory does not grow with the number of records: if there are too
+ * many ranges, adjacent ones are merged, and each read takes longer. Pure.
  *
- * The index is stored now and then. Finished records stay finished, so an old copy is still true; it only causes more reads.
- * Its encoding consists of packed numbers (packed-numbers.ts):
+ * The index is stored periodically. Finished records stay finished, so a stale copy is still correct and only causes more reads. It is
+ * encoded as packed numbers (packed-numbers.ts):
  *
  *   version 0 | leader epoch | `share.delivery.delay.ms` | end offset | range size | for each range: distance from the end of the
  *   previous one, last − first, due time
@@ -20,7 +20,7 @@ export interface DelayedRange extends OffsetRange {
 export const UNREAD_MS = 0
 /** Ranges are merged up to this many offsets, unless there are too many. */
 export const RANGE_OFFSETS_MIN = 64
-/** They take about 160 KB in the stored state. Ten million consecutive records then have ranges of 1,024. */
+/** This many ranges take about 160 KB in the stored state. Ten million consecutive records then have ranges of 1,024 offsets. */
 const RANGES_MAX = 16_384
 const VERSION = 0
 
@@ -38,9 +38,9 @@ export interface StoredDueIndex extends DueSnapshot {
 }
 
 export class DueIndex {
-  /** Rises with each change. */
+  /** Incremented on each change. */
   version = 0
-  /** How often there were too many ranges, and their size was doubled. */
+  /** How often the range size was doubled because there were too many ranges. */
   coarsenings = 0
   /** Ascending, without overlaps. */
   #ranges: DelayedRange[] = []
@@ -56,7 +56,7 @@ export class DueIndex {
     return this.#rangeSize
   }
 
-  /** The range that is due first; of several, the one with the lowest offsets. */
+  /** The range that is due first. Ties go to the lowest offsets. */
   get earliest(): DelayedRange | undefined {
     if (this.#earliest.version !== this.version) {
       const ranges = this.#ranges
@@ -67,7 +67,7 @@ export class DueIndex {
     return this.#ranges[this.#earliest.index]
   }
 
-  /** The last offset of the due ranges that follow each other from `offset` on. Less than `offset` if it is not in a due range. */
+  /** Returns the last offset of the contiguous due ranges from `offset` on, or less than `offset` if `offset` is not in a due range. */
   dueUntil(offset: number, nowMs: number): number {
     let last = offset - 1
     for (let i = this.#indexOf(offset); i < this.#ranges.length; i++) {
@@ -79,8 +79,8 @@ export class DueIndex {
   }
 
   /**
-   * Replaces what is known of these offsets. `found` is ascending and inside of them. A range that is due at `nowMs` is not merged: the
-   * next read would start at records that were just read, and might not get beyond them.
+   * Replaces the entries for these offsets. `found` is ascending and lies within them. A range that is due at `nowMs` is not merged,
+   * because the next read would start at records that were just read, and might make no progress.
    */
   replace({ first, last }: OffsetRange, { found, nowMs }: { found: readonly DelayedRange[]; nowMs: number }): void {
     const ranges = this.#ranges
@@ -108,13 +108,13 @@ export class DueIndex {
     this.replace(range, { found: [], nowMs: Infinity })
   }
 
-  /** The records have to be read to learn their times. */
+  /** Marks records whose due times are unknown until they are read. */
   markUnread({ first, last }: OffsetRange): void {
     if (first > last) return
     this.replace({ first, last }, { found: [{ first, last, dueMs: UNREAD_MS }], nowMs: Infinity })
   }
 
-  /** `inFlight` is ascending. Another leader has to read those records, so a range that overlaps them is due. */
+  /** `inFlight` is ascending. The next leader has to read those records, so a range that overlaps them is due. */
   snapshot(endOffset: number, inFlight: readonly OffsetRange[]): DueSnapshot {
     const all = [...this.#ranges, ...inFlight.map(({ first, last }) => ({ first, last, dueMs: UNREAD_MS }))]
     const ranges: DelayedRange[] = []
@@ -149,7 +149,7 @@ export class DueIndex {
     return after.last - before.first < this.#rangeSize
   }
 
-  /** Of the first range that ends at or after the offset. */
+  /** Returns the index of the first range that ends at or after the offset. */
   #indexOf(offset: number): number {
     return firstIndex((i) => this.#ranges[i]!.last >= offset, { to: this.#ranges.length })
   }
@@ -169,7 +169,7 @@ export function encodeDueIndex({ leaderEpoch, delayMs, endOffset, rangeSize, ran
   return Buffer.from(packNumbers(numbers))
 }
 
-/** Null for an unknown version, and for bytes that are no index. The log is read instead. */
+/** Returns null for an unknown version or malformed bytes. The caller then reads the log instead. */
 export function decodeDueIndex(bytes: Buffer): StoredDueIndex | null {
   const reader = new NumberReader(bytes)
   if (reader.isAtEnd || reader.next() !== VERSION) return null

@@ -1,10 +1,10 @@
 /**
- * Finds when records are due for share groups. A record names the time in its header `ottla-deliver-at`, in ms since 1970 as text; the last
- * one counts, as in Kafka's clients. Otherwise it is due `share.delivery.delay.ms`, a setting of its topic, after its timestamp. A header
- * that names no time counts as none.
+ * Determines when records are due for share groups. The `ottla-deliver-at` header gives the time as text, in ms since the Unix epoch; if
+ * there are several, the last one applies, as in Kafka's clients. Without the header, a record is due at its timestamp plus the topic's
+ * `share.delivery.delay.ms`. An invalid header is ignored.
  *
- * Brokers do not note these times when records are produced, so each batch is looked through before a share group gets it. Keys and values
- * are skipped, which is quicker than a search for the name of the header in all bytes. A compressed batch must be unpacked for it.
+ * Brokers do not index these times on produce, so each batch is scanned before it is delivered to a share group. The scan skips keys and
+ * values, which is faster than searching all bytes for the header name. A compressed batch must be decompressed first.
  */
 import {
   batchAttributes,
@@ -25,9 +25,9 @@ const LATEST_MS = 253_402_300_799_999
 const DECIMAL = /^\d{1,15}(\.\d*)?$/
 const NAME = Buffer.from(DELIVER_AT_HEADER)
 
-/** So many records of a read are looked through at a time, which takes some milliseconds. */
+/** Maximum number of records scanned per read, which takes a few milliseconds. */
 const WORK_MAX = 10_000
-/** To unpack so many bytes takes as long as to look at a record. */
+/** Decompressing this many bytes costs as much as scanning one record. */
 const UNPACKED_FOR_ONE = 50
 
 export interface DueTimeRules {
@@ -36,14 +36,14 @@ export interface DueTimeRules {
   readonly delayMs: number
 }
 
-/** Returns the records of a batch that are not due yet. Null: there is enough for now, this batch comes with the next read. */
+/** Returns the records of a batch that are not due yet, or null if the scan has reached its limit and leaves the batch to the next read. */
 export type Look = (batch: Buffer) => readonly DelayedRange[] | null
 
 export class DueTimes {
   readonly #scratch = new Scratch()
   #work = 0
 
-  /** Looks through the batches of one read, until `recordsMax` are due, or until it has taken long. */
+  /** Scans the batches of one read until `recordsMax` records are due or the work limit is reached. */
   looking(rules: DueTimeRules, recordsMax: number): Look {
     let [left, isFirst] = [recordsMax, true]
     this.#work = 0
@@ -63,7 +63,7 @@ export class DueTimes {
       if (compressionOf(batchAttributes(batch, 0)) !== 0) this.#work += reader.cursor.buffer.length / UNPACKED_FOR_ONE
       return delayedRanges(reader, rules)
     } catch (error) {
-      // The consumer finds the damage as well, and says so.
+      // The consumer detects and reports the corruption itself.
       if (isUndecodable(error)) return []
       throw error
     }
@@ -82,7 +82,7 @@ function delayedRanges(reader: RecordReader, { nowMs, delayMs }: DueTimeRules): 
   let isNext = false
   while (reader.next()) {
     const { offset, timestamp } = reader
-    // Without a delay the record is due at once, also if the clock of its producer runs ahead.
+    // Without a delay the record is due immediately, even if the producer's clock is ahead.
     const dueMs = deliverAt(reader) ?? (delayMs === 0 ? nowMs : timestamp + delayMs)
     if (dueMs <= nowMs || dueMs > LATEST_MS) {
       isNext = false
@@ -97,10 +97,10 @@ function delayedRanges(reader: RecordReader, { nowMs, delayMs }: DueTimeRules): 
   return ranges
 }
 
-/** Null if there is no such header, or if it names no time. */
+/** Returns null if the header is missing or invalid. */
 function deliverAt(reader: RecordReader): number | null {
   const { buffer, headerCount, headersAt, position } = reader.cursor
-  // Most records with headers have others, such as those of a trace. To make objects of them would take longer.
+  // Most headers are unrelated, such as tracing headers. Searching the bytes is faster than decoding them into objects.
   if (headerCount === 0 || buffer.subarray(headersAt, position).indexOf(NAME) < 0) return null
   const text =
     reader.headers

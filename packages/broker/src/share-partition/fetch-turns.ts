@@ -1,22 +1,22 @@
 /**
- * The fetches that wait for records of one share partition. They come one after the other, the longest waiting first: one append would
- * otherwise wake a thousand consumers for one record. Each looks once after a change, and while one reads the log, the others wait.
+ * The queue of fetches that wait for records of one share partition. They are woken one at a time in FIFO order; otherwise one append would
+ * wake a thousand consumers for one record. Each fetch checks once after a change, and only one reads the log at a time.
  *
- * A fetch is known by its `wake`. It must call `begin` soon after it was woken, or `remove`.
+ * A fetch is identified by its `wake` callback. It must call `begin` or `remove` soon after it is woken.
  */
 type Wake = () => void
 
 export class FetchTurns {
   readonly #hasRecords: () => boolean
-  /** Those that have not looked since the last change. */
+  /** Fetches that have not checked for records since the last change. */
   readonly #waiting = new Set<Wake>()
-  /** Those that have, and found too little. */
+  /** Fetches that have checked and found too few records. */
   readonly #unsatisfied = new Set<Wake>()
-  /** It was woken, and has not looked yet. */
+  /** The fetch that was woken and has not checked yet. */
   #called: Wake | null = null
   #isReading = false
 
-  /** `hasRecords` tells whether a consumer can acquire any. */
+  /** `hasRecords` returns whether a consumer can acquire records. */
   constructor({ hasRecords }: { readonly hasRecords: () => boolean }) {
     this.#hasRecords = hasRecords
   }
@@ -32,7 +32,7 @@ export class FetchTurns {
     this.#callNext()
   }
 
-  /** Whether the fetch may read the log now. Then it calls `end` afterwards. */
+  /** Returns whether the fetch may read the log now. If so, the fetch must call `end` afterwards. */
   begin(wake: Wake): boolean {
     this.#looked(wake)
     if (this.#isReading) return false
@@ -46,14 +46,14 @@ export class FetchTurns {
     this.#callNext()
   }
 
-  /** There may be more records than before. */
+  /** Signals that more records may be available. */
   more(): void {
     for (const wake of this.#unsatisfied) this.#waiting.add(wake)
     this.#unsatisfied.clear()
     this.#callNext()
   }
 
-  /** There is nothing to wait for any more. */
+  /** Wakes all fetches, because no more records will become available. */
   endAll(): void {
     for (const wake of [...this.#waiting, ...this.#unsatisfied]) wake()
   }

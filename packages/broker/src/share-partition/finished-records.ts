@@ -1,13 +1,13 @@
 /**
- * Which records of a share partition are finished: all below the start offset, and a set of later ones. Also owns which of those are not
+ * Tracks the finished records of a share partition: all below the start offset, plus a set of later ones. Also tracks which of them are not
  * stored yet. Pure.
  */
 import { type OffsetRange, OffsetSet } from '@ottla/base'
 import { STORED_STATES, type StateBatch, type StoredRecords } from './delivery-types.ts'
 
-/** Each separates two unfinished records, and takes 2 to 4 bytes here and at the share coordinator. */
+/** Each run of finished records separates two unfinished records, and takes 2 to 4 bytes here and in the share coordinator. */
 const RUNS_MAX = 10_000_000
-/** One write takes them all, at 19 bytes each. */
+/** All unsaved batches go into one write, at 19 bytes each. */
 const UNSAVED_BATCHES_MAX = 10_000
 
 export function isFinal({ deliveryState }: StateBatch): boolean {
@@ -53,7 +53,7 @@ export class FinishedRecords {
     return this.#unsaved.length > 0
   }
 
-  /** Whether more may be finished before the next write. */
+  /** Whether more records may be finished before the next write. */
   get hasCapacity(): boolean {
     return this.#unsaved.length < UNSAVED_BATCHES_MAX
   }
@@ -72,14 +72,14 @@ export class FinishedRecords {
     return from > last ? 0 : last - from + 1 - (this.#set.countBelow(last + 1) - this.#set.countBelow(from))
   }
 
-  /** For records that are stored as finished, or need not be. `ranges` are ascending. */
+  /** Adds records that are already stored as finished, or need not be stored. `ranges` are ascending. */
   add(ranges: readonly OffsetRange[]): void {
     this.#set.add(ranges)
     this.#startOffset = this.#set.gapFrom(this.#startOffset).first
     this.#set.dropBelow(this.#startOffset)
   }
 
-  /** For records that are finished before that is stored. */
+  /** Adds finished records whose state is not stored yet. */
   addUnsaved(batches: readonly StateBatch[]): void {
     this.add(batches.map(rangeOf).sort((a, b) => a.first - b.first))
     for (const batch of batches) if (batch.lastOffset >= this.#startOffset) this.#unsaved.push(batch)

@@ -1,13 +1,13 @@
 /**
- * The records of a share partition, from the first unfinished one to the last one that was read. Owns the rules of delivery: where a fetch
- * reads, what acknowledgements do, when a record is archived, and what has to be stored. A pure state machine: share-partition.ts reads the
- * log, stores the changes and knows the time.
+ * The records of a share partition, from the first unfinished one to the last one read. Implements the delivery rules: where a fetch reads,
+ * what acknowledgements do, when a record is archived, and what must be stored. A pure state machine: share-partition.ts reads the log,
+ * stores the changes and supplies the time.
  *
- * Each of these records is in flight (record-spans.ts), finished (finished-records.ts), or covered by a range of the index of delayed
- * records (due-index.ts). Only the first kind has a state of its own, and the group's settings bound their number.
+ * Each record is in flight (record-spans.ts), finished (finished-records.ts), or covered by a range of the delayed-record index
+ * (due-index.ts). Only in-flight records have individual state, and the group's settings bound their number.
  *
- * A consumer's acknowledgement takes effect when it is stored. If that fails, the consumer still has the record. A lock that ends takes
- * effect at once and is stored later: a leader that takes over in between delivers the record with the previous count.
+ * An acknowledgement takes effect when it is stored. If the write fails, the consumer still holds the record. A lock expiry takes effect
+ * immediately and is stored later, so a leader that takes over in between delivers the record with the previous delivery count.
  */
 import { assert, type OffsetRange } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
@@ -30,7 +30,7 @@ import { type Delivery, IDLE, type RecordSpan, RecordSpans } from './record-span
 import { type SpanTotals, totalsOf } from './span-totals.ts'
 
 export interface InFlightOptions {
-  /** False if the records are not stored like this. */
+  /** False if this state differs from the stored one. */
   readonly isStored?: boolean
   /** Without it, all unfinished records are read again. */
   readonly index?: DueSnapshot | null
@@ -38,9 +38,12 @@ export interface InFlightOptions {
 
 /** `deliveryCompleteCount` has 32 bits. */
 const COUNT_MAX = 0x7fff_ffff
-/** So many ranges get their dead letters at a time. */
+/** Maximum number of ranges per write of dead letters. */
 const DEAD_RANGES_MAX = 1_000
-/** A search for a due record removes at most so many finished ranges. A stored index may have thousands, and each costs a pass over it. */
+/**
+ * Maximum number of finished ranges that one search for a due record removes. A stored index may have thousands, and each removal costs a
+ * pass over the index.
+ */
 const STALE_RANGES_MAX = 8
 
 export class InFlightRecords {
@@ -50,12 +53,12 @@ export class InFlightRecords {
   readonly #spans: RecordSpans
   readonly #finished: FinishedRecords
   readonly #index = new DueIndex()
-  /** NaN if it is not known what is stored: the outcome of a write is unknown. */
+  /** NaN if the stored start offset is unknown, after a write with an unknown outcome. */
   #storedStart: number
   #write: { readonly startOffset: number; readonly finished: readonly StateBatch[] } | null = null
-  /** The log has no records below. */
+  /** The log has no records below this offset. */
   #deletedBelow = -1
-  /** No lock ends earlier. */
+  /** A lower bound on the earliest lock expiry. */
   #firstLockEndMs = Infinity
   #lastTotals: SpanTotals
   /** Whether the last read was for delayed records. */
@@ -63,7 +66,8 @@ export class InFlightRecords {
 
   constructor(stored: StoredRecords, { isStored = true, index = null }: InFlightOptions = {}) {
     this.#finished = new FinishedRecords(stored)
-    // The stored number of finished records is written again: it misses those of a write whose response the last leader did not get.
+    // The stored count of finished records is rewritten, because it omits the records of a write whose response the previous leader did not
+    // receive.
     this.#storedStart = isStored && this.#finished.count === 0 ? stored.startOffset : Number.NaN
     if (!isStored) this.#finished.addUnsaved(stored.batches.filter(isFinal))
     const spans = new RecordSpans(this.startOffset)
@@ -92,20 +96,20 @@ export class InFlightRecords {
     return this.#finished.startOffset
   }
 
-  /** The records from here on have not been read. */
+  /** The first offset that has not been read. */
   get endOffset(): number {
     return this.#spans.end
   }
 
-  /** The first record that may be due, and that can be acquired then. It may not have been produced yet. `nowMs`: wall time. */
+  /** Returns the first offset that may be due and can then be acquired. The record may not have been produced yet. `nowMs` is wall time. */
   nextOffset(nowMs: number, rules?: DeliveryRules): number {
     const undelayed = this.#firstUndelayed(nowMs)
     return rules === undefined || this.#hasCapacity(rules) ? Math.min(undelayed, this.#firstDue(nowMs)) : undelayed
   }
 
   /**
-   * Where the next read begins: at `nextOffset`, except that delayed records take turns with released and new ones. In a large index some
-   * range is always due, so the others would never be read. `logEnd`: the offset after the last record that consumers may read.
+   * Returns the offset of the next read: `nextOffset`, except that delayed records alternate with released and new ones. In a large index
+   * some range is always due, which would starve the others. `logEnd` is the offset after the last record that consumers may read.
    */
   takeTurn(nowMs: number, { rules, logEnd }: { readonly rules: DeliveryRules; readonly logEnd: number }): number {
     const [next, undelayed] = [this.nextOffset(nowMs, rules), this.#firstUndelayed(nowMs)]
@@ -120,7 +124,7 @@ export class InFlightRecords {
     return this.#totals.available.find(({ dueMs }) => dueMs <= nowMs)?.first ?? this.endOffset
   }
 
-  /** Where a read from `offset`, a `nextOffset`, can end: the records that follow are not known to be due. May be Infinity. */
+  /** Returns where a read from `offset`, a `nextOffset`, can end because the following records are not known to be due. May be Infinity. */
   readEnd(offset: number, nowMs: number): number {
     if (offset >= this.endOffset || this.#index.ranges.length === 0) return Infinity
     const span = this.#spans.at(offset)
@@ -137,7 +141,10 @@ export class InFlightRecords {
     return this.#totals.inFlight < recordsInFlightMax && this.#finished.hasCapacity
   }
 
-  /** The first waiting record of the range that is due for longest. Infinity if there is none, or the search continues at `nextDueMs`. */
+  /**
+   * Returns the first waiting record of the most overdue range. Returns Infinity if there is none, or if the search continues at
+   * `nextDueMs`.
+   */
   #firstDue(nowMs: number): number {
     let removed = 0
     for (let range = this.#index.earliest; range !== undefined && range.dueMs <= nowMs; range = this.#index.earliest) {
@@ -152,7 +159,7 @@ export class InFlightRecords {
     return Infinity
   }
 
-  /** When more records may be due, in wall ms. Infinity: there are none, or the index has due ones already. */
+  /** Returns when more records may be due, in wall ms. Returns Infinity if there are none, or if the index already has due records. */
   nextDueMs(nowMs: number): number {
     const later = (dueMs: number): number => (dueMs > nowMs ? dueMs : Infinity)
     const isDue = this.#firstDue(nowMs) !== Infinity
@@ -160,7 +167,7 @@ export class InFlightRecords {
     return this.#totals.available.reduce((first, { dueMs }) => Math.min(first, later(dueMs)), indexedMs)
   }
 
-  /** The rules of when records are due have changed. */
+  /** Called when the rules for due times have changed. */
   forgetDueTimes(): void {
     this.#index.markUnread({ first: this.#spans.start, last: this.endOffset - 1 })
     this.#spans.changeAll((span) => (span.dueMs === -Infinity ? span : { ...span, dueMs: -Infinity }))
@@ -188,8 +195,8 @@ export class InFlightRecords {
   }
 
   /**
-   * The log has no records below `offset` any more. Acknowledgements of them are ignored. Returns how many of them were not finished, and
-   * not on their way to it.
+   * Advances the log start offset. Acknowledgements below `offset` are ignored. Returns how many deleted records were neither finished nor
+   * being finished.
    */
   logStartsAt(offset: number, { hasDeadLetters }: DeliveryRules): number {
     const first = this.#spans.start
@@ -208,7 +215,7 @@ export class InFlightRecords {
     return count
   }
 
-  /** Acquires records of these batches. What has no records, or is missing in the log, is finished. */
+  /** Acquires records from these batches. Offsets that have no deliverable record, or are missing from the log, are finished. */
   acquire(read: BatchesRead, wanted: Acquisition, rules: DeliveryRules): readonly AcquiredRange[] {
     const taking = new Taking(wanted, rules.deliveriesMax)
     const capacity = rules.recordsInFlightMax - this.#totals.inFlight
@@ -219,8 +226,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Takes a consumer's acknowledgements, all of them or none. They take effect when they are stored; a renewal and the return of an
-   * unprocessed record at once. Returns the error, or whether there is something to store.
+   * Applies a consumer's acknowledgements atomically. They take effect when they are stored, except that renewals and releases of
+   * unprocessed records take effect immediately. Returns the error, or whether there is state to store.
    */
   acknowledge(
     memberId: string,
@@ -232,7 +239,7 @@ export class InFlightRecords {
     for (const { firstOffset, lastOffset } of batches) {
       if (lastOffset < this.#deletedBelow) continue
       const first = Math.max(firstOffset, this.#deletedBelow)
-      // Some consumer has finished the records below the start. An offset that is named twice would be acknowledged already.
+      // Records below the start offset are already finished. An offset that occurs twice would already be acknowledged.
       if (start === end || first < after) return 'INVALID_RECORD_STATE'
       if (lastOffset >= end) return 'INVALID_REQUEST'
       after = lastOffset + 1
@@ -242,7 +249,7 @@ export class InFlightRecords {
     for (const { first, last, type } of batches.flatMap((batch) => [...typedRanges(batch, start)])) {
       this.#spans.change(first, last, (span) => {
         if (type === ACK_TYPES.renew) return { ...span, lockEndMs }
-        // A delivery is not stored, so there is nothing to take back.
+        // Deliveries are not stored, so there is no stored state to undo.
         if (type === ACK_TYPES.unprocessed)
           return { ...IDLE, state: 'available', deliveryCount: span.deliveryCount - 1 }
         isDone = false
@@ -278,12 +285,12 @@ export class InFlightRecords {
     return true
   }
 
-  /** The consumer has left: others get its records. */
+  /** Releases the records of a consumer that has left. */
   release(memberId: string, rules: DeliveryRules): void {
     this.#release((span) => span.memberId === memberId, rules)
   }
 
-  /** Releases the records whose lock has ended. Returns how many. */
+  /** Releases the records whose lock has expired, and returns their number. */
   expire(nowMs: number, rules: DeliveryRules): number {
     const released = this.#release(({ lockEndMs }) => lockEndMs <= nowMs, rules)
     this.#firstLockEndMs = Infinity
@@ -293,12 +300,12 @@ export class InFlightRecords {
     return released
   }
 
-  /** When to call `expire`. Infinity: no record is locked. */
+  /** When to call `expire`. Infinity if no record is locked. */
   get expiryMs(): number {
     return this.#firstLockEndMs
   }
 
-  /** What is being stored stays as it is: the write decides. */
+  /** Records with a write in progress are skipped, because the outcome of the write determines their state. */
   #release(isMeant: (span: RecordSpan) => boolean, rules: DeliveryRules): number {
     const archived: StateBatch[] = []
     let count = 0
@@ -349,7 +356,7 @@ export class InFlightRecords {
     return this.#storedStart !== this.startOffset || this.#totals.isUnsaved || this.#finished.hasUnsaved
   }
 
-  /** Rises when the index of delayed records changes. Null while it is empty. */
+  /** Incremented when the delayed-record index changes. Null while the index is empty. */
   get indexVersion(): number | null {
     return this.#index.ranges.length === 0 ? null : this.#index.version
   }
@@ -358,7 +365,7 @@ export class InFlightRecords {
     return this.#index
   }
 
-  /** It is true only together with the result of a `beginWrite` in the same turn. */
+  /** The snapshot is valid only together with the result of a `beginWrite` in the same turn. */
   indexSnapshot(): DueSnapshot {
     const deleted =
       this.startOffset < this.#spans.start ? [{ first: this.startOffset, last: this.#spans.start - 1 }] : []
@@ -370,7 +377,7 @@ export class InFlightRecords {
 
   /** Returns what has to be stored. The caller writes it and calls `endWrite`. */
   beginWrite(): RecordChanges {
-    assert(this.#write === null, 'There is one write at a time')
+    assert(this.#write === null, 'Only one write is in progress at a time')
     const finishing = this.#spans.all.filter(isFinishing)
     let startOffset = this.startOffset
     for (const { first, last } of finishing)
@@ -388,7 +395,7 @@ export class InFlightRecords {
 
   /** `isStored` is false if the write has failed, or if its outcome is not known. */
   endWrite(isStored: boolean, nowMs: number, rules: DeliveryRules): void {
-    assert(this.#write !== null, 'A write that ends has begun')
+    assert(this.#write !== null, 'endWrite follows beginWrite')
     this.#storedStart = isStored ? this.#write.startOffset : Number.NaN
     if (isStored)
       this.#finished.add(this.#spans.all.filter((span) => span.storing === 'under way' && isFinishing(span)))
@@ -410,11 +417,11 @@ export class InFlightRecords {
     if (isWaiting) this.#index.markUnread({ first: start, last: (this.#index.ranges[0]?.first ?? end) - 1 })
   }
 
-  /** Checks what must hold, for tests. */
+  /** Checks the invariants, for tests. */
   verify(): void {
     this.#spans.verify()
     for (const span of this.#spans.all) {
-      assert(span.next !== null || span.lockEndMs >= this.#firstLockEndMs, 'No lock ends before `expiryMs`')
+      assert(span.next !== null || span.lockEndMs >= this.#firstLockEndMs, 'No lock expires before `expiryMs`')
       const isUnfinished = this.#finished.unfinishedCount(span) === sizeOf([span])
       assert(span.state === 'idle' || isUnfinished, 'A record in flight is not finished')
     }
@@ -429,7 +436,7 @@ function sizeOf(ranges: readonly OffsetRange[]): number {
   return ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0)
 }
 
-/** Whether the records are finished as soon as that is stored. */
+/** Whether the records will be finished once their next state is stored. */
 function isFinishing({ next }: Delivery): boolean {
   return next === 'acknowledged' || next === 'archived'
 }
@@ -448,6 +455,6 @@ function asNotStored(span: RecordSpan): Delivery {
 
 function stateBatch({ first, last, state, next, deliveryCount }: RecordSpan): StateBatch {
   const stored = next ?? state
-  assert(stored !== 'acquired' && stored !== 'idle', 'It is not stored that a record is acquired')
+  assert(stored !== 'acquired' && stored !== 'idle', 'The acquired and idle states are never stored')
   return { firstOffset: first, lastOffset: last, deliveryState: STORED_STATES[stored], deliveryCount }
 }

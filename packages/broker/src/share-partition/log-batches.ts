@@ -1,4 +1,4 @@
-/** Which batches of a read have records for consumers. */
+/** Determines which batches of a read contain records for consumers. */
 import {
   batchAttributes,
   batchBaseOffset,
@@ -14,7 +14,7 @@ import type { LogBatch } from './delivery-types.ts'
 import type { Look } from './due-times.ts'
 import type { AcquiredRange } from './record-acquirer.ts'
 
-/** `parts` are whole batches in the order of their offsets. Ends where `look` has enough. */
+/** `parts` are whole batches in offset order. Stops when `look` returns null. */
 export function logBatches(
   parts: readonly Buffer[],
   aborted: readonly AbortedTransaction[],
@@ -49,7 +49,7 @@ export function endOf(parts: readonly Buffer[], from: number): number {
   return last === undefined ? from : last.last + 1
 }
 
-/** The batches with records of these ranges. Ranges and batches are in the order of their offsets. */
+/** Returns the batches that contain records of these ranges. Ranges and batches are in offset order. */
 export function batchesWith(parts: readonly Buffer[], ranges: readonly AcquiredRange[]): Buffer[] {
   const kept: Buffer[] = []
   let next = 0

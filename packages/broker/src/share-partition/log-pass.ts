@@ -24,7 +24,7 @@ export interface LogPassOptions {
   readonly capacity: number
 }
 
-/** A pass ends after so many ranges of offsets without a record, which all go into the next write. */
+/** A pass ends after this many offset gaps, which all go into the next write. */
 const GAPS_MAX = 5_000
 
 export class LogPass {
@@ -32,7 +32,7 @@ export class LogPass {
   readonly #delayed: DelayedRange[] = []
   readonly #gaps: StateBatch[] = []
   #capacity: number
-  /** All offsets below are dealt with. */
+  /** All lower offsets have been processed. */
   #at = 0
 
   constructor(options: LogPassOptions) {
@@ -51,7 +51,7 @@ export class LogPass {
     finished.addUnsaved(this.#gaps)
   }
 
-  /** Returns whether the pass continues, as the other methods do. */
+  /** Like the other methods, returns whether the pass continues. */
   #pass({ first, last, hasRecords, delayed }: LogBatch): boolean {
     if (!this.#skip(hasRecords ? first - 1 : last)) return false
     for (const range of delayed) {
@@ -61,7 +61,7 @@ export class LogPass {
     return this.#take(last)
   }
 
-  /** The offsets up to `last` have no records. */
+  /** Skips the offsets up to `last`, which have no records. */
   #skip(last: number): boolean {
     if (last >= this.#at && this.#gaps.length >= GAPS_MAX) return false
     return this.#eachUnfinished(last, ({ first, last, deliveryCount }) => {
@@ -101,7 +101,7 @@ export class LogPass {
     })
   }
 
-  /** Calls `visit` for the unfinished records up to `last` that are idle or available. It calls `#set`, or returns false. */
+  /** Calls `visit` for the unfinished records up to `last` that are idle or available. `visit` must call `#set` or return false. */
   #eachUnfinished(last: number, visit: (part: RecordSpan) => boolean): boolean {
     const { spans, finished } = this.#options
     while (this.#at <= last) {
@@ -118,7 +118,7 @@ export class LogPass {
     return true
   }
 
-  /** Gives the records from the current offset to `last`, which are in one span or new, this state. */
+  /** Sets the state of the records from the current offset to `last`, which are either new or within one span. */
   #set(last: number, delivery: Delivery): void {
     const { spans } = this.#options
     if (this.#at >= spans.end) spans.append(last, delivery)

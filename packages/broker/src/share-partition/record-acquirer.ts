@@ -1,18 +1,18 @@
 /**
- * The records that one request acquires from a share partition. Owns how many records it gets, and the ranges that its reply names.
+ * The records that one request acquires from a share partition. Determines their number, and the ranges in the response.
  *
- * A record that makes its consumer fail would use up the deliveries of all records that come with it. So from half of the allowed
- * deliveries on, records come without others, and only half of a run of them each time; and each alone at its last delivery. Of 500
- * records that always fail, 250, 125, 62 and 31 are delivered together, and then one by one.
+ * A poison record that crashes its consumer would use up the delivery attempts of all records delivered with it. So once records have used
+ * half of their attempts, they are delivered apart from other records, and only half of a run at a time. On its last attempt, each record
+ * is delivered alone. Of 500 records that always fail, 250, 125, 62 and 31 are delivered together, and then one by one.
  */
 
 export interface Acquisition {
   readonly memberId: string
   readonly lockEndMs: number
   readonly recordsMax: number
-  /** A longer range is cut where a batch of the log begins. */
+  /** A longer range is split at a batch boundary. */
   readonly rangeRecordsMax: number
-  /** Whether `recordsMax` cuts batches. Otherwise the last batch is acquired whole. */
+  /** Whether `recordsMax` may split a batch. Otherwise the last batch is acquired whole. */
   readonly isExact: boolean
 }
 
@@ -29,7 +29,7 @@ export class Taking {
   readonly #deliveriesMax: number
   #left: number
   #isExact: boolean
-  /** Set while records are delivered that others may have failed with: only those with this count come along. */
+  /** Set while suspected poison records are being acquired. Only records with this delivery count are included. */
   #suspectCount: number | null = null
   #isBatchStart = false
 
@@ -40,7 +40,7 @@ export class Taking {
     this.#isExact = wanted.isExact
   }
 
-  /** Whether batches of the log are cut. */
+  /** Whether a batch of the log may be split. */
   get isExact(): boolean {
     return this.#isExact
   }
@@ -52,8 +52,8 @@ export class Taking {
   }
 
   /**
-   * How many of the next `size` records may be taken, which were delivered `deliveryCount` times. They begin a run of `run` neighbours in
-   * the same state.
+   * Returns how many of the next `size` records may be acquired. They were delivered `deliveryCount` times, and start a run of `run`
+   * consecutive records in the same state.
    */
   allow(deliveryCount: number, { run, size }: { readonly run: number; readonly size: number }): number {
     if (this.#suspectCount === null && deliveryCount >= Math.max(2, Math.ceil(this.#deliveriesMax / 2))) {

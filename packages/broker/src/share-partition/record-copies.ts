@@ -13,7 +13,7 @@ export interface RecordCopy {
   readonly headers: readonly RecordHeader[]
 }
 
-/** Each takes `remote.fetch.max.wait.ms`, half a second by default. */
+/** Each read waits up to `remote.fetch.max.wait.ms`, half a second by default. */
 const LATE_READS_MAX = 20
 
 export class RecordCopies {
@@ -26,7 +26,7 @@ export class RecordCopies {
     this.#timers = timers
   }
 
-  /** Call it with ascending offsets. Null if the log does not have the record any more. Rejects if it cannot be read. */
+  /** Offsets must ascend between calls. Returns null if the log no longer has the record. Rejects if the record cannot be read. */
   async at(offset: number): Promise<RecordCopy | null> {
     if (this.#batch === null || this.#batch.lastOffset < offset) {
       const batch = await this.#read(offset)
@@ -47,10 +47,10 @@ export class RecordCopies {
     await nextTurn(this.#timers)
     for (let late = 0; late <= LATE_READS_MAX; late++) {
       if (offset < this.#partition.logStartOffset) return null
-      // A new leader's high watermark may be behind that of the previous one. The read would be empty.
+      // A new leader's high watermark may be lower than the previous leader's, in which case the read would be empty.
       if (offset >= this.#partition.highWatermark) throw new Error('The high watermark has not reached the record yet')
       const lease = await this.#partition.reads.read({ offset, maxBytes: 1, minOneBatch: true })
-      // The object store needs longer, and the next read continues with what has arrived.
+      // The object store read timed out. The next read continues with the data that has arrived.
       if (lease === LATE_LEASE) continue
       try {
         return copyOf(lease.parts.flatMap((part) => [...batchesIn(part)])[0] ?? null)
@@ -58,7 +58,7 @@ export class RecordCopies {
         lease.release()
       }
     }
-    throw new Error('The object store has not responded in time')
+    throw new Error('The read from the object store timed out')
   }
 }
 

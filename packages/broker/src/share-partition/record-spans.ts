@@ -1,7 +1,7 @@
 /**
- * The delivery states of the records of a share partition, as spans of offsets: neighbours in the same state are one span, so a
- * thousand records that were delivered together take the memory of one. The spans have no gap between them. Owns how they are split and
- * joined, and no rule of delivery (in-flight-records.ts). Pure.
+ * The delivery states of a share partition's records, as contiguous spans of offsets. Consecutive records in the same state form one span,
+ * so a thousand records that were delivered together take the memory of one. This file splits and merges spans; the delivery rules are in
+ * in-flight-records.ts. Pure.
  */
 
 import { assert, firstIndex } from '@ottla/base'
@@ -11,19 +11,19 @@ export type DeliveryState = 'idle' | 'available' | 'acquired' | 'archiving'
 
 export interface Delivery {
   readonly state: DeliveryState
-  /** How often the record was delivered, with the delivery under way. */
+  /** The number of deliveries, including the current one. */
   readonly deliveryCount: number
   /** The consumer that has acquired the record. Null in the other states. */
   readonly memberId: string | null
-  /** When the lock of an acquired record ends, in monotonic ms. Infinity in the other states. */
+  /** When the lock of an acquired record expires, in monotonic ms. Infinity in the other states. */
   readonly lockEndMs: number
-  /** What an acquired record becomes when that is stored. */
+  /** The state that an acquired record enters once that state is stored. */
   readonly next: 'available' | 'archiving' | 'acknowledged' | 'archived' | null
   /** Whether a consumer's rejection is the reason for archiving the record. */
   readonly isRejected: boolean
-  /** Whether the state, or the next one, has to be stored, or a write of it is under way. */
+  /** Whether the current or next state has to be stored, or is being written. */
   readonly storing: 'nothing' | 'due' | 'under way'
-  /** Of available records: none of them is due earlier, in wall ms. -Infinity if nothing is known of it, and in the other states. */
+  /** For available records: a lower bound on their due times, in wall ms. -Infinity if unknown, and in the other states. */
   readonly dueMs: number
 }
 
@@ -45,7 +45,7 @@ export interface RecordSpan extends Delivery {
 }
 
 export class RecordSpans {
-  /** Rises with each change. */
+  /** Incremented on each change. */
   version = 0
   #spans: RecordSpan[] = []
   /** The offset after the last span. */
@@ -68,7 +68,7 @@ export class RecordSpans {
     return this.#spans
   }
 
-  /** The span with this offset, which must be inside. */
+  /** Returns the span that contains the offset, which must be in range. */
   at(offset: number): RecordSpan {
     return this.#spans[this.#indexOf(offset)]!
   }
@@ -83,7 +83,7 @@ export class RecordSpans {
 
   /** Changes the records from `first` to `last`. `change` may be called for parts of a span. */
   change(first: number, last: number, change: (span: RecordSpan) => Delivery): void {
-    assert(first <= last && first >= this.start && last < this.#end, 'Only records inside are changed')
+    assert(first <= last && first >= this.start && last < this.#end, 'The changed records are within the spans')
     this.version++
     const from = this.#indexOf(first)
     const to = last <= this.#spans[from]!.last ? from : this.#indexOf(last)
@@ -123,14 +123,14 @@ export class RecordSpans {
     this.#spans.splice(0, index + 1, left.first < offset ? { ...left, first: offset } : left)
   }
 
-  /** Checks what must hold, for tests. */
+  /** Checks the invariants, for tests. */
   verify(): void {
     for (const [i, span] of this.#spans.entries()) {
       const next = this.#spans[i + 1]
       assert(span.first <= span.last, 'A span has records')
       assert((next?.first ?? this.#end) === span.last + 1, 'There is no gap between spans')
-      assert(next === undefined || !isSame(span, next), 'Neighbours in the same state are joined')
-      assert(span.state === 'available' || span.dueMs === -Infinity, 'Only available records wait for their time')
+      assert(next === undefined || !isSame(span, next), 'Adjacent spans in the same state are merged')
+      assert(span.state === 'available' || span.dueMs === -Infinity, 'Only available records have a due time')
       assert((span.state === 'acquired') === (span.memberId !== null), 'A record is acquired by a member')
       assert(span.next === null || span.state === 'acquired', 'Only acquired records wait for their next state')
     }

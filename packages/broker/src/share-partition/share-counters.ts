@@ -1,11 +1,11 @@
-/** What the consumers of share groups have done with records of this broker's partitions, since it has started. */
+/** Share group statistics for this broker's partitions, since startup. */
 import { Histogram } from '@ottla/base'
 import { ACK_TYPES, type AcknowledgedBatch } from './acknowledged-batches.ts'
 
 export class ShareCounters {
-  /** Records by what their consumers have said. */
+  /** Acknowledged records by acknowledgement type. */
   readonly acknowledged = { accept: 0, release: 0, reject: 0, renew: 0, unprocessed: 0 }
-  /** Records whose consumer has said nothing in time. */
+  /** Records whose acquisition lock expired. */
   lockTimeouts = 0
   /** Unfinished records that retention or DeleteRecords has removed. */
   deletedUnfinished = 0
@@ -17,17 +17,17 @@ export class ShareCounters {
   indexCoarsenings = 0
   /** Dead letters that were written, and those in writes that failed and are retried. */
   readonly deadLetters = { written: 0, failed: 0 }
-  /** From the first fetch of a group to the state of a partition. */
+  /** Time from a group's first fetch until the share-partition state is loaded. */
   readonly loadMs = new Histogram()
-  /** How long a fetch reads a partition. Others wait meanwhile. */
+  /** Time that a fetch spends reading a partition. Other fetches wait meanwhile. */
   readonly readMs = new Histogram()
-  /** Which part of the time since the read before a partition was being read, from 0 to 1. */
+  /** The fraction of the time since the previous read that was spent reading the partition, from 0 to 1. */
   readonly readShare = new Histogram()
-  /** How many neighbouring records consumers have got together. */
+  /** The number of consecutive records in each acquired range. */
   readonly rangeRecords = new Histogram()
-  /** Which part of its partitions had records for a fetch, from 0 to 1. */
+  /** The fraction of a fetch's partitions that returned records, from 0 to 1. */
   readonly fetchedShare = new Histogram()
-  /** From the start of a fetch until it has acquired records. */
+  /** Time from the start of a fetch until it has acquired records. */
   readonly acquireMs = new Histogram()
 
   count({ firstOffset, lastOffset, acknowledgeTypes }: AcknowledgedBatch): void {

@@ -1,4 +1,4 @@
-/** What this broker does for share groups as the leader of partitions: their consumers' sessions, and the records that these have. */
+/** The partition leader's side of share groups: share sessions and the records that consumers have acquired. */
 import type { Clock } from '@ottla/base/time'
 import { type BrokerConfig, TopicConfig } from '@ottla/config'
 import { type MetadataImage, partitionCounter } from '@ottla/metadata'
@@ -45,7 +45,7 @@ export class ShareDelivery {
     })
   }
 
-  /** Whether the cluster has share groups: the feature `share.version`. */
+  /** Whether the `share.version` feature enables share groups in the cluster. */
   get isEnabled(): boolean {
     return (this.#options.image().features.levels.get('share.version') ?? 0) >= 1
   }

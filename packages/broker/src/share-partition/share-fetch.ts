@@ -1,9 +1,9 @@
 /**
- * One fetch of a share consumer, from the first read to the records that it has acquired. Reads the partitions that have records for it,
- * each a part of the bytes that the consumer allows. If there is too little, it waits for a change of these partitions.
+ * One ShareFetch request, from the first read to the acquisition of records. Reads the partitions that have available records, and divides
+ * the consumer's byte limit among them. If there is too little data, waits for a change in these partitions.
  *
- * Records are acquired last, and in the turn in which the reply is complete: a consumer that leaves before has none. Until the reply is
- * sent, the records that it read stay in memory. They count in the broker's budget for replies.
+ * Records are acquired last, in the turn in which the response is completed, so a consumer that disconnects earlier holds none. The records
+ * stay in memory until the response is sent, and are charged to the broker's response budget.
  */
 import { type ByteBudget, deferred } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
@@ -18,12 +18,12 @@ import type { SharePartition, ShareRead } from './share-partition.ts'
 
 /** A fetch takes at most a quarter of the free bytes, so that some are left for the next fetch. */
 const GRANT_DIVISOR = 4
-/** A read covers so many offsets beyond the records that the consumer takes: some may be delayed, or have no record. */
+/** A read covers this many offsets beyond the consumer's record limit, because some offsets may be delayed or have no record. */
 const READ_AHEAD_OFFSETS = 1_000
 
 export interface ShareFetchRequest {
   readonly memberId: string
-  /** The partition that comes first gets records even if they are more than its part of the bytes. */
+  /** The first partition returns records even if they exceed its part of the byte limit. */
   readonly partitions: readonly SharePartition[]
   readonly deadlineMs: number
   readonly minBytes: number
@@ -46,7 +46,7 @@ export interface ShareFetchParts extends WithProbes {
   readonly replyBytes: ByteBudget
   readonly clock: Clock
   readonly timers: Timers
-  /** A read of the partition has failed. Rethrows what neither the disk nor damaged records have caused. */
+  /** Maps a failed read to an error code. Rethrows errors that are not caused by the disk or by corrupt records. */
   readonly readError: (partition: SharePartition['partition'], error: unknown) => ErrorName
 }
 
@@ -65,7 +65,7 @@ export class ShareFetchOperation {
   readonly #request: ShareFetchRequest
   readonly #failed = new Map<SharePartition, ErrorName>()
   #leases: ReadLease[] = []
-  /** How much of the budget this fetch holds for records that were in memory before. */
+  /** The bytes of the budget that this fetch holds for records that were already in memory. */
   #countedBytes = 0
   #isReleased = false
   #isWoken = false
@@ -99,7 +99,7 @@ export class ShareFetchOperation {
     }
   }
 
-  /** Called when the reply's bytes were sent, or when the connection has closed. */
+  /** Called when the response has been sent or the connection has closed. */
   readonly release = (): void => {
     this.#isReleased = true
     this.#drop()
@@ -134,7 +134,7 @@ export class ShareFetchOperation {
     timer.cancel()
   }
 
-  /** Null if the fetch has to wait for more. */
+  /** Returns null if the fetch has to wait for more data. */
   async #attempt(): Promise<ShareFetchResult[] | null> {
     const begun: Begun[] = []
     for (const from of this.#request.partitions) {
@@ -167,7 +167,7 @@ export class ShareFetchOperation {
     }
   }
 
-  /** Nothing of what was read is for consumers, such as aborted records, or nothing is due. What comes after it is read next. */
+  /** The read contained no deliverable records (for example, all were aborted or not due). The next read continues after them. */
   #nextTurn(): Promise<void> {
     this.#isWoken = true
     return nextTurn(this.#parts.timers)
@@ -197,7 +197,7 @@ export class ShareFetchOperation {
     })
   }
 
-  /** Whether to wait would bring no more. */
+  /** Whether waiting could not add more data to the response. */
   #isFull(found: readonly Found[]): boolean {
     return found.some(({ lease }) => lease === SKIPPED_LEASE) || this.#limitBytes < this.#request.minBytes
   }
@@ -258,15 +258,15 @@ export class ShareFetchOperation {
 
 async function readFrom({ from, offset, maxOffset }: Begun, limits: Omit<ReadRequest, 'offset' | 'maxOffset'>) {
   const { partition, reader } = from
-  // Retention may have moved the start while an earlier read took its time.
+  // Retention may have advanced the log start offset during an earlier read.
   const start = (): number => Math.max(offset, partition.logStartOffset)
   const lease = await partition.reads.read({ offset: start(), maxOffset, ...limits }, reader)
-  // Where compaction has removed all that could be acquired, the delayed records behind it show that it is gone.
+  // If compaction has removed all acquirable records, reading the delayed records after them reveals the gap.
   const mayBeGone = lease === EMPTY_LEASE && maxOffset < Infinity
   return forClients(mayBeGone ? await partition.reads.read({ offset: start(), ...limits }, reader) : lease)
 }
 
-/** Why no records of the partition can be acquired here; null if they can. */
+/** Returns the error that prevents acquiring records of the partition on this broker, or null. */
 function refusal({ error, partition }: SharePartition): ErrorName | null {
   // Another leader may deliver the same records.
   return error ?? (partition.leaderRole?.mayHaveNewLeader === true ? 'NOT_LEADER_OR_FOLLOWER' : null)

@@ -1,12 +1,12 @@
 /**
- * A partition of a topic as one share group sees it, on the leader of the partition. Loads and stores the state of its records
- * (in-flight-records.ts has the rules), ends locks, and tells the fetches that wait.
+ * The state of one topic partition for one share group, on the partition leader. Loads and stores the record states (the rules are in
+ * in-flight-records.ts), expires locks, and wakes waiting fetches.
  *
- * There is one write at a time. Acknowledgements that come meanwhile go into the next one. Their answers wait for it.
+ * Only one write is in flight at a time. Acknowledgements that arrive meanwhile go into the next write, and their responses wait for it.
  *
- * It ends when this broker does not lead the partition any more, when the log has failed, or when a write was refused because the state
- * belongs to another leader or was initialized again. The next fetch then makes a new one, which loads the state again. Records that
- * consumers have are available again there.
+ * The share partition ends when this broker loses leadership, when the log fails, or when a write is rejected because the state belongs to
+ * another leader or was reinitialized. The next fetch then creates a new instance, which reloads the state. Acquired records become
+ * available again in that instance.
  */
 import { deferred } from '@ottla/base'
 import type { Timer, Timers } from '@ottla/base/time'
@@ -36,7 +36,7 @@ export interface SharePartitionOptions extends StoredStateOptions {
   readonly counters: ShareCounters
   readonly deadLetters: Pick<DeadLetters, 'write'>
   readonly timers: Timers
-  /** Settles when the share partition before this one has ended its last write. */
+  /** Settles when the previous instance of this share partition has completed its last write. */
   readonly after: Promise<unknown>
   /** Called once. From now on every request gets the error. */
   readonly onEnded: (ended: SharePartition) => void
@@ -45,11 +45,11 @@ export interface SharePartitionOptions extends StoredStateOptions {
 /** Where a fetch reads the log. */
 export interface ShareRead {
   readonly offset: number
-  /** From here on nothing is due yet. */
+  /** No record from this offset on is due yet. */
   readonly maxOffset: number
 }
 
-/** Delayed records are due by the wall clock. If somebody sets it, that is noticed after this time. */
+/** Due times follow the wall clock. A clock adjustment is detected within this time. */
 const CLOCK_CHECK_MS = 60_000
 /** A changed index of delayed records is stored after this time, or after 1 ms for each 20 bytes of the last one if that is longer. */
 const INDEX_INTERVAL_MS = 1_000
@@ -67,7 +67,7 @@ export class SharePartition implements PartitionListener {
   #stateEpoch = -1
   #leaderEpoch: number
   #error: ErrorName | null = null
-  /** The write under way, or the last one. */
+  /** The write in flight, or the last write. */
   lastWrite: Promise<unknown> = Promise.resolve()
   #isWriting = false
   #isWriteAsked = false
@@ -75,15 +75,15 @@ export class SharePartition implements PartitionListener {
   /** When a failed write is retried, in monotonic ms, unless another change causes a write before. */
   #retryMs = Infinity
   #isBeingCompared = false
-  /** Acknowledgements that the next write answers. */
+  /** Callbacks of the acknowledgements that wait for the next write. */
   #answers: ((error: ErrorName | null) => void)[] = []
   #readSinceMs = 0
-  /** When the read before ended; null before the first one. */
+  /** When the previous read ended. Null before the first read. */
   #readEndMs: number | null = null
   #expiry: { readonly atMs: number; readonly timer: Timer } | null = null
-  /** By which the times of delayed records were found. */
+  /** The delay with which the due times were computed. */
   #delayMs: number
-  /** The index of delayed records that was written last, and the monotonic time from which the next one may be. */
+  /** The version of the last written delayed-record index, and the earliest monotonic time for the next write. */
   #savedIndex = { version: -1, nextMs: 0 }
   readonly #turns: FetchTurns
   readonly #letters: DeadLetterWrites
@@ -126,7 +126,7 @@ export class SharePartition implements PartitionListener {
     return this.#records?.archivedCount ?? 0
   }
 
-  /** How many spans of neighbouring records are in flight. */
+  /** The number of spans of consecutive records in flight. */
   get spansInFlight(): number {
     return this.#records?.spansInFlight ?? 0
   }
@@ -139,7 +139,7 @@ export class SharePartition implements PartitionListener {
     const { clock, counters, probes } = this.#options
     const beganMs = clock.monotonicMs()
     await this.#options.after
-    // Otherwise the state would be fitted to a log that lacks the records of the object store.
+    // Otherwise the state would be reconciled with a log that lacks the records in the object store.
     if (this.partition.logStart.isUnknown || this.partition.isEndUnknown) return this.#end('NOT_LEADER_OR_FOLLOWER')
     probes?.reach('share.load-begun')
     const read = await readStoredState(this.#options, { leaderEpoch: this.#leaderEpoch, delayMs: this.#delayMs }).catch(
@@ -149,7 +149,7 @@ export class SharePartition implements PartitionListener {
     if (typeof read === 'string') return this.#end(clientError(read))
     const { records: loaded, stateEpoch } = read
     this.#stateEpoch = stateEpoch
-    // A leader that takes over would find another start, and the records in between would be lost.
+    // Store the start offset first. Otherwise the next leader would choose a different one, and the records in between would be lost.
     const error = loaded.isUnsaved ? await this.#write(loaded) : null
     if (this.#error !== null) return
     if (error !== null) return this.#end(clientError(error))
@@ -161,7 +161,7 @@ export class SharePartition implements PartitionListener {
     this.#changed()
   }
 
-  /** Called by the partition when there are more records, or when another broker leads. */
+  /** Called by the partition when it has more records, or when leadership moves to another broker. */
   wake(): void {
     this.changed()
     this.#turns.more()
@@ -169,7 +169,7 @@ export class SharePartition implements PartitionListener {
 
   changed(): void {
     const { isLeader, isOffline, leaderEpoch, logStart, logStartOffset } = this.partition
-    // With an epoch in between, another broker may have led and delivered the same records.
+    // If a leader epoch was skipped, another broker may have been the leader and delivered the same records.
     const hasLedSince = isLeader && leaderEpoch <= this.#leaderEpoch + 1
     if (!hasLedSince || isOffline || logStart.isUnknown) return this.#end('NOT_LEADER_OR_FOLLOWER')
     this.#leaderEpoch = leaderEpoch
@@ -181,8 +181,8 @@ export class SharePartition implements PartitionListener {
     if (records > 0) {
       probes?.reach('share.deletion-reported')
       logger.warn(
-        'Records were deleted before a share group finished them. Unless DeleteRecords was meant to, raise retention.ms and retention.bytes of the topic above its longest delay and backlog',
-        { ...this.#logFields, records, logStartOffset },
+        'Records were deleted before a share group finished them. Unless they were deleted on purpose with DeleteRecords, raise retention.ms and retention.bytes of the topic above its longest delay and backlog',
+        { event: 'share-partition.unfinished-records-deleted', ...this.#logFields, records, logStartOffset },
       )
     }
     this.#changed()
@@ -192,9 +192,9 @@ export class SharePartition implements PartitionListener {
     return { group: this.id.groupId, topic: this.partition.topicName, partition: this.partition.index }
   }
 
-  /** Calls `wake` when it is the fetch's turn to look again. */
+  /** Calls `wake` when it is the fetch's turn to check for records. */
   listen(wake: () => void): void {
-    // Stores what an earlier write could not.
+    // Retries any state that an earlier write failed to store.
     this.#changed()
     this.#turns.add(wake)
   }
@@ -204,8 +204,8 @@ export class SharePartition implements PartitionListener {
   }
 
   /**
-   * Where there may be records that a consumer can acquire now; null if there are none, or another fetch reads the log. The caller reads
-   * the log from there, looks through it, calls `acquire`, and then `endRead` in any case.
+   * Returns the range in which a consumer may be able to acquire records now, or null if there is none or another fetch is reading the log.
+   * The caller reads and scans that range, calls `acquire`, and must always call `endRead`.
    */
   beginRead(wake: () => void): ShareRead | null {
     this.#expire()
@@ -217,7 +217,7 @@ export class SharePartition implements PartitionListener {
     return { offset, maxOffset: this.#records!.readEnd(offset, nowMs) }
   }
 
-  /** Finds what is due, at this wall time, of the batches that were read for a consumer. */
+  /** Returns a scanner that finds which of the fetched records are due at this wall time. */
   looking(nowMs: number, recordsMax: number): Look {
     return this.#options.dueTimes.looking({ nowMs, delayMs: this.#delayMs }, recordsMax)
   }
@@ -246,7 +246,7 @@ export class SharePartition implements PartitionListener {
   }
 
   acquire(read: BatchesRead, wanted: Omit<Acquisition, 'lockEndMs'>): readonly AcquiredRange[] {
-    // Deleted records must not pass for a gap that compaction has left.
+    // Deleted records must not be mistaken for a gap left by compaction.
     this.changed()
     if (this.#error !== null) return []
     const settings = this.#options.settings()
@@ -258,7 +258,7 @@ export class SharePartition implements PartitionListener {
     return acquired
   }
 
-  /** Resolves when the acknowledgements are stored. If there is an error, the consumer still has the records. */
+  /** Resolves when the acknowledgements are stored. After an error, the consumer still holds the records. */
   acknowledge(memberId: string, batches: readonly AcknowledgedBatch[]): Promise<ErrorName | null> | ErrorName | null {
     if (this.#error !== null) return this.#error
     if (this.#records === null) return 'INVALID_RECORD_STATE'
@@ -284,7 +284,7 @@ export class SharePartition implements PartitionListener {
     return promise
   }
 
-  /** The consumer has left: others get its records at once. */
+  /** Immediately releases the records of a consumer that has left. */
   release(memberId: string): void {
     this.#records?.release(memberId, this.#options.settings())
     this.#changed()
@@ -292,8 +292,8 @@ export class SharePartition implements PartitionListener {
   }
 
   /**
-   * For a consumer that comes. While the group had no members, an operator may have set its offsets, or deleted it. If the connection of a
-   * former member is still open, as that of a host without power, this has not ended, and would not know.
+   * Called when a consumer joins. While the group was empty, an operator may have reset its offsets or deleted it. If a former member's
+   * connection is still open, for example after a power failure, this instance is still alive and would not notice.
    */
   async compareWithStored(): Promise<void> {
     if (this.#records === null || this.#isBeingCompared) return
@@ -304,7 +304,9 @@ export class SharePartition implements PartitionListener {
     if (stored.stateEpoch !== this.#stateEpoch || stored.startOffset < 0) this.#end('NOT_LEADER_OR_FOLLOWER')
   }
 
-  /** No consumer of the group is here any more: ends when all is stored, unless `stay` is called before. */
+  /**
+   * Called when the group's last consumer leaves this broker. The instance ends once its state is stored, unless `stay` is called first.
+   */
   leave(): void {
     this.#isLeaving = true
     if (this.#isWriting || this.#letters.isWriting) return
@@ -348,7 +350,10 @@ export class SharePartition implements PartitionListener {
     return this.#isLeaving ? 0 : this.#savedIndex.nextMs
   }
 
-  /** Null unless it is time to store it. If the write fails, the previous index stays until the next change: it is still true. */
+  /**
+   * Returns null unless the index is due to be stored. If the write fails, the previous index, which is still correct, stays until the next
+   * change.
+   */
   #takeIndex(records: InFlightRecords): Buffer | null {
     const nowMs = this.#options.clock.monotonicMs()
     if (this.#indexWriteMs > nowMs) return null
@@ -388,7 +393,7 @@ export class SharePartition implements PartitionListener {
     return error
   }
 
-  /** One timer, for the earliest time at which a lock may end, a record may be due, or something has to be stored. */
+  /** Sets a single timer for the earliest time at which a lock may expire, a record may be due, or state has to be stored. */
   #setExpiry(): void {
     const atMs = this.#error === null ? this.#nextChangeMs : Infinity
     if (this.#expiry !== null && this.#expiry.atMs <= atMs) return

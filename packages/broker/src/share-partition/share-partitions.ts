@@ -1,4 +1,7 @@
-/** The share partitions of this broker, by group. Each is made by the first fetch that names it, and goes with its last consumer. */
+/**
+ * The share partitions of this broker, by group. Each is created by the first fetch that names it, and removed when its last consumer
+ * leaves.
+ */
 import { getOrInsert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
@@ -39,7 +42,7 @@ export class SharePartitions {
     return this.#groups.get(groupId)?.get(`${topicId}:${partition}`)
   }
 
-  /** This broker leads the partition. */
+  /** This broker must be the leader of the partition. */
   open(groupId: string, partition: Partition): SharePartition {
     const { topicId, index } = partition
     const known = this.find(groupId, topicId, index)
@@ -86,17 +89,17 @@ export class SharePartitions {
     for (const group of this.#groups.values()) yield* group.values()
   }
 
-  /** The consumer has left this broker. */
+  /** Called when the consumer has left this broker. */
   release(groupId: string, memberId: string): void {
     for (const one of this.of(groupId)) one.release(memberId)
   }
 
-  /** No consumer of the group is left on this broker. */
+  /** Called when the group's last consumer has left this broker. */
   leave(groupId: string): void {
     for (const one of this.of(groupId)) one.leave()
   }
 
-  /** Of one group. */
+  /** Returns the share partitions of one group. */
   of(groupId: string): readonly SharePartition[] {
     return [...(this.#groups.get(groupId)?.values() ?? [])]
   }

@@ -1,10 +1,10 @@
 /**
- * The port to the share coordinator, which stores the state of share partitions: Kafka's ReadShareGroupState and
- * WriteShareGroupState. The port finds the coordinator, and tries again while it moves or loads. It rejects with ProtocolError.
+ * The port to the share coordinator, which stores the state of share partitions: Kafka's ReadShareGroupState and WriteShareGroupState. The
+ * port finds the coordinator and retries while it is moving or loading. Methods reject with ProtocolError.
  */
 import type { RecordChanges, StoredRecords } from './delivery-types.ts'
 
-/** A partition of a topic as one share group sees it. */
+/** Identifies one topic partition for one share group. */
 export interface SharePartitionId {
   readonly groupId: string
   readonly topicId: string
@@ -12,11 +12,11 @@ export interface SharePartitionId {
 }
 
 export interface StoredSharePartition extends StoredRecords {
-  /** Raised when the group coordinator initializes the state again. */
+  /** Incremented when the group coordinator reinitializes the state. */
   readonly stateEpoch: number
-  /** −1: no leader has found yet where the group begins. */
+  /** −1 until a leader has initialized the share-partition start offset. */
   readonly startOffset: number
-  /** The epoch of the leader that has written the start. −1 if that is not known. */
+  /** The epoch of the leader that wrote the start offset, or −1 if unknown. */
   readonly writerEpoch: number
   /** The last index of delayed records that was written (due-index.ts). */
   readonly dueIndex?: Buffer | null
@@ -25,17 +25,17 @@ export interface StoredSharePartition extends StoredRecords {
 export interface ShareStateWrite extends RecordChanges {
   readonly stateEpoch: number
   readonly leaderEpoch: number
-  /** Null keeps the stored one. */
+  /** Null keeps the stored index. */
   readonly dueIndex?: Buffer | null
 }
 
 export interface SharePersister {
-  /** From now on the writes of leaders with an earlier epoch are refused. */
+  /** Reads the state and fences writes from leaders with an earlier epoch. */
   read(id: SharePartitionId, leaderEpoch: number): Promise<StoredSharePartition>
-  /** Says what `read` would, and keeps nobody out. Without a state the start is −1. */
+  /** Like `read`, but does not fence any leader. The start offset is −1 if there is no state. */
   summary(id: SharePartitionId): Promise<Pick<StoredSharePartition, 'stateEpoch' | 'startOffset'>>
   /** Replaces the state, without any records in flight. */
   initialize(id: SharePartitionId, start: Pick<StoredSharePartition, 'stateEpoch' | 'startOffset'>): Promise<void>
-  /** After an error it may be stored nevertheless. */
+  /** The write may have been stored even if it fails. */
   write(id: SharePartitionId, write: ShareStateWrite): Promise<void>
 }

@@ -1,14 +1,14 @@
 /**
- * The sessions of share consumers at this broker (KIP-932): which partitions a consumer fetches, so that a request names only what has
- * changed. A session belongs to the connection on which it began, and ends with it. Then others get the records of the consumer.
+ * The share sessions on this broker (KIP-932). A session tracks the partitions that a consumer fetches, so that requests list only changes.
+ * It belongs to the connection that created it and ends with that connection, which releases the consumer's records.
  *
- * This file holds the sessions and their epochs. It knows no records.
+ * This file manages sessions and their epochs, not records.
  */
 import type { ErrorName } from '@ottla/protocol'
 import type { SessionRoom } from '../quotas/session-capacity.ts'
 
 const INT32_MAX = 0x7fff_ffff
-/** A request with this epoch begins a session, in place of the one that the consumer has. */
+/** A request with this epoch creates a session, replacing the consumer's existing one. */
 const INITIAL_EPOCH = 0
 /** A request with this epoch ends the session. */
 export const FINAL_EPOCH = -1
@@ -21,13 +21,13 @@ export interface TopicPartitionId {
 export interface ShareSession {
   readonly groupId: string
   readonly memberId: string
-  /** In the order in which the consumer has named them, by their text. */
+  /** In the order in which the consumer added them, keyed by their string form. */
   readonly partitions: Map<string, TopicPartitionId>
-  /** That of the next request. */
+  /** The expected epoch of the next request. */
   epoch: number
-  /** How many fetches had their partitions in turn. */
+  /** The number of fetches so far, which rotates the partition order. */
   turns: number
-  /** The session does not end with its connection any more. */
+  /** Stops the session from ending when its connection closes. */
   readonly unlisten: () => void
 }
 
@@ -45,14 +45,16 @@ export interface ShareSessionsOptions {
   /** `group.share.max.share.sessions` */
   readonly sessionsMax: () => number
   readonly room: SessionRoom
-  /** The consumer has left, and others may get its records. `isLast`: no other consumer of the group is here. */
+  /**
+   * Called when the consumer has left and its records can be released. `isLast` is true if the group has no other consumer on this broker.
+   */
   readonly onEnded: (session: ShareSession, isLast: boolean) => void
 }
 
 export class ShareSessions {
   readonly #options: ShareSessionsOptions
   readonly #groups = new Map<string, Map<string, ShareSession>>()
-  /** Called when a session ends, one for each. The consumer that waits longest is the first. */
+  /** Consumers waiting for a free session slot, in FIFO order. One is called for each session that ends. */
   readonly #waiting = new Set<() => void>()
   #count = 0
 
@@ -64,7 +66,7 @@ export class ShareSessions {
     return this.#count
   }
 
-  /** For ShareFetch. With the final epoch the session is still there: the caller ends it after the acknowledgements. */
+  /** For ShareFetch. After the final epoch the session still exists: the caller ends it after applying the acknowledgements. */
   fetch(request: ShareSessionRequest): ShareSession | ErrorName {
     if (request.epoch === INITIAL_EPOCH) return this.#begin(request)
     const session = this.acknowledge(request)
@@ -79,7 +81,7 @@ export class ShareSessions {
     return 'SHARE_SESSION_NOT_FOUND'
   }
 
-  /** For ShareAcknowledge, which begins no session and changes no partitions. */
+  /** For ShareAcknowledge, which neither creates a session nor changes its partitions. */
   acknowledge({
     groupId,
     memberId,
@@ -94,7 +96,7 @@ export class ShareSessions {
     return session
   }
 
-  /** The consumer keeps the records that it got in an earlier session. */
+  /** The consumer keeps the records that it acquired in an earlier session. */
   #begin({ groupId, memberId, added, closed }: ShareSessionRequest): ShareSession | ErrorName {
     const earlier = this.#groups.get(groupId)?.get(memberId)
     if (earlier === undefined && this.#count >= this.#options.sessionsMax()) return 'SHARE_SESSION_LIMIT_REACHED'
@@ -131,7 +133,7 @@ export class ShareSessions {
     next?.()
   }
 
-  /** For a consumer that got SHARE_SESSION_LIMIT_REACHED. Returns what ends its wait. */
+  /** For a consumer that received SHARE_SESSION_LIMIT_REACHED. Returns a function that cancels the wait. */
   waitForPlace(onFree: () => void): () => void {
     this.#waiting.add(onFree)
     return () => void this.#waiting.delete(onFree)
@@ -139,8 +141,8 @@ export class ShareSessions {
 }
 
 /**
- * The partitions for a fetch. Another one comes first each time, because the first may have all the records that the consumer takes. The epoch
- * does not tell whose turn it is: it also rises with each acknowledgement, and so might always be even.
+ * Returns the partitions for a fetch, rotated each time because the first one may fill the consumer's limit. The epoch cannot drive the
+ * rotation: it also increases with each acknowledgement, so it might always be even.
  */
 export function partitionsInTurn(session: ShareSession): readonly TopicPartitionId[] {
   const ids = [...session.partitions.values()]

@@ -1,4 +1,4 @@
-/** Reads the settings of a share group that the leaders of its partitions need: its own, otherwise those of the broker. */
+/** Reads the share group settings that partition leaders need: the group's overrides, or else the broker defaults. */
 
 import type { BrokerConfig } from '@ottla/config'
 import { GROUP_RESOURCE_KEYS, groupValue } from '@ottla/config'
@@ -6,17 +6,17 @@ import { dynamicConfig, type MetadataImage } from '@ottla/metadata'
 import type { DeliveryRules } from './delivery-types.ts'
 
 export interface ShareSettings extends DeliveryRules {
-  /** How long a consumer has a record before others get it, in ms. */
+  /** Duration of the acquisition lock, in ms. */
   readonly lockMs: number
-  /** Whether a consumer may keep a record for longer. */
+  /** Whether a consumer may renew an acquisition lock. */
   readonly mayRenew: boolean
   /** Whether records of aborted transactions are left out. */
   readonly isReadCommitted: boolean
-  /** The topic that gets the records that are given up; empty if there is none. */
+  /** The topic for archived records. Empty if there is none. */
   readonly deadLetterTopic: string
   /** Whether dead letters have the keys, values and headers of their records. */
   readonly copiesDeadLetters: boolean
-  /** Where a group begins: `latest`, `earliest`, or with the records of the last so many ms. */
+  /** Where a new group starts: `latest`, `earliest`, or a duration in ms before the current time. */
   readonly offsetReset: 'latest' | 'earliest' | number
 }
 

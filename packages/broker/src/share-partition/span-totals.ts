@@ -2,13 +2,13 @@
 import type { RecordSpan, RecordSpans } from './record-spans.ts'
 
 export interface SpanTotals {
-  /** Of the spans when they were summed up. */
+  /** The version of the spans from which the totals were computed. */
   readonly version: number
   /** The records that are not idle. */
   readonly inFlight: number
-  /** Those of them that a consumer has. */
+  /** In-flight records that a consumer has acquired. */
   readonly locked: number
-  /** Those of them that wait for their dead letter. */
+  /** In-flight records that wait for their dead letter. */
   readonly archiving: number
   readonly spansInFlight: number
   /** Ascending. */

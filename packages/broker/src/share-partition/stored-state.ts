@@ -37,8 +37,14 @@ export async function readStoredState(
     if (rules.offsetReset === 'earliest' && found > 0) {
       probes?.reach('share.deletion-reported')
       logger.warn(
-        'Records were deleted before a share group first read the partition. If they were meant for the group, raise retention.ms and retention.bytes of the topic; otherwise there is nothing to do',
-        { group: id.groupId, topic: partition.topicName, partition: partition.index, logStartOffset: found },
+        'Records were deleted before a share group first read the partition. If the group should have received them, raise retention.ms and retention.bytes of the topic; otherwise no action is needed',
+        {
+          event: 'share-partition.unread-records-deleted',
+          group: id.groupId,
+          topic: partition.topicName,
+          partition: partition.index,
+          logStartOffset: found,
+        },
       )
     }
     return { stateEpoch, records: new InFlightRecords({ startOffset: found, batches }, { isStored: false }) }
@@ -50,8 +56,8 @@ export async function readStoredState(
     if (isValid) probes?.reach('share.index-loaded')
     return { stateEpoch, records: new InFlightRecords(stored, { index: isValid ? index : null }) }
   }
-  // An unclean election has lost records. Others have their offsets, or will get them, and no consumer has seen those.
-  // One write cannot restore a packed set of finished records, so those are delivered again.
+  // An unclean leader election has lost records. Their offsets are or will be reused for records that no consumer has seen. One write
+  // cannot restore a packed set of finished records, so those are delivered again.
   const left = batches.filter(({ firstOffset }) => firstOffset < end)
   const cut = left.map((batch) => ({ ...batch, lastOffset: Math.min(batch.lastOffset, end - 1) }))
   const start = Math.min(startOffset, end)
@@ -59,14 +65,14 @@ export async function readStoredState(
   return { stateEpoch, records: new InFlightRecords({ startOffset: start, batches: cut }, { isStored: false }) }
 }
 
-/** Up to where this log is the one that the leader of this epoch had. */
+/** Returns the offset up to which this log matches the log of the leader of this epoch. */
 function commonEnd({ log, logEndOffset }: Partition, leaderEpoch: number): number {
   return log.leaderEpochs.endOffsetFor(leaderEpoch, logEndOffset)?.endOffset ?? logEndOffset
 }
 
 /**
- * Finds where a share group begins to read a partition of which it has no state: `share.auto.offset.reset`.
- * `latest` is the high watermark as of the group's first read. Rejects with KAFKA_STORAGE_ERROR.
+ * Returns the start offset for a partition for which the share group has no state, according to `share.auto.offset.reset`. `latest` is the
+ * high watermark as of the group's first read. Rejects with KAFKA_STORAGE_ERROR.
  */
 async function initialOffset(
   partition: Partition,

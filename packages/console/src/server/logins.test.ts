@@ -71,9 +71,9 @@ test('the log does not blame the password of a user who has one for another mech
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings, addScram, ports: { logger } })
   await using console = new TestConsole(broker.bootstrap, { mechanisms: ['SCRAM-SHA-256', 'SCRAM-SHA-512'] })
   assert.deepEqual(await console.get('/topics', as('admin:one')), [])
-  const refused = logger.lines.map(({ message }) => message).filter((message) => message.startsWith('Refused'))
+  const refused = logger.lines.map(({ message }) => message).filter((message) => message.startsWith('Authentication failed'))
   assert.deepEqual(refused, [
-    'Refused the login of user "admin" at 127.0.0.1: it has a password for SCRAM-SHA-512 only',
+    'Authentication failed for user "admin" at 127.0.0.1: the user has a credential for SCRAM-SHA-512 only',
   ])
 })
 

@@ -152,7 +152,7 @@ for (const [name, settings, user] of secured) {
     const { status, body } = await visit(port, '/api/v1/cluster', { settings, header: ALICE })
     assert.deepEqual([status, JSON.parse(body).user], [200, user], body)
     // Another mechanism than that of the user was not tried.
-    const refused = opened.log.lines.filter(({ message }) => message.startsWith('Refused the login'))
+    const refused = opened.log.lines.filter(({ message }) => message.startsWith('Authentication failed'))
     assert.deepEqual(refused, [])
   })
 }
@@ -286,7 +286,7 @@ test('the brokers see the address of who uses the console, in their log and for 
   assert.equal(await ask('alice:right', '192.0.2.1', '/topics/orders/records'), 200)
   assert.equal(await ask('alice:right', '10.0.0.7', '/topics/orders/records'), 403)
   assert.equal(await ask('alice:wrong', '10.0.0.8', '/topics/orders/records'), 401)
-  assert.ok(log.lines.some(({ message }) => /Refused the login of user "alice" at 10\.0\.0\.8/.test(message)))
+  assert.ok(log.lines.some(({ message }) => /Authentication failed for user "alice" at 10\.0\.0\.8/.test(message)))
 })
 
 test('the console of several brokers lets users log in, and reaches the brokers with TLS', async () => {

@@ -19,33 +19,33 @@ import {
 import { scramUser } from './scram-users.ts'
 
 const FORM = 'SCRAM-SHA-256=[name=NAME,password=PASSWORD]'
-const COMMAS = 'a comma ends a value, so put a password with commas between double quotes'
+const COMMAS = 'a comma ends a value, so enclose a password that contains commas in double quotes'
 const SALT_BYTES = 18
 const WHOLE = /^([^=]*)=\[(.*)\]$/s
 const FIELD = /([^,=]+)=("[^"]*"|[^,]*)(?:,|$)/g
 const FIELDS: readonly string[] = ['name', 'password', 'salt', 'saltedpassword', 'iterations']
 const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/
 
-/** Throws ConfigError. No message shows a password. */
+/** Throws ConfigError. Error messages never contain a password. */
 export function addedUser(text: string, random: Random): ScramUser {
   const [, mechanism, inside] = WHOLE.exec(text.trim()) ?? []
   if (mechanism === undefined) throw unusable(`expected ${FORM}`)
-  if (!isScram(mechanism)) throw unusable('its mechanism is neither SCRAM-SHA-256 nor SCRAM-SHA-512')
+  if (!isScram(mechanism)) throw unusable('the mechanism must be SCRAM-SHA-256 or SCRAM-SHA-512')
   const fields = new Map(Array.from(inside!.matchAll(FIELD), ([, name, value]) => [name!, unquoted(value!)]))
   const isWhole = inside!.replace(FIELD, '') === ''
   if (!isWhole || !fields.keys().every((name) => FIELDS.includes(name))) {
     const of = fields.has('name') ? ` of "${fields.get('name')}"` : ''
-    throw unusable(`the text${of} can have only ${FIELDS.join(', ')}, as in ${FORM}; ${COMMAS}`)
+    throw unusable(`the definition${of} may contain only ${FIELDS.join(', ')}, as in ${FORM}; ${COMMAS}`)
   }
   return userOf(mechanism, fields, random)
 }
 
 function userOf(mechanism: ScramMechanism, fields: ReadonlyMap<string, string>, random: Random): ScramUser {
   const user = fields.get('name')
-  if (!user) throw unusable('it has no name')
+  if (!user) throw unusable('name is missing')
   const iterations = Number(fields.get('iterations') ?? SCRAM_ITERATIONS_MIN)
   if (!(Number.isInteger(iterations) && iterations >= SCRAM_ITERATIONS_MIN && iterations <= SCRAM_ITERATIONS_MAX)) {
-    throw unusable(`iterations must be a whole number from ${SCRAM_ITERATIONS_MIN} to ${SCRAM_ITERATIONS_MAX}`)
+    throw unusable(`iterations must be an integer from ${SCRAM_ITERATIONS_MIN} to ${SCRAM_ITERATIONS_MAX}`)
   }
   const [salt, salted] = [bytesOf(fields, 'salt'), bytesOf(fields, 'saltedpassword')]
   const password = fields.get('password')
@@ -53,15 +53,15 @@ function userOf(mechanism: ScramMechanism, fields: ReadonlyMap<string, string>, 
     const made = { salt: salt ?? random.bytes(SALT_BYTES), iterations }
     return scramUser({ user, mechanism }, { ...made, salted: saltedPassword(mechanism, { ...made, password }) })
   }
-  if (salted === null) throw unusable('it has no password')
-  if (salt === null) throw unusable('a saltedpassword needs its salt')
+  if (salted === null) throw unusable('password is missing')
+  if (salt === null) throw unusable('saltedpassword requires salt')
   return scramUser({ user, mechanism }, { salted, salt, iterations })
 }
 
 function bytesOf(fields: ReadonlyMap<string, string>, name: string): Buffer | null {
   const text = fields.get(name)
   if (text === undefined) return null
-  if (!BASE64.test(text)) throw unusable(`its ${name} is no base64`)
+  if (!BASE64.test(text)) throw unusable(`${name} is not valid base64`)
   return Buffer.from(text, 'base64')
 }
 
@@ -70,5 +70,5 @@ function unquoted(value: string): string {
 }
 
 function unusable(why: string): ConfigError {
-  return new ConfigError([`Cannot add a user for SCRAM: ${why}`])
+  return new ConfigError([`Cannot add a SCRAM user: ${why}`])
 }

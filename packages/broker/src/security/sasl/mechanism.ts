@@ -1,8 +1,8 @@
-/** What each SASL mechanism gives to the conversation with a client, which network/sasl-authenticator.ts leads. */
+/** The interface between a SASL mechanism and network/sasl-authenticator.ts, which drives the exchange with the client. */
 
 /** Some mechanisms must be disposed. */
 export interface SaslMechanism extends Partial<Disposable> {
-  /** As clients ask for it, for example SCRAM-SHA-256. */
+  /** The name that clients request, for example SCRAM-SHA-256. */
   readonly name: string
   begin(): SaslExchange
 }
@@ -16,18 +16,18 @@ export interface SaslStep {
   readonly answer: Buffer
   /** The name of the user, when the exchange is complete. */
   readonly user: string | null
-  /** When the user's credential ends, in wall time. Left out if it does not end. */
+  /** Wall-clock expiry of the user's credential. Absent if the credential does not expire. */
   readonly endMs?: number
-  /** Whether the user was proven by a delegation token. */
+  /** Whether the user authenticated with a delegation token. */
   readonly isTokenAuthenticated?: boolean
-  /** The answer says that the login is refused. The exchange throws this error when the client has replied to that. */
+  /** Set if `answer` reports a failed authentication. The exchange throws this error after the client's next message. */
   readonly refusal?: LoginError
 }
 
-/** The message goes to the client, so it does not tell whether a user exists. */
+/** The message is sent to the client, so it must not reveal whether a user exists. */
 export class LoginError extends Error {
   override readonly name = 'LoginError'
-  /** As the client says. Null if it has not said a name. */
+  /** The user name that the client claims. Null if the client has not sent one. */
   readonly user: string | null
   /** For the log only. */
   readonly reason: string | null

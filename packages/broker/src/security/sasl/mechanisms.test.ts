@@ -69,13 +69,13 @@ test('a class for the logins of other mechanisms does not concern OAUTHBEARER', 
 })
 
 for (const [settings, told] of [
-  [{}, /cannot have GSSAPI: Kerberos/],
+  [{}, /cannot include GSSAPI: Kerberos/],
   [{ 'sasl.enabled.mechanisms': 'PLAIN' }, /jaas\.config is missing/],
-  [{ 'sasl.enabled.mechanisms': 'PLAIN', [LISTENER]: 'secret' }, /has another form/],
+  [{ 'sasl.enabled.mechanisms': 'PLAIN', [LISTENER]: 'secret' }, /must have the form/],
   [{ 'sasl.enabled.mechanisms': 'PLAIN', [LISTENER]: 'PlainLoginModule required password="secret";' }, /has no users/],
   [
     { 'sasl.enabled.mechanisms': 'PLAIN,OAUTHBEARER', [LISTENER]: JAAS },
-    /jwks\.endpoint\.url is missing: without the keys/,
+    /jwks\.endpoint\.url is missing: tokens cannot be verified/,
   ],
   [
     {

@@ -26,17 +26,17 @@ const OAUTH = 'OAUTHBEARER'
 export async function saslMechanisms(options: SaslOptions): Promise<ReadonlyMap<string, SaslMechanism>> {
   const { name: listener, config } = options
   const names = items(config().listenerText(listener, 'sasl.enabled.mechanisms')!)
-  if (names.length === 0) throw unusable(listener, 'sasl.enabled.mechanisms names none')
+  if (names.length === 0) throw unusable(listener, 'sasl.enabled.mechanisms is empty')
   for (const name of names) {
     if (Number.isSafeInteger(config().sessionMsMax(listener, name))) continue
-    throw unusable(listener, 'connections.max.reauth.ms is not a whole number of milliseconds')
+    throw unusable(listener, 'connections.max.reauth.ms must be an integer number of milliseconds')
   }
   const made = new Map(names.filter((name) => name !== OAUTH).map((name) => [name, mechanism(name, options)]))
-  // Last, because it begins to load keys.
+  // Created last, because it starts loading keys.
   return names.includes(OAUTH) ? made.set(OAUTH, await oauth(options)) : made
 }
 
-/** Loaded only here: most brokers have no identity provider. */
+/** Loaded lazily, because most brokers have no identity provider. */
 async function oauth(options: SaslOptions): Promise<SaslMechanism> {
   const { configuredOauth, HANDLER_CLASS, OauthSettingsError } = await import('./oauth/configured-oauth.ts')
   const { name: listener, config } = options
@@ -61,26 +61,27 @@ function mechanism(name: string, options: SaslOptions): SaslMechanism {
       credentialOf: (user) => credentialIn(image().scramUsers, { user, mechanism: name }),
       absenceOf: (user) => {
         const isKnown = credentialIn(image().scramUsers, { user, mechanism: other }) !== undefined
-        return isKnown ? `it has a password for ${other} only` : null
+        return isKnown ? `the user has a credential for ${other} only` : null
       },
       tokenOf: (id) => tokens.find(id),
     })
   }
-  const why = name === 'GSSAPI' ? 'Kerberos needs libraries that Node does not have' : 'it is not known here'
+  const why =
+    name === 'GSSAPI' ? 'Kerberos requires libraries that Node does not provide' : 'the mechanism is not supported'
   throw unusable(
     options.name,
-    `sasl.enabled.mechanisms cannot have ${name}: ${why}; set PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER`,
+    `sasl.enabled.mechanisms cannot include ${name}: ${why}; set PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER`,
   )
 }
 
-/** No message shows a part of the setting. */
+/** Error messages never contain any part of the setting's value. */
 function passwordsOf({ name: listener, config }: SaslOptions): ReadonlyMap<string, string> {
   const setting = `listener.name.${listener.toLowerCase()}.plain.sasl.jaas.config`
   const example = `org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME="PASSWORD";`
   const text = config().listenerText(listener, 'plain.sasl.jaas.config')
-  if (text === null) throw unusable(listener, `${setting} is missing, like ${example}`)
+  if (text === null) throw unusable(listener, `${setting} is missing; for example: ${example}`)
   const entry = parseJaas(text)
-  if (entry?.module !== 'PlainLoginModule') throw unusable(listener, `${setting} has another form than ${example}`)
+  if (entry?.module !== 'PlainLoginModule') throw unusable(listener, `${setting} must have the form ${example}`)
   const users = [...entry.options].filter(([name]) => name.startsWith(USER))
   if (users.length === 0) throw unusable(listener, `${setting} has no users: add user_NAME="PASSWORD"`)
   return new Map(users.map(([name, password]) => [name.slice(USER.length), password]))
@@ -91,8 +92,8 @@ function unusable(listener: string, why: string): ConfigError {
 }
 
 /**
- * SASL/PLAIN (RFC 4616) with the users in the settings. The client sends its password, so it belongs on a listener with TLS.
- * `passwords` has the passwords by user.
+ * SASL/PLAIN (RFC 4616) with the users from the configuration. The client sends its password in the clear, so the listener should use TLS.
+ * `passwords` maps user names to passwords.
  */
 function plain(passwords: ReadonlyMap<string, string>): SaslMechanism {
   return {
@@ -122,7 +123,7 @@ function userOf(token: Buffer, passwords: ReadonlyMap<string, string>): string {
   return user
 }
 
-/** Takes the same time for all texts of the same length. */
+/** Constant-time comparison: the duration depends only on the lengths. */
 function isSame(one: string, other: string): boolean {
   const [a, b] = [one, other].map((text) => createHash('sha256').update(text).digest())
   return timingSafeEqual(a!, b!)

@@ -1,6 +1,6 @@
 /**
- * Finds what a client logs in with by SCRAM: its own credential, or a delegation token (KIP-48). The password of a token is made
- * from its id and `delegation.token.secret.key`, which all brokers know, so no secret is stored.
+ * Looks up the SCRAM credential of a user or of a delegation token (KIP-48). A token's password is derived from its ID and
+ * `delegation.token.secret.key`, which all brokers know, so no secret is stored.
  */
 import { createHmac } from 'node:crypto'
 import type { Random } from '@ottla/base'
@@ -15,7 +15,7 @@ import {
 } from '@ottla/protocol/sasl'
 
 export interface TokenLogin {
-  /** The name of the user as whom the client is logged in. */
+  /** The user as whom the client authenticates. */
   readonly user: string
   readonly endMs: number
   readonly credential: ScramCredential
@@ -23,12 +23,12 @@ export interface TokenLogin {
 
 const SALT_BYTES = 16
 
-/** Null: the settings have no key, so there are no tokens. */
+/** Returns null if no key is configured, which disables delegation tokens. */
 export function tokenSecretKey(config: BrokerConfig): string | null {
   return config.text('delegation.token.secret.key') || null
 }
 
-/** What the owner of a token keeps. Its base64 form is the password. */
+/** Returns the HMAC that the token's owner holds. Its base64 encoding is the password. */
 export function tokenHmac(secretKey: string, id: string): Buffer {
   return createHmac('sha512', secretKey).update(id).digest()
 }
@@ -38,7 +38,7 @@ export class TokenLogins {
   readonly #config: () => BrokerConfig
   readonly #tokens: () => ReadonlyMap<string, TokenImage>
   readonly #random: Random
-  /** Making one takes milliseconds. */
+  /** Cached, because deriving a credential takes milliseconds. */
   readonly #credentials = new WeakMap<TokenImage, ScramCredential>()
 
   constructor(

@@ -1,4 +1,4 @@
-/** The credentials of users, as the metadata image has them. */
+/** The SCRAM credentials of users in the metadata image. */
 
 import { type ScramUser, scramUserKey } from '@ottla/metadata'
 import { type ScramCredential, type ScramMechanism, scramCredential } from '@ottla/protocol/sasl'
@@ -15,7 +15,7 @@ export function credentialIn(
   return { iterations: found.iterations, salt: salt!, storedKey: storedKey!, serverKey: serverKey! }
 }
 
-/** Made from a salted password, which is not kept. */
+/** Derives the credential from a salted password, which is not stored. */
 export function scramUser(
   { user, mechanism }: Pick<ScramUser, 'user' | 'mechanism'>,
   made: { readonly salted: Buffer; readonly salt: Buffer; readonly iterations: number },

@@ -1,4 +1,4 @@
-/** The server's side of SCRAM. Credentials are looked up when a client names its user, so changes count for the next login. */
+/** The server side of SCRAM. Credentials are looked up when the client sends its user name, so changes apply to the next authentication. */
 import type { Random } from '@ottla/base'
 import { hmac, isProof, SCRAM_ITERATIONS_MIN, type ScramCredential, type ScramMechanism } from '@ottla/protocol/sasl'
 import { LoginError, type SaslExchange, type SaslMechanism, type SaslStep } from './mechanism.ts'
@@ -7,9 +7,9 @@ import type { TokenLogin } from './scram-credential-lookup.ts'
 export interface ScramOptions {
   readonly random: Random
   readonly credentialOf: (user: string) => ScramCredential | undefined
-  /** For the log: why a user without a credential may still be no stranger. Null if it is not known. */
+  /** For the log: explains why a known user has no credential for this mechanism. Null if the user is unknown. */
   readonly absenceOf?: (user: string) => string | null
-  /** For clients that name a delegation token instead of a user. Left out: there are none. */
+  /** Looks up a delegation token by ID. Absent if tokens are not supported. */
   readonly tokenOf?: (id: string) => TokenLogin | undefined
 }
 
@@ -26,14 +26,14 @@ export function scram(name: ScramMechanism, options: ScramOptions): SaslMechanis
 /** The only extension that is not ignored: the name is the id of a delegation token. */
 const BY_TOKEN = /,tokenauth=[Tt][Rr][Uu][Ee](?:,|$)/
 
-/** What the server has answered to the first message. */
+/** The state after the server-first message. */
 interface Offer {
-  /** Who is logged in at the end. */
+  /** The identity that is authenticated if the exchange succeeds. */
   readonly login: Pick<SaslStep, 'user' | 'endMs' | 'isTokenAuthenticated'>
   readonly credential: ScramCredential
   /** The first messages of both sides. The proof covers them. */
   readonly messages: string
-  /** The client's and ours. */
+  /** The client nonce followed by the server nonce. */
   readonly nonce: string
 }
 
@@ -87,7 +87,7 @@ class ScramExchange implements SaslExchange {
   #final(message: string, { login, credential, messages, nonce }: Offer): SaslStep {
     const [, withoutProof, saidNonce, proof = ''] = CLIENT_FINAL.exec(message) ?? []
     const whole = { messages: `${messages},${withoutProof}`, proof: Buffer.from(proof, 'base64') }
-    // librdkafka 2.0 says its own nonce twice. The proof covers our nonce in any case.
+    // librdkafka 2.0 sends its own nonce twice. The proof covers the server nonce in any case.
     if (saidNonce?.endsWith(nonce) !== true || !isProof(this.#mechanism, credential.storedKey, whole))
       throw this.#failed()
     const signature = hmac(this.#mechanism, credential.serverKey, whole.messages)

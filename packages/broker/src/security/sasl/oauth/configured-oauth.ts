@@ -1,4 +1,4 @@
-/** Makes OAUTHBEARER for a listener from Kafka's settings `sasl.oauthbearer.…`. */
+/** Creates a listener's OAUTHBEARER mechanism from Kafka's `sasl.oauthbearer.…` settings. */
 import { fileURLToPath } from 'node:url'
 import { parseJaas } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
@@ -16,7 +16,7 @@ import { oauthBearer } from './oauthbearer.ts'
 export interface OauthSources {
   /** The value for this mechanism on this listener. Null if there is neither a value nor a default. */
   readonly setting: (name: string) => string | null
-  /** Java's class that checks the tokens, if one is named for this mechanism. */
+  /** The Java class that validates tokens, if one is configured for this mechanism. */
   readonly handlerClass: string | null
   readonly files: Pick<Disk, 'readFile' | 'stat'>
   readonly clock: Clock
@@ -31,7 +31,7 @@ export class OauthSettingsError extends Error {
 
 export const HANDLER_CLASS = 'sasl.server.callback.handler.class'
 const URL_SETTING = 'sasl.oauthbearer.jwks.endpoint.url'
-/** Java's classes that do what is done here. Without one, Kafka would accept tokens that nobody has signed. */
+/** The Java classes whose behaviour this module implements. Without one, Kafka accepts unsigned tokens. */
 const CLASSES: readonly string[] = ['OAuthBearerValidatorCallbackHandler', 'DefaultJwtValidator', 'BrokerJwtValidator']
 
 /** Throws OauthSettingsError. */
@@ -43,7 +43,7 @@ export function configuredOauth(sources: OauthSources): SaslMechanism & Disposab
     [validator, setting(validator)],
   ] as const) {
     if (text === null || CLASSES.includes(text.slice(text.lastIndexOf('.') + 1))) continue
-    throw new OauthSettingsError(`${name}=${text} names a Java class, which cannot run here; leave it out`)
+    throw new OauthSettingsError(`${name}=${text} names a Java class, which Ottla cannot load; remove the setting`)
   }
   const clockSkewSeconds = numberOf(sources, 'sasl.oauthbearer.clock.skew.seconds')
   const rules = {
@@ -60,7 +60,7 @@ export function configuredOauth(sources: OauthSources): SaslMechanism & Disposab
 function keysOf(sources: OauthSources): ProviderKeys {
   const text = sources.setting(URL_SETTING)?.trim() ?? ''
   if (text === '') {
-    const why = 'without the keys of an identity provider anybody could log in as anybody'
+    const why = 'tokens cannot be verified without the keys of an identity provider'
     throw new OauthSettingsError(`${URL_SETTING} is missing: ${why}`)
   }
   try {
@@ -71,20 +71,20 @@ function keysOf(sources: OauthSources): ProviderKeys {
       (kind) => error instanceof kind,
     )
     if (!isExpected) throw error
-    // Without the value: an address may have a password.
+    // The message omits the value, because a URL may contain a password.
     throw new OauthSettingsError(`${URL_SETTING} cannot be used: ${(error as Error).message}`)
   }
 }
 
 function endpoint(url: URL, sources: OauthSources): KeyEndpoint {
   const { files, clock, timers, logger, setting } = sources
-  // As in Kafka, the settings of TLS towards the provider are options of the login module.
+  // As in Kafka, the TLS settings for the identity provider are options of the JAAS login module.
   const options = parseJaas(setting('sasl.jaas.config') ?? '')?.options ?? new Map<string, string>()
   const tls = clientTls({ setting: (name) => options.get(name) ?? null, readFile: (path) => files.readFile(path) })
   const load = async (): Promise<string> => {
     const { status, body } = await httpRequest({ url, tls, headers: { accept: 'application/json' } })
     if (status === 200) return body
-    throw new NetworkError(`it answers with the status ${status}`, 'EPROTO')
+    throw new NetworkError(`the endpoint returned HTTP status ${status}`, 'EPROTO')
   }
   return new KeyEndpoint({
     address: `${url.origin}${url.pathname}`,
@@ -108,5 +108,5 @@ function numberOf({ setting }: OauthSources, name: string, least = 0): number {
   const text = setting(name)!
   const value = Number(text)
   if (text.trim() !== '' && Number.isSafeInteger(value) && value >= least) return value
-  throw new OauthSettingsError(`${name}=${text} is no whole number from ${least}`)
+  throw new OauthSettingsError(`${name}=${text} must be an integer of at least ${least}`)
 }

@@ -1,16 +1,15 @@
 /**
- * Signed tokens (JSON Web Tokens, RFC 7519) and the keys that verify them (JSON Web Keys, RFC 7517), by Node's own crypto. Only
- * signatures with a public key count: never `none`, nor a secret that both sides know. The key decides which algorithms fit,
- * not the token.
+ * JSON Web Tokens (RFC 7519) and the JSON Web Keys (RFC 7517) that verify them, using `node:crypto`. Only public-key signatures are
+ * accepted, never `none` or a shared secret. The key, not the token, determines the allowed algorithms.
  *
- * `jose` is not used: it rejects Ed448 keys, its claim rules differ from Kafka's (`token-rules.ts`), and it verifies only
- * asynchronously, while each step of a SASL exchange is synchronous.
+ * `jose` is not used: it rejects Ed448 keys, its claim rules differ from Kafka's (`token-rules.ts`), and it verifies only asynchronously,
+ * while each step of a SASL exchange is synchronous.
  */
 import { constants, createPublicKey, type JsonWebKeyInput, type KeyObject, verify } from 'node:crypto'
 
 export interface SignedToken {
   readonly algorithm: string
-  /** Names the key. Null if the token does not. */
+  /** The `kid` header. Null if the token has none. */
   readonly keyId: string | null
   readonly claims: Readonly<Record<string, unknown>>
   readonly signedBytes: Buffer
@@ -23,17 +22,17 @@ export interface VerifyingKey {
   readonly key: KeyObject
 }
 
-/** The token is refused. The message is for the log: the client is told only that the token is not valid. */
+/** The token is rejected. The message is for the log; the client learns only that the token is invalid. */
 export class TokenError extends Error {
   override readonly name = 'TokenError'
 }
 
-/** The text has no keys in the form of RFC 7517. */
+/** The text is not an RFC 7517 key set with a usable key. */
 export class KeySetError extends Error {
   override readonly name = 'KeySetError'
 }
 
-/** By type and curve of the key. */
+/** The allowed algorithms by key type and curve. */
 const ALGORITHMS: Readonly<Record<string, readonly string[]>> = {
   RSA: ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512'],
   'EC P-256': ['ES256'],
@@ -44,15 +43,15 @@ const ALGORITHMS: Readonly<Record<string, readonly string[]>> = {
 }
 const RSA_BITS_MIN = 2048
 
-/** Throws TokenError. Says nothing about who has signed the token. */
+/** Parses a token without verifying its signature. Throws TokenError. */
 export function readToken(text: string): SignedToken {
   const parts = text.split('.')
   const [header, claims, signature] = parts
-  if (!header || !claims || !signature || parts.length !== 3) throw new TokenError('its token is no signed JWT')
+  if (!header || !claims || !signature || parts.length !== 3) throw new TokenError('the token is not a signed JWT')
   const { alg, kid = null, crit } = object(header)
-  if (crit !== undefined) throw new TokenError('its token has critical headers, which are not known here')
+  if (crit !== undefined) throw new TokenError('the token has unsupported critical headers ("crit")')
   if (typeof alg !== 'string' || (kid !== null && typeof kid !== 'string')) {
-    throw new TokenError('its token has a wrong header')
+    throw new TokenError('the token has an invalid header')
   }
   return {
     algorithm: alg,
@@ -70,7 +69,7 @@ function object(part: string): Readonly<Record<string, unknown>> {
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error
   }
-  throw new TokenError('its token is no signed JWT')
+  throw new TokenError('the token is not a signed JWT')
 }
 
 export function isSignedBy(
@@ -87,7 +86,7 @@ export function isSignedBy(
   return verify(hash, signedBytes, { key, ...form }, signature)
 }
 
-/** The keys of the set that can verify signatures; others are left out, as RFC 7517 asks. Throws KeySetError. */
+/** Returns the keys of the set that can verify signatures. Other keys are ignored, as RFC 7517 specifies. Throws KeySetError. */
 export function readKeySet(text: string): readonly VerifyingKey[] {
   let keys: unknown
   try {
@@ -95,9 +94,9 @@ export function readKeySet(text: string): readonly VerifyingKey[] {
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error
   }
-  if (!Array.isArray(keys)) throw new KeySetError('there is no JSON with "keys" (RFC 7517)')
+  if (!Array.isArray(keys)) throw new KeySetError('the key set is not a JSON object with "keys" (RFC 7517)')
   const usable = keys.flatMap((key) => verifyingKey(key))
-  if (usable.length === 0) throw new KeySetError('it has no public key that can verify a signature')
+  if (usable.length === 0) throw new KeySetError('the key set contains no public key that can verify signatures')
   return usable
 }
 

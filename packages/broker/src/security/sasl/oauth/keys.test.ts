@@ -84,11 +84,11 @@ test('while the provider is away the known keys count, and the log tells it once
   await time.run(2 * REFRESH_MS)
   assert.equal(keys.keysNamed('one').length, 1)
   assert.throws(() => keys.keysNamed('two'), KeysPendingError)
-  assert.deepEqual(told(), ['Cannot load the keys of https://provider/keys: it is away'])
+  assert.deepEqual(told(), ['Cannot load the keys from https://provider/keys: it is away'])
   provider.text = new TestProvider('two').keySet()
   await time.run(60_000)
   assert.equal(keys.keysNamed('two').length, 1)
-  assert.deepEqual(told(), ['Has the keys of https://provider/keys again'])
+  assert.deepEqual(told(), ['Loaded the keys from https://provider/keys after earlier failures'])
 })
 
 test('a provider that is no longer needed is not asked again', async () => {

@@ -1,6 +1,6 @@
 /**
- * Where the keys of an identity provider come from: a file, which is read again after a change, or an address, which is asked again
- * from time to time, and when a token names a key that is not known.
+ * Sources of an identity provider's keys: a file, which is reloaded after a change, or a JWKS endpoint, which is refreshed periodically and
+ * when a token names an unknown key.
  */
 
 import { getOrInsert } from '@ottla/base'
@@ -11,11 +11,11 @@ import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
 import { KeySetError, readKeySet, type VerifyingKey } from './json-web-token.ts'
 
 export interface ProviderKeys extends Disposable {
-  /** All that may have signed a token. Throws KeysPendingError. */
+  /** Returns all keys that may have signed a token with this key ID. Throws KeysPendingError. */
   keysNamed(id: string | null): readonly VerifyingKey[]
 }
 
-/** Nobody can say now whether the token is valid: the client should come again a moment later. */
+/** The token cannot be verified yet. The client should retry shortly. */
 export class KeysPendingError extends Error {
   override readonly name = 'KeysPendingError'
 }
@@ -49,19 +49,22 @@ export class KeyFile implements ProviderKeys {
       this.#changedAt = changedAt
       try {
         this.#keys = this.#read()
-        this.#logger.info(`Reloaded the keys in ${this.#path}`, taskFields('oauth-keys', this.#path))
+        this.#logger.info(`Reloaded the keys in ${this.#path}`, {
+          event: 'oauth.keys-reloaded',
+          ...taskFields('oauth-keys', this.#path),
+        })
       } catch (error) {
         if (!(error instanceof DiskError || error instanceof KeySetError)) throw error
-        this.#logger.warn(
-          `Cannot use the changed file ${this.#path}, so the keys before count: ${error.message}`,
-          taskFields('oauth-keys', this.#path),
-        )
+        this.#logger.warn(`Cannot reload the keys in ${this.#path}; keeping the previous keys: ${error.message}`, {
+          event: 'oauth.keys-reload-failed',
+          ...taskFields('oauth-keys', this.#path),
+        })
       }
     }
     return named(this.#keys, id)
   }
 
-  /** Undefined if the file is missing or out of reach. */
+  /** Returns undefined if the file is missing or inaccessible. */
   #lastChange(): bigint | undefined {
     try {
       return this.#files.stat(this.#path)?.modifiedNs
@@ -79,40 +82,40 @@ export class KeyFile implements ProviderKeys {
 }
 
 export interface KeyEndpointOptions {
-  /** For messages. */
+  /** Used in log and error messages. */
   readonly address: string
-  /** Asks for the text with the keys. Rejects with NetworkError. */
+  /** Fetches the key set. Rejects with NetworkError. */
   readonly load: () => Promise<string>
   readonly refreshMs: number
-  /** After a failure. Doubled each time. */
+  /** Initial backoff after a failure. It doubles with each retry. */
   readonly retryBackoffMs: number
-  /** For all attempts of one refresh together. */
+  /** Total time for all attempts of one refresh. */
   readonly retryMsMax: number
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Pick<Logger, 'warn' | 'info'>
 }
 
-/** After a refresh, a token with an unknown key does not cause another one for this time: anybody can invent names of keys. */
+/** Minimum time after a refresh before an unknown key ID triggers another one, because any client can invent key IDs. */
 export const UNKNOWN_KEY_MS = 10_000
-/** Names of unknown keys that are remembered, and their length. */
+/** Limits on the number and length of tracked unknown key IDs. */
 const UNKNOWN_KEYS_MAX = 16
 const KEY_NAME_LENGTH_MAX = 1000
-/** After a refresh that has failed, in ms. */
+/** Delay until the next refresh after a failed one, in ms. */
 const FAILED_REFRESH_MS = 30_000
 
 export class KeyEndpoint implements ProviderKeys {
   readonly #options: KeyEndpointOptions
   readonly #disposing = new AbortController()
   #keys: readonly VerifyingKey[] = []
-  /** The names of keys that were not found, each with the time at which a token first had it. */
+  /** Unknown key IDs, each with the time at which it was first seen in a token. */
   readonly #unknown = new Map<string, number>()
   #beganMs = Number.NEGATIVE_INFINITY
   #isRefreshing = false
   #isFailing = false
   #timer: Timer | null = null
 
-  /** Begins to load the keys. A broker starts without them, as its provider may need it. */
+  /** Starts loading the keys. The broker starts without them, because the identity provider may depend on the broker. */
   constructor(options: KeyEndpointOptions) {
     this.#options = options
     void this.#refresh()
@@ -124,9 +127,10 @@ export class KeyEndpoint implements ProviderKeys {
     const nowMs = this.#options.clock.monotonicMs()
     const askedMs = this.#firstAskedMs(id ?? '', nowMs)
     if (nowMs - this.#beganMs >= UNKNOWN_KEY_MS) void this.#refresh()
-    // The provider may have made the key since the last refresh: only one that begins after the question can show that it has not.
+    // The provider may have created the key since the last refresh. Only a refresh that starts after the key ID was first seen proves that
+    // the key does not exist.
     if (!this.#isRefreshing && !this.#isFailing && askedMs <= this.#beganMs) return []
-    throw new KeysPendingError(`the keys of ${this.#options.address}, which decide about its token, are not there yet`)
+    throw new KeysPendingError(`the token cannot be verified until the keys from ${this.#options.address} are loaded`)
   }
 
   #firstAskedMs(id: string, nowMs: number): number {
@@ -147,15 +151,21 @@ export class KeyEndpoint implements ProviderKeys {
     if (this.#disposing.signal.aborted) return
     const { address, logger, timers, refreshMs } = this.#options
     if (error !== null && !this.#isFailing)
-      logger.warn(`Cannot load the keys of ${address}: ${error.message}`, taskFields('oauth-keys', address))
+      logger.warn(`Cannot load the keys from ${address}: ${error.message}`, {
+        event: 'oauth.keys-fetch-failed',
+        ...taskFields('oauth-keys', address),
+      })
     if (error === null && this.#isFailing)
-      logger.info(`Has the keys of ${address} again`, taskFields('oauth-keys', address))
+      logger.info(`Loaded the keys from ${address} after earlier failures`, {
+        event: 'oauth.keys-fetch-recovered',
+        ...taskFields('oauth-keys', address),
+      })
     this.#isFailing = error !== null
     const nextMs = error === null ? refreshMs : Math.min(refreshMs, FAILED_REFRESH_MS)
     this.#timer = timers.after(nextMs, () => void this.#refresh())
   }
 
-  /** Tries until it has the keys, or until the time is over. Resolves with the last error. */
+  /** Retries until the keys are loaded or the timeout expires. Resolves with the last error. */
   async #load(): Promise<Error | null> {
     const { load, clock, timers, retryBackoffMs, retryMsMax } = this.#options
     const { signal } = this.#disposing

@@ -38,7 +38,7 @@ test('a refused token gets a status, and after the answer of the client an error
   const expired = provider.token({ ...CLAIMS, iat: 1, exp: 2 })
   const { answer, user, refusal } = next(`n,,\x01auth=Bearer ${expired}\x01\x01`)
   assert.deepEqual([`${answer}`, user, refusal?.message, refusal?.user], [refused, null, refused, 'ann'])
-  assert.match(refusal!.reason!, /has expired/)
+  assert.match(refusal!.reason!, /expired at/)
   assert.throws(
     () => next('\x01'),
     (error) => error === refusal,

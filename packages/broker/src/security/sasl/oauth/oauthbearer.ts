@@ -1,8 +1,8 @@
 /**
- * The server's side of OAUTHBEARER (RFC 7628). The client shows a token that an identity provider has signed:
+ * The server side of OAUTHBEARER (RFC 7628). The client presents a token that an identity provider has signed:
  *
  *   client  n,[a=<user>],^Aauth=Bearer <token>^A[<extension>=<value>^A…]^A
- *   server  nothing; or {"status":"invalid_token"}, whereupon the client sends ^A and is refused
+ *   server  nothing; or {"status":"invalid_token"}, after which the client sends ^A and authentication fails
  */
 import type { Clock } from '@ottla/base/time'
 import { LoginError, type SaslExchange, type SaslMechanism, type SaslStep } from '../mechanism.ts'
@@ -21,7 +21,10 @@ const BEGIN = /^n,(?:a=((?:[^=,\0\P{ASCII}]|=2C|=3D)+))?,$/u
 const PAIR = /^([A-Za-z]+)=([\x21-\x7e \t\r\n]+)$/
 const AUTHORIZATION = /^(\w+) +([-_~+/.a-zA-Z0-9]+=*)$/
 const REFUSAL = '{"status":"invalid_token"}'
-/** Of the token and all extensions. A stranger can send hundreds of thousands, and reading them would hold up other clients. */
+/**
+ * Limit on key-value pairs: the token and all extensions. An unauthenticated client could send hundreds of thousands, and parsing them
+ * would block other clients.
+ */
 export const PAIRS_MAX = 100
 
 export function oauthBearer(options: OauthBearerOptions): SaslMechanism & Disposable {
@@ -34,7 +37,7 @@ export function oauthBearer(options: OauthBearerOptions): SaslMechanism & Dispos
 
 class OauthBearerExchange implements SaslExchange {
   readonly #options: OauthBearerOptions
-  /** Of the last token. */
+  /** The error for the last token, if it was rejected. */
   #refusal: LoginError | null = null
 
   constructor(options: OauthBearerOptions) {
@@ -61,7 +64,7 @@ class OauthBearerExchange implements SaslExchange {
     }
   }
 
-  /** The name that the token says, whoever has signed it. */
+  /** Returns the name that the token claims, without verifying the signature. */
   #nameIn({ claims }: SignedToken): string | null {
     const name = claims[this.#options.rules.subjectClaim]
     return typeof name === 'string' ? name : null
@@ -71,15 +74,15 @@ class OauthBearerExchange implements SaslExchange {
   #owner(token: SignedToken): { user: string; endMs: number } {
     const { keys, rules, clock } = this.#options
     if (!keys.keysNamed(token.keyId).some((key) => isSignedBy(token, key))) {
-      throw new TokenError('its token is not signed by the identity provider')
+      throw new TokenError('the token is not signed by the identity provider')
     }
     return ownerOf(token.claims, rules, clock.wallMs())
   }
 }
 
-/** Throws LoginError. Extensions have no meaning for a broker. */
+/** Throws LoginError. The broker ignores extensions. */
 function read(text: string): { authorizationId: string; token: string } {
-  // Two empty parts stand behind the pairs.
+  // Two empty parts follow the pairs.
   const [begin, ...pairs] = text.split(SEPARATOR, PAIRS_MAX + 4)
   const begun = BEGIN.exec(begin!)
   const isEnded = pairs.length <= PAIRS_MAX + 2 && pairs.pop() === '' && pairs.pop() === ''
@@ -94,6 +97,6 @@ function read(text: string): { authorizationId: string; token: string } {
   throw new LoginError(
     'Authentication failed during authentication due to invalid credentials with SASL mechanism OAUTHBEARER',
     null,
-    'its message has a wrong form',
+    'the SASL message is malformed',
   )
 }
