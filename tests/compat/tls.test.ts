@@ -95,7 +95,7 @@ test('clients of four kinds share a topic over TLS, and those without the right 
     const plain = await run(OTTLA, ['topic', 'list', '-b', bootstrap])
     assert.match(plain.errors, /Do both sides agree on TLS/)
     const told = (await broker.logLinesFrom(before, 3)).join('\n')
-    for (const pattern of [/127\.0\.0\.1.*has no certificate/, /127\.0\.0\.1.*not trusted/, /does not speak TLS/]) {
+    for (const pattern of [/127\.0\.0\.1.*has no certificate/, /127\.0\.0\.1.*not trusted/, /does not use TLS/]) {
       assert.match(told, pattern)
     }
   })

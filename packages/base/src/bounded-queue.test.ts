@@ -42,6 +42,6 @@ describe('BoundedQueue', () => {
   })
 
   test('a bound below one is refused', () => {
-    assert.throws(() => new BoundedQueue({ lengthMax: 0 }), /holds nothing/)
+    assert.throws(() => new BoundedQueue({ lengthMax: 0 }), /must be at least 1/)
   })
 })

@@ -1,6 +1,6 @@
 /**
- * A first-in first-out queue with a maximum length. When it is full, `push` returns false, and the caller applies back-pressure
- * or refuses the item. It is a ring buffer, so the length does not change the cost of an operation.
+ * A FIFO queue with a maximum length. When it is full, `push` returns false, and the caller applies backpressure or rejects the item. It is
+ * a ring buffer, so the cost of an operation does not depend on the length.
  */
 import { assert } from './assert.ts'
 
@@ -13,7 +13,7 @@ export class BoundedQueue<T> {
   #length = 0
 
   constructor(options: { lengthMax: number }) {
-    assert(options.lengthMax >= 1, `A queue of at most ${options.lengthMax} holds nothing`)
+    assert(options.lengthMax >= 1, `lengthMax must be at least 1, not ${options.lengthMax}`)
     this.lengthMax = options.lengthMax
   }
 
@@ -25,7 +25,7 @@ export class BoundedQueue<T> {
     return this.#length >= this.lengthMax
   }
 
-  /** Returns false if the queue is full. The item was not added then. */
+  /** Returns false, without adding the item, if the queue is full. */
   push(item: T): boolean {
     if (this.isFull) return false
     if (this.#length === this.#slots.length) this.#grow()

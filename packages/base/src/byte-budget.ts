@@ -1,9 +1,8 @@
 /**
- * Limits the memory that clients can make the broker allocate, for example for requests. The bytes are counted here before they
- * are allocated.
+ * Limits the memory that clients can make the broker allocate, for example for requests. Bytes are reserved here before they are allocated.
  *
- * Callers that wait get their bytes in the order in which they asked. So small requests cannot overtake a large one for ever.
- * A caller gives back exactly the bytes that it took, once. Bytes that were counted by `add` are removed by `remove`.
+ * Waiting callers are served in FIFO order, so small requests cannot starve a large one. A caller must release exactly the bytes that it
+ * reserved, once. Bytes counted with `add` are released with `remove`.
  */
 import { assert } from './assert.ts'
 
@@ -45,8 +44,8 @@ export class ByteBudget {
   }
 
   /**
-   * Takes the bytes if they are free and no other caller waits. If no bytes are taken, one request always succeeds, even if it is
-   * larger than the whole budget or if added bytes fill the budget. Otherwise it would wait for ever.
+   * Reserves the bytes if they are free and no other caller is waiting. If nothing is reserved, one request always succeeds, even if it
+   * exceeds the whole budget or added bytes fill the budget. Otherwise it would wait forever.
    */
   tryTake(bytes: number): boolean {
     if (this.#waiters.length > 0 || !this.#fits(bytes)) return false
@@ -54,7 +53,7 @@ export class ByteBudget {
     return true
   }
 
-  /** Takes the bytes now and returns null, or calls `admitted` later, when they are taken. The returned function cancels that. */
+  /** Reserves the bytes now and returns null, or calls `admitted` once they are reserved. The returned function cancels the wait. */
   take(bytes: number, admitted: () => void): (() => void) | null {
     if (this.tryTake(bytes)) return null
     const waiter = { bytes, admitted }
@@ -62,26 +61,26 @@ export class ByteBudget {
     return () => this.#withdraw(waiter)
   }
 
-  /** Takes the bytes even if they are not free, for callers that others wait for. May exceed the maximum. */
+  /** Reserves the bytes even if they are not free, for callers that other callers depend on. May exceed the maximum. */
   takeNow(bytes: number): void {
     this.#count(bytes)
   }
 
-  /** Gives taken bytes back. */
+  /** Releases reserved bytes. */
   give(bytes: number): void {
     const taken = this.#used - this.#added
-    assert(bytes <= taken, `Byte budget ${this.name} was given ${bytes} bytes back, but only ${taken} are taken`)
+    assert(bytes <= taken, `Cannot release ${bytes} bytes of byte budget ${this.name}: only ${taken} are reserved`)
     this.#used -= bytes
     this.#admit()
   }
 
-  /** Counts bytes that are allocated already and cannot be refused. May exceed the maximum. */
+  /** Accounts for bytes that are already allocated and cannot be rejected. May exceed the maximum. */
   add(bytes: number): void {
     this.#added += bytes
     this.#count(bytes)
   }
 
-  /** Ends the counting of added bytes when they are no longer allocated. */
+  /** Releases added bytes once they are no longer allocated. */
   remove(bytes: number): void {
     assert(
       bytes <= this.#added,

@@ -1,8 +1,9 @@
 /**
- * Tells whether code runs inside a call, directly or after any number of awaits, while the call has not ended. A function that
- * waits for the end of a call must know this: inside the call it would wait for itself. Uses `node:async_hooks`.
+ * Detects whether code is running inside a call that has not finished, directly or after any number of awaits. A function that waits for
+ * the call to finish needs this check, because inside the call it would deadlock. Uses `node:async_hooks`.
  *
- * Node 22 keeps each AsyncLocalStorage until it is disabled, and visits it for every promise of the process. So none stays enabled unused.
+ * Node 22 retains each AsyncLocalStorage until it is disabled, and visits it for every promise in the process, so an unused one is always
+ * disabled.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 
@@ -45,7 +46,7 @@ export class AsyncValue<Value> {
     return this.#storage.getStore() ?? undefined
   }
 
-  /** To be called after the last use. */
+  /** Call after the last use. */
   disable(): void {
     this.#storage.disable()
   }

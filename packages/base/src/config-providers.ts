@@ -1,7 +1,7 @@
 /**
- * Looks up values that settings only name, as Kafka's `config.providers` do. So a file with settings needs no passwords:
+ * Resolves variables in settings, as Kafka's `config.providers` do, so that a configuration file need not contain passwords:
  *
- *   ${file:/etc/ottla/users.properties:alice}   the value of `alice` in a file of settings
+ *   ${file:/etc/ottla/users.properties:alice}   the value of `alice` in a properties file
  *   ${directory:/run/secrets:alice}             the content of the file `alice` in a directory
  *   ${env:ALICE}                                an environment variable
  */
@@ -15,22 +15,22 @@ export interface ProviderSources {
   readonly environment: { readonly [name: string]: string | undefined }
 }
 
-/** The settings of a provider cannot be used. */
+/** A provider's settings are invalid. */
 export class ProviderSettingsError extends Error {
   override readonly name = 'ProviderSettingsError'
 }
 
-/** Null if there is no value. Throws an error that says what is wrong. */
+/** Returns null if there is no value. Throws a descriptive error on failure. */
 type Provider = (path: string, key: string) => string | null
 
-/** A value that is only named: the name of a provider, a path that may be missing, and a key. */
+/** A variable: a provider name, an optional path, and a key. */
 const VARIABLE = /\$\{([^}]*?):(?:([^}]*?):)?([^}]*?)\}/g
 const PROVIDERS = 'config.providers'
 
 export class ConfigProviders {
   readonly #providers: ReadonlyMap<string, Provider>
 
-  /** `settings` has `config.providers`, and the settings of each provider behind that. Throws ProviderSettingsError. */
+  /** `settings` contains `config.providers`, and each provider's settings under that prefix. Throws ProviderSettingsError. */
   constructor(settings: ReadonlyMap<string, string>, sources: ProviderSources) {
     const names = listOf(settings.get(PROVIDERS))
     this.#providers = new Map(names.map((name) => [name, providerOf(name, settings, sources)]))
@@ -40,7 +40,7 @@ export class ConfigProviders {
     return [...this.#providers.keys()]
   }
 
-  /** The text with the values that it names. For each that cannot be found, `problems` gets a sentence with the name of the setting. */
+  /** Returns the text with its variables resolved. For each unresolved variable, adds a message that names the setting to `problems`. */
   provided(text: string, { setting, problems }: { readonly setting: string; readonly problems: string[] }): string {
     return text.replace(VARIABLE, (variable, provider: string, path: string | undefined, key: string) => {
       const find = this.#providers.get(provider)
@@ -57,14 +57,14 @@ export class ConfigProviders {
   }
 }
 
-/** The named values in a text that belong to these providers. */
+/** Returns the variables in a text that refer to these providers. */
 export function variablesIn(text: string, providers: readonly string[]): string[] {
   return Array.from(text.matchAll(VARIABLE))
     .filter(([, provider]) => providers.includes(provider!))
     .map(([variable]) => variable)
 }
 
-/** Whether the text has the form of a named value, whatever its provider is called. */
+/** Whether the text contains a variable of any provider. */
 export function namesProvider(text: string): boolean {
   return Array.from(text.matchAll(VARIABLE)).some(([, provider]) => /^[\w.-]+$/.test(provider!))
 }
@@ -87,7 +87,7 @@ function providerOf(
       return (path, key) => parseProperties(readFile(allowed(path))).findLast((one) => one.key === key)?.value ?? null
     case 'DirectoryConfigProvider':
       return (path, key) => {
-        if (key.includes('/') || key.includes(sep)) throw new Error('the name of a file has no directory')
+        if (key.includes('/') || key.includes(sep)) throw new Error('the file name must not contain a directory')
         return readFile(`${allowed(path)}/${key}`).replace(/\r?\n$/, '')
       }
     case 'EnvVarConfigProvider': {
@@ -96,8 +96,8 @@ function providerOf(
     }
     default:
       return () => {
-        const known = 'there are FileConfigProvider, DirectoryConfigProvider and EnvVarConfigProvider'
-        throw new Error(`${PROVIDERS}.${name}.class=${className ?? ''} cannot run here; ${known}`)
+        const known = 'the supported providers are FileConfigProvider, DirectoryConfigProvider and EnvVarConfigProvider'
+        throw new Error(`${PROVIDERS}.${name}.class=${className ?? ''} is not supported; ${known}`)
       }
   }
 }
@@ -114,6 +114,6 @@ function allowedNames(pattern: string, provider: string): RegExp {
 function allowedPath(path: string, allowed: readonly string[]): string {
   const whole = normalize(path)
   const isAllowed = allowed.some((one) => isAbsolute(one) && `${whole}${sep}`.startsWith(`${normalize(one)}${sep}`))
-  if (allowed.length > 0 && !isAllowed) throw new Error('allowed.paths does not have its path')
+  if (allowed.length > 0 && !isAllowed) throw new Error('the path is not in allowed.paths')
   return whole
 }

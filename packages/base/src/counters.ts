@@ -1,6 +1,6 @@
 /**
- * Counters, gauges and histograms, which `admin/metrics` reads for each request to /metrics. Recording a value allocates nothing.
- * `admin/metrics` knows the names, labels and units.
+ * Counters, gauges and histograms, which the broker's `metrics/` folder reads on each scrape. Recording a value does not allocate. Names,
+ * labels and units are defined in `metrics/`.
  */
 
 /** A number that only increases. */
@@ -33,7 +33,7 @@ const FIRST_EXPONENT = -10
 const LAST_EXPONENT = 40
 const BUCKET_COUNT = (LAST_EXPONENT - FIRST_EXPONENT) * BUCKETS_PER_DOUBLING + 2
 
-/** Counts values in buckets on a logarithmic scale, the same for every histogram. Negative values and NaN count as 0. */
+/** Counts values in logarithmic buckets, which are the same for every histogram. Negative values and NaN are recorded as 0. */
 export class Histogram {
   readonly #counts = new Float64Array(BUCKET_COUNT)
   /** Count, sum and maximum. In an array, because V8 may allocate memory for each change of a float in a field. */
@@ -59,7 +59,7 @@ export class Histogram {
     return this.#totals[2]!
   }
 
-  /** The quantile for `share` (0 to 1), rounded up to the end of its bucket. 0 if the histogram is empty. */
+  /** Returns the quantile for `share` (0 to 1), rounded up to its bucket's upper bound, or 0 if the histogram is empty. */
   quantile(share: number): number {
     const wanted = Math.max(1, Math.ceil(this.count * share))
     let seen = 0

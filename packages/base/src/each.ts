@@ -1,10 +1,10 @@
-/** Does the same for several things, so that a failure of one does not hide what became of the others. */
+/** Runs an operation on several items concurrently, so that one failure does not hide the outcomes of the others. */
 
-/** Thousands at once would fill the queue of a connection. */
+/** Thousands of concurrent requests would fill a connection's queue. */
 const AT_ONCE_MAX = 32
 
 export interface EachOutcome<Result> {
-  /** In the order of the items, without those that have failed. */
+  /** The successful results, in item order. */
   readonly results: readonly Result[]
   readonly errors: readonly Error[]
 }

@@ -1,6 +1,6 @@
 /**
- * Binary search: the first index, from `from` (default: 0) on, for which `holds` is true; `to` if there is none before it. The condition must
- * stay true after that.
+ * Binary search: returns the first index from `from` (default: 0) for which `holds` is true, or `to` if there is none. `holds` must be true
+ * for all later indexes too.
  */
 export function firstIndex(
   holds: (index: number) => boolean,

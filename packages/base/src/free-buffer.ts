@@ -3,10 +3,10 @@
  * 60 MB of buffers were allocated. That took up to a third of the broker's CPU time, for a heap of 15 MB.
  */
 
-/** The buffer is empty afterwards. Only for a buffer that nothing else uses, also no other view of its memory. */
+/** Leaves the buffer empty. Use it only if nothing else refers to the buffer or to another view of its memory. */
 export function freeBuffer(buffer: Buffer): void {
   const memory = buffer.buffer as ArrayBuffer
-  // Node's pool gives several small buffers parts of one memory.
+  // Small buffers share the memory of Node's buffer pool.
   const isOwner = buffer.length === memory.byteLength || buffer.length >= Buffer.poolSize / 2
   if (isOwner && buffer.length > 0) memory.transfer(0)
 }

@@ -1,6 +1,5 @@
 /**
- * Objects of one kind that wait for their next use. Knows how many of them were not needed for a while, so that a burst of work does
- * not hold its memory for ever.
+ * A pool of reusable objects of one kind. Tracks how many have been idle for a while, so that the memory of a burst is eventually released.
  */
 export class FreeList<T> {
   readonly #free: T[] = []

@@ -1,10 +1,10 @@
 /**
- * Java's text form for logins, as Kafka's `sasl.jaas.config` has it: `CLASS required name="value" name2="value2";`. Only the
- * first entry is read. Names and values may have double quotes, single quotes or none, with Java's escapes inside quotes.
+ * Parses the JAAS syntax of Kafka's `sasl.jaas.config`: `CLASS required name="value" name2="value2";`. Only the first entry is read. Names
+ * and values may be double-quoted, single-quoted or unquoted, with Java's escapes inside quotes.
  */
 
 export interface JaasEntry {
-  /** Without its package: PlainLoginModule. */
+  /** The class name without its package, for example PlainLoginModule. */
   readonly module: string
   readonly options: ReadonlyMap<string, string>
 }
@@ -24,7 +24,7 @@ const CONTROLS: Readonly<Record<string, string>> = {
   v: '\v',
 }
 
-/** Null if the text has another form. */
+/** Returns null if the text is malformed. */
 export function parseJaas(text: string): JaasEntry | null {
   const match = ENTRY.exec(text)
   if (match === null) return null

@@ -1,9 +1,9 @@
 /**
- * Java's regular expressions, which some of Kafka's settings have, as JavaScript's. What has no equal here is refused: read as
- * JavaScript, it would mean something else, and match nothing or too much.
+ * Translates Java regular expressions, which some Kafka settings use, to JavaScript. Constructs without an equivalent are rejected, because
+ * JavaScript would interpret them differently and match nothing or too much.
  */
 
-/** The text is no pattern, or uses a part of Java's language that is not known here. */
+/** The pattern is invalid, or uses unsupported Java syntax. */
 export class JavaPatternError extends Error {
   override readonly name = 'JavaPatternError'
 }
@@ -24,7 +24,7 @@ const CLASSES: Readonly<Record<string, string>> = {
   Upper: 'A-Z',
   XDigit: '0-9a-fA-F',
 }
-/** Escapes with a letter that JavaScript writes in another way. */
+/** Letter escapes that JavaScript spells differently. */
 const OUTSIDE: Readonly<Record<string, string>> = { A: '(?<![^])', Z: '(?=\\r?\\n?(?![^]))', z: '(?![^])' }
 const ANYWHERE: Readonly<Record<string, string>> = {
   a: '\\x07',
@@ -34,26 +34,26 @@ const ANYWHERE: Readonly<Record<string, string>> = {
 
 const CASE_IGNORED = /^(\^?)\(\?i\)/
 const QUOTED = /\\(?:Q([\s\S]*?)(?:\\E|$)|[\s\S])/g
-/** A group's begin, a quantifier, or a reference to a group: the same in both languages. */
+/** The start of a group, a quantifier, or a backreference: the same in both languages. */
 const SAME = /\((?:\?(?:i?:|[=!]|<[=!]|<\w+>))?|\{\d+(?:,\d*)?\}|\\[1-9]|\\k<\w+>|[\^$|)*+?]/y
 const ESCAPE =
   /\\(?:x\{(?<long>[\da-fA-F]+)\}|x(?<two>[\da-fA-F]{2})|u(?<four>[\da-fA-F]{4})|(?<not>[pP])(?:\{(?:Is)?(?<property>\w+)\}|(?<short>\w))|(?<character>[\s\S]))/uy
-/** A quantifier that gives nothing back of what it has found. */
+/** A possessive quantifier, which never backtracks. */
 const POSSESSIVE = /([*+]|\{\d+,\})\+/y
 const SAME_LETTERS = 'dDwWsStnrfv'
 
-/** `isWhole`: it matches only a whole text. Throws JavaPatternError. */
+/** With `isWhole`, the pattern must match the whole text. Throws JavaPatternError. */
 export function javaPattern(pattern: string, { isWhole = false, flags = '' } = {}): RegExp {
   const text = pattern.replace(CASE_IGNORED, '$1').replace(QUOTED, (all: string, quoted?: string) => {
     return quoted === undefined ? all : quoted.replace(/[^\w]/gu, '\\$&')
   })
   try {
     const source = new Translation(text).all()
-    // With v, classes may be in classes, as in Java.
+    // The v flag allows nested character classes, as in Java.
     return new RegExp(isWhole ? `^(?:${source})$` : source, `v${CASE_IGNORED.test(pattern) ? 'i' : ''}${flags}`)
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error
-    throw new JavaPatternError(`the pattern ${pattern} cannot be read`, { cause: error })
+    throw new JavaPatternError(`the pattern ${pattern} is invalid or unsupported`, { cause: error })
   }
 }
 
@@ -80,13 +80,13 @@ class Translation {
     return source
   }
 
-  /** `[a-z&&[^x]]`: JavaScript wants the parts beside && in brackets of their own. */
+  /** For `[a-z&&[^x]]`, JavaScript requires each operand of && in its own brackets. */
   #class(): string {
     this.#at++
     const isNegated = this.#skip('^')
     const parts = ['']
     while (!this.#skip(']')) {
-      if (this.#at >= this.#text.length) throw new SyntaxError('A class has no end')
+      if (this.#at >= this.#text.length) throw new SyntaxError('Unterminated character class')
       if (this.#skip('&&')) parts.push('')
       else parts.push(parts.pop()! + (this.#text[this.#at] === '[' ? this.#class() : this.#range()))
     }
@@ -106,7 +106,7 @@ class Translation {
   #character(letters: Readonly<Record<string, string>>): string {
     const { groups } = this.#take(ESCAPE) ?? {}
     if (groups === undefined) {
-      if (this.#text[this.#at] === '\\') throw new SyntaxError('A backslash stands at the end')
+      if (this.#text[this.#at] === '\\') throw new SyntaxError('Trailing backslash in pattern')
       const character = String.fromCodePoint(this.#text.codePointAt(this.#at)!)
       this.#at += character.length
       return character === '.' && letters === OUTSIDE ? character : literal(character)
@@ -118,7 +118,7 @@ class Translation {
     const known = letters[character] ?? ANYWHERE[character]
     if (known !== undefined) return known
     const isSame = SAME_LETTERS.includes(character) || (letters === OUTSIDE && /[bB]/.test(character))
-    if (!isSame) throw new SyntaxError(`\\${character} is not known`)
+    if (!isSame) throw new SyntaxError(`Unsupported escape sequence \\${character}`)
     return `\\${character}`
   }
 

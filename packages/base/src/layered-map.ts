@@ -1,10 +1,10 @@
 /**
- * A map of which a changed copy is cheap: for state that is immutable and changes often, as the metadata of a cluster does.
- * With a plain `Map` the change of one topic would copy all topics.
+ * A map with cheap modified copies, for immutable state that changes often, such as cluster metadata. With a plain `Map`, changing one
+ * topic would copy all topics.
  *
- * The large layer is shared by all copies and never changes. The small one has the changes since. A copy merges both when the
- * square of the small layer's size is beyond the size of the large one. So in a map of N entries each change copies about √N
- * of them on average, and two neighbouring maps can be compared by their small layers alone.
+ * The large layer is immutable and shared by all copies. The small layer holds the changes since. A copy merges the two when the square of
+ * the small layer's size exceeds the size of the large layer. So in a map of N entries each change copies about √N entries on average, and
+ * two successive versions can be compared by their small layers alone.
  */
 
 /** Takes the place of a removed entry in the small layer. */
@@ -15,7 +15,7 @@ type Small<Key, Value> = ReadonlyMap<Key, Value | typeof REMOVED>
 interface Layers<Key, Value> {
   readonly large: ReadonlyMap<Key, Value>
   readonly small: Small<Key, Value>
-  /** The small layer of the map of which the large layer is a copy. */
+  /** The small layer that was merged to create the large layer. */
   readonly merged: Small<Key, Value> | null
 }
 
@@ -32,7 +32,7 @@ export class LayeredMap<Key, Value extends object> implements ReadonlyMap<Key, V
     this.#size = size
   }
 
-  /** A copy that the caller may change until others see it. */
+  /** Returns a copy that the caller may modify until it is shared. */
   static copyOf<Key, Value extends object>(map: ReadonlyMap<Key, Value>): LayeredMap<Key, Value> {
     if (!(map instanceof LayeredMap)) {
       return new LayeredMap({ large: new Map(map), small: new Map(), merged: null }, map.size)
@@ -105,7 +105,7 @@ export class LayeredMap<Key, Value extends object> implements ReadonlyMap<Key, V
     return { large, small: new Map(), merged: this.#small }
   }
 
-  /** The keys that may have changed since `before`; null if the layers do not tell. */
+  /** Returns the keys that may have changed since `before`, or null if the layers cannot determine them. */
   #changedSince(before: LayeredMap<Key, Value>): ReadonlySet<Key> | null {
     if (this.#large === before.#large) return new Set([...this.#small.keys(), ...before.#small.keys()])
     return this.#merged === before.#small ? new Set(this.#small.keys()) : null

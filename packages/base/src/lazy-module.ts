@@ -9,13 +9,13 @@ export class MissingModuleError extends Error {
   override readonly name = 'MissingModuleError'
 }
 
-/** Loads one module on first use. A failed load is not repeated. */
+/** Loads one module on first use. A failed load is not retried. */
 export class LazyModule<T> {
   readonly #name: string
   readonly #runsHere: () => boolean
   #outcome: { readonly module: T } | { readonly error: MissingModuleError } | undefined
 
-  /** `runsHere` says whether the processor has what the module needs. Otherwise loading it would end the process. */
+  /** `runsHere` returns whether the CPU supports the module. If not, loading it would crash the process. */
   constructor(name: string, runsHere = () => true) {
     this.#name = name
     this.#runsHere = runsHere
@@ -41,10 +41,10 @@ export class LazyModule<T> {
       }
     }
     try {
-      // Not when this file is loaded: a program that was bundled into one file may not know where that file is.
+      // Resolved lazily, because an application that is bundled into one file may have no `import.meta.url`.
       return { module: createRequire(import.meta.url)(this.#name) as T }
     } catch (cause) {
-      const advice = 'install the packages again on this system, with the optional ones'
+      const advice = 'reinstall the packages on this system, including optional dependencies'
       return { error: new MissingModuleError(`Cannot load the module "${this.#name}": ${advice}`, { cause }) }
     }
   }

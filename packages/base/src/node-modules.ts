@@ -1,6 +1,6 @@
 /**
- * Modules of Node that every start of a broker needs, loaded without `import`. An import reads everything that a module exports, and so
- * loads more of Node, such as readline and streams of files: 4 MB that nothing here uses.
+ * Node modules that every broker start needs, loaded without `import`. An import evaluates all exports of a module, which loads more of
+ * Node, such as readline and file streams: 4 MB that Ottla does not use.
  */
 export const fs = process.getBuiltinModule('node:fs')
 export const os = process.getBuiltinModule('node:os')

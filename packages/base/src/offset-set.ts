@@ -22,7 +22,7 @@ interface Block extends OffsetRange {
 }
 
 const BLOCK_RUNS_MAX = 256
-/** The most that the five numbers before the runs of a block take. */
+/** The maximum size of the five numbers that precede a block's runs. */
 const HEADER_BYTES_MAX = 28
 
 export class OffsetSet {
@@ -154,7 +154,7 @@ export class OffsetSet {
     return runs[firstIndex((i) => runs[i]!.last >= offset, { to: runs.length })]!
   }
 
-  /** Of the first block that ends at or after the offset. */
+  /** Returns the index of the first block that ends at or after the offset. */
   #indexOf(offset: number): number {
     return firstIndex((i) => this.#blocks[i]!.last >= offset, { to: this.#blocks.length })
   }

@@ -1,4 +1,6 @@
-/** Makes texts of others safe to show: names of topics, groups and clients may have any character and 32,767 bytes. */
+/**
+ * Makes untrusted strings safe to display. Names of topics, groups and clients may contain any character and be up to 32,767 bytes long.
+ */
 
 /** Characters that move the cursor, change colours or reverse the direction of text. */
 const CONTROL_CHARACTERS = /[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu
@@ -14,7 +16,7 @@ export function printable(text: string, options: { lines?: boolean } = {}): stri
   )
 }
 
-/** The text, or its beginning with `…`. A control character counts as long as it is when it is escaped. */
+/** Returns the text, truncated with `…` if necessary. A control character is counted at its escaped length. */
 export function shortened(text: string, lengthMax: number): string {
   if (text.length * ESCAPED_LENGTH <= lengthMax) return text
   let length = 0

@@ -5,7 +5,7 @@ import { assert } from './assert.ts'
 export interface Random {
   /** A float in [0, 1). */
   float(): number
-  /** A whole number in [0, below). */
+  /** An integer in [0, below). */
   below(below: number): number
   bytes(size: number): Buffer
 }

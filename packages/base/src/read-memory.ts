@@ -1,19 +1,19 @@
 /**
- * Large memory into which the system copies what it has received, or read from a file.
+ * Allocates large buffers into which the kernel copies data from sockets and files.
  *
- * A large Buffer of Node begins 16 bytes behind the start of a page of memory. What the kernel has often begins at the start of one, and
- * so does each 4 KB of a file. Between two such places an AMD EPYC of 2021 copies at a third of its speed, or less. So this memory begins
- * further behind.
+ * A large Node Buffer starts 16 bytes after a page boundary. The kernel's data often starts at a page boundary, as does each 4 KB of a
+ * file. With this relative alignment, a 2021 AMD EPYC copies at a third of its normal speed or less. So these buffers start further into
+ * the page.
  */
 
-/** From 32 bytes to nearly a page, any distance is as good. */
+/** Any offset from 32 bytes to almost a page works equally well. */
 const UNUSED_BYTES = 1024
 
 export function allocateForReads(bytes: number): Buffer<ArrayBuffer> {
   return readMemoryIn(Buffer.allocUnsafeSlow(UNUSED_BYTES + bytes).buffer)
 }
 
-/** The same Buffer as `allocateForReads` returned, for memory of which only a part is known. */
+/** Reconstructs the Buffer that `allocateForReads` returned from its underlying memory. */
 export function readMemoryIn(memory: ArrayBufferLike): Buffer<ArrayBuffer> {
   return Buffer.from(memory as ArrayBuffer, UNUSED_BYTES)
 }

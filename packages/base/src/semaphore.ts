@@ -8,7 +8,7 @@ export class Semaphore {
   readonly #waiting: Deferred<void>[] = []
 
   constructor(options: { readonly permitsMax: number }) {
-    assert(options.permitsMax > 0, 'A semaphore has a permit')
+    assert(options.permitsMax > 0, 'A semaphore needs at least one permit')
     this.#free = options.permitsMax
   }
 

@@ -1,5 +1,5 @@
 /**
- * The beginning of a text, for memory that lives longer than the text. It is a copy: a slice would keep the whole text. Half a character at
+ * Truncates a string for long-lived storage. The result is a copy, because a slice would retain the whole string. A split surrogate pair at
  * the end becomes U+FFFD.
  */
 export function keptText(text: string, lengthMax: number): string {

@@ -1,4 +1,4 @@
-/** Patterns for names in which `*` stands for any text. Other signs stand for themselves. */
+/** Name patterns in which `*` matches any text. All other characters match themselves. */
 
 /** Whether the pattern matches the whole text. Takes time in proportion to both lengths, whatever the pattern is. */
 export function matchesWildcards(pattern: string, text: string): boolean {

@@ -1,23 +1,23 @@
 /**
- * Lets V8 free the memory of short-lived Buffers cheaply, for code that cannot reuse or free it (free-buffer.ts), because a program may
- * have it.
+ * Helps V8 free short-lived Buffers cheaply, for code that cannot reuse or free them (free-buffer.ts) because the application may still
+ * hold them.
  *
- * V8 frees such memory when it collects the young heap. This takes less than a millisecond, but begins only when new objects fill up
- * to 16 MB. A Buffer is a small object, whatever memory it has. After 64 MB of this memory V8 collects the whole heap instead, which
- * takes tens of milliseconds: a program that read records of 1 KB spent a third of its time on that. So this allocates objects, too.
+ * V8 frees such memory in a young-generation collection, which takes less than a millisecond but starts only when new objects fill up to 16
+ * MB. A Buffer is a small object regardless of its length. After 64 MB of Buffer memory V8 runs a full collection instead, which takes tens
+ * of milliseconds: an application that read 1 KB records spent a third of its time on that. So this class also allocates filler objects.
  */
 
 const WORD_BYTES = 8
-/** The young heap is then full after 32 MB. */
+/** The young generation then fills up after 32 MB of Buffers. */
 const BYTES_FOR_A_WORD = 2 * WORD_BYTES
-/** V8 has another heap for large objects. */
+/** V8 puts larger objects in a separate large-object space. */
 const WORDS_MAX = 8 * 1024
 
 export class YoungGarbage {
-  /** V8 does not allocate what nothing refers to. */
+  /** V8 optimizes away allocations that are never referenced. */
   #last: readonly undefined[] = []
 
-  /** Buffers of so many bytes were allocated, with few objects. */
+  /** Call after allocating this many bytes of Buffers with few other objects. */
   balance(bytes: number): void {
     for (let left = Math.floor(bytes / BYTES_FOR_A_WORD); left > 0; left -= WORDS_MAX)
       this.#last = new Array(Math.min(left, WORDS_MAX))

@@ -114,7 +114,7 @@ test('a token is not kept longer than it is valid if the clock of the provider i
 const URL_SETTING = 'sasl.oauthbearer.token.endpoint.url'
 for (const [lines, code, told] of [
   [[`${URL_SETTING}=file:///home/token`], 3, /Cannot reach/],
-  [[`${URL_SETTING}=http://provider/token`], 2, /http is not safe on the way to provider/],
+  [[`${URL_SETTING}=http://provider/token`], 2, /plaintext http to provider is insecure/],
   [[], 2, /"sasl\.oauthbearer\.token\.endpoint\.url" is missing/],
   [[`${URL_SETTING}=https://provider/token`], 2, /client\.credentials\.client\.id" is missing/],
   [

@@ -62,7 +62,7 @@ test('a variable that cannot be resolved fails startup', () => {
     ],
     ['console.token=@{file:/secrets/users.properties:carol}', /Cannot find/],
     ['console.token=@{file:/gone:carol}', /There is no \/gone/],
-    ['console.token=@{directory:/secrets:../secrets/token}', /no directory/],
+    ['console.token=@{directory:/secrets:../secrets/token}', /must not contain a directory/],
     ['config.providers.env.param.allowlist.pattern=KAFKA_.*\nconsole.token=@{env:TOKEN}', /Cannot find/],
     [
       'config.providers.env.param.allowlist.pattern=(\nconsole.token=@{env:TOKEN}',
@@ -72,7 +72,7 @@ test('a variable that cannot be resolved fails startup', () => {
       'config.providers.directory.param.allowed.paths=/etc\nconsole.token=@{directory:/etc/../secrets:token}',
       /allowed/,
     ],
-    ['config.providers=vault\nconfig.providers.vault.class=com.Vault\nconsole.token=@{vault:a:b}', /cannot run here/],
+    ['config.providers=vault\nconfig.providers.vault.class=com.Vault\nconsole.token=@{vault:a:b}', /is not supported/],
   ]
   for (const [text, why] of wrong) {
     assert.throws(

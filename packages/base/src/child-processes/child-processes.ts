@@ -1,11 +1,11 @@
 /**
- * The port to child processes that run a module of ours and exchange messages with this process. For parts that need an event
- * loop, a heap and open files of their own, and whose crash must not end this process.
+ * The port to child processes that run one of our modules and exchange messages with this process. For components that need their own event
+ * loop, heap and file descriptors, and whose crash must not take down this process.
  *
- * The module of the child calls `parentChannel` at its top level.
+ * The child's module calls `parentChannel` at its top level.
  */
 export interface ChildProcesses {
-  /** Starts a process that runs the module. What it prints goes to standard error. `ps` and `top` show the label. */
+  /** Starts a process that runs the module. Its output goes to standard error. `ps` and `top` show the label. */
   start(module: URL, label: string): ChildProcess
 }
 
@@ -13,22 +13,22 @@ export interface ChildProcess {
   /** Undefined if the process could not be started. */
   readonly pid: number | undefined
   readonly channel: MessageChannel
-  /** Resolves when the process has ended and its last message has been read, with how it ended. Never rejects. */
+  /** Resolves with a description of the exit, once the process has exited and its last message has been read. Never rejects. */
   readonly ended: Promise<string>
-  /** Ends the process at once. */
+  /** Kills the process immediately. */
   kill(): void
 }
 
-/** Carries messages between two processes: each whole, and in order. */
+/** Carries whole messages between two processes, in order. */
 export interface MessageChannel {
-  /** Sends a copy, as JSON. Does nothing when the other process has ended. */
+  /** Sends a JSON copy of the message. Does nothing if the other process has exited. */
   post(message: unknown): void
-  /** Messages that arrive before this is called wait for it. */
+  /** Messages that arrive before this call are queued. */
   listen(onMessage: (message: unknown) => void): void
 }
 
 /** The channel to the process that started this one. */
 export interface ParentChannel extends MessageChannel {
-  /** Sends a last message and closes the channel, so that this process can end by itself. */
+  /** Sends a final message and closes the channel, so that this process can exit. */
   end(message: unknown): void
 }

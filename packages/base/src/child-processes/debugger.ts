@@ -1,6 +1,8 @@
-/** Whether Node's debugger is open in this process, by `--inspect` or SIGUSR1. It may then stop the process at any time. */
+/**
+ * Whether Node's inspector is active in this process, through `--inspect` or SIGUSR1. A debugger may then pause the process at any time.
+ */
 export async function isDebugged(): Promise<boolean> {
-  // Loaded when it is first asked for, because that takes some milliseconds.
+  // Loaded lazily, because loading takes a few milliseconds.
   const { url } = await import('node:inspector')
   return url() !== undefined
 }

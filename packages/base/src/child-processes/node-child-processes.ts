@@ -8,7 +8,7 @@ const STDERR = 2
 
 class NodeChildProcesses implements ChildProcesses {
   start(module: URL, label: string): ChildProcess {
-    // Node 22 says at each start that SQLite is experimental.
+    // Node 22 warns at each start that SQLite is experimental.
     const execArgv = [...process.execArgv, '--disable-warning=ExperimentalWarning']
     const child = fork(module, [label], { execArgv, stdio: ['ignore', STDERR, STDERR, 'ipc'] })
     const ended = new Promise<string>((resolve) => {
@@ -35,12 +35,12 @@ class NodeChildProcesses implements ChildProcesses {
 export const nodeChildProcesses: ChildProcesses = new NodeChildProcesses()
 
 /**
- * Called by the module of a child process: the channel to the process that started it. If that process ends, in whatever way,
- * this one is killed, so that it never runs without an owner.
+ * Returns the channel to the parent process. Called by the child's module. If the parent exits for any reason, the child is killed, so that
+ * it is never orphaned.
  */
 export function parentChannel(): ParentChannel {
   const sendNow = process.send?.bind(process)
-  assert(sendNow !== undefined, 'This module runs in a process of its own')
+  assert(sendNow !== undefined, 'This module must run in a child process')
   const die = (): void => void process.kill(process.pid, 'SIGKILL')
   const send = (message: unknown, sent: () => void): void => {
     if (process.connected) sendNow(message, undefined, undefined, sent)

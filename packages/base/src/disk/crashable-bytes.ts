@@ -1,11 +1,10 @@
 /**
- * The bytes of one file, with the earlier versions that a crash may bring back.
+ * The bytes of one file, with the earlier versions that a crash may restore.
  *
- * The history of unsynced changes is a list of generations. A new generation starts at each sync, at each truncation, and at random
- * writes, because the kernel may write data to the disk at any time. A generation keeps the size of the file at its start,
- * and the old content of each 512-byte sector that it changes. So a sector has one version for each generation, and the
- * current one. A crash chooses one version for each sector. When a sync has ended, the generations before it are dropped,
- * because their versions cannot come back.
+ * The history of unsynced changes is a list of generations. A new generation starts at each fsync, at each truncation, and at random
+ * writes, because the kernel may write back data at any time. A generation records the file size at its start, and the old content of each
+ * 512-byte sector that it changes. So a sector has one version per generation, plus the current one, and a crash picks one version for each
+ * sector. When an fsync completes, the generations before it are dropped, because their versions cannot reappear.
  */
 import { assert } from '../assert.ts'
 import type { Random } from '../random.ts'
@@ -17,7 +16,7 @@ export const SECTOR_BYTES = 512
 /** When there are this many generations, writes use the last one. Only syncs add more. */
 const GENERATIONS_MAX = 16
 
-/** On average one of this many writes starts a new generation, as if the kernel had just written data to the disk. */
+/** On average, one in this many writes starts a new generation, as if the kernel had just written back data. */
 const WRITES_PER_WRITE_BACK = 8
 
 export interface Generation {
@@ -30,7 +29,7 @@ export class CrashableBytes {
   readonly #store = new ChunkedBytes()
   readonly #random: Random
   #generations: Generation[] = [{ sizeBefore: 0, sectorsBefore: new Map() }]
-  /** The content on the disk of sectors whose sync has failed, unless they were written again. */
+  /** The on-disk content of sectors whose fsync failed and that have not been rewritten since. */
   readonly #givenUp = new Map<number, Buffer>()
 
   constructor(random: Random) {
@@ -60,7 +59,7 @@ export class CrashableBytes {
     this.#store.truncate(size)
   }
 
-  /** Starts a sync, which covers all earlier writes. When it has ended, pass the result to `synced`. */
+  /** Starts an fsync that covers all earlier writes. When it completes, pass the result to `synced`. */
   sealForSync(): Generation {
     const sealed = this.#generations.at(-1)!
     this.#generations.push({ sizeBefore: this.size, sectorsBefore: new Map() })
@@ -68,7 +67,7 @@ export class CrashableBytes {
   }
 
   synced(sealed: Generation): void {
-    // If a later sync ended first, it has covered this one too.
+    // If a later fsync completed first, it covered this one too.
     const index = this.#generations.indexOf(sealed)
     if (index >= 0) this.#generations.splice(0, index + 1)
   }
@@ -153,7 +152,7 @@ export class CrashableBytes {
       this.#store.write(this.#version(sector, versionOf(sector)), sector * SECTOR_BYTES)
     }
     this.#store.truncate(size)
-    assert(this.size === size, 'The size after a crash is not the chosen one')
+    assert(this.size === size, 'The size after a crash differs from the chosen size')
   }
 
   /** The sizes of the file at the start of each generation, and the current size. */

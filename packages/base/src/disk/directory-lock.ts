@@ -1,12 +1,12 @@
 /**
- * Locks a directory for one process. The kernel releases the lock when the process ends.
+ * Locks a directory for one process. The kernel releases the lock when the process exits.
  *
- * Node has no function for file locks, but its SQLite uses them: an exclusive transaction on `<directory>/.lock` takes a POSIX
- * record lock on the file. SQLite sees an empty database and writes nothing, so the file stays empty. Kafka locks the whole
- * `.lock` file, so Ottla and Kafka cannot use the same directory at the same time.
+ * Node has no file locking API, but its SQLite uses file locks: an exclusive transaction on `<directory>/.lock` takes a POSIX record lock
+ * on the file. SQLite sees an empty database and writes nothing, so the file stays empty. Kafka locks the whole `.lock` file, so Ottla and
+ * Kafka cannot use the same directory at the same time.
  *
- * 1. A record lock belongs to the process. If any code of the process opened and closed `.lock` by other means, the lock would be
- *    lost. SQLite knows its open files, and refuses a second lock in the same process.
+ * 1. A record lock belongs to the process, and is lost if any other code in the process opens and closes `.lock`. SQLite tracks its open
+ *    files, and rejects a second lock in the same process.
  * 2. `journal_mode = MEMORY` must come first. Otherwise SQLite creates the file `.lock-journal`.
  */
 import { join } from 'node:path'
@@ -38,8 +38,8 @@ export function lockDirectory(path: string): DirectoryLock {
 function lockError(path: string, cause: unknown): DiskError {
   const { errcode, message } = cause as { errcode?: number; message?: string }
   if (errcode === SQLITE_CANTOPEN || errcode === SQLITE_READONLY) {
-    const question = 'Is this a directory in which this user may write?'
-    return new DiskError(`Cannot lock "${path}": ${message}. ${question}`, 'EIO', { cause })
+    const advice = 'Check that it is a directory and that this user can write to it.'
+    return new DiskError(`Cannot lock "${path}": ${message}. ${advice}`, 'EIO', { cause })
   }
   if (errcode !== SQLITE_BUSY) return new DiskError(`Cannot lock "${path}": ${message}`, 'EIO', { cause })
   return new DiskError(`Cannot lock "${path}": another broker, or Kafka, is using it`, 'ELOCKED', { cause })

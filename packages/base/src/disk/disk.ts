@@ -1,19 +1,19 @@
 /**
- * The port to a file system. node-disk.ts uses the real file system. memory-disk.ts models one, including what a crash may do.
- * Both pass the tests of disk-contract.ts.
+ * The port to a file system. node-disk.ts uses the real file system. memory-disk.ts models one, including the effects of a crash. Both pass
+ * the tests of disk-contract.ts.
  *
- * Appends and small metadata operations are synchronous: a call costs 1 to 2 µs, the thread pool 20 to 35 µs. Syncs and reads of
- * old records are asynchronous, because they may take milliseconds, and seconds on a disk that fails (ARCHITECTURE.md, decision 3).
- * `BlockingDisk` also has syncs that block. What runs while a broker serves gets a `Disk`, which has none.
+ * Appends and small metadata operations are synchronous: a call costs 1 to 2 µs, against 20 to 35 µs in the thread pool. Fsyncs and reads
+ * of old records are asynchronous, because they may take milliseconds, or seconds on a failing disk (ARCHITECTURE.md, decision 3).
+ * `BlockingDisk` adds blocking fsyncs. Code that runs while the broker serves requests gets a `Disk`, which has none.
  *
- * A crash of the machine keeps everything that was synced. What was not synced is uncertain:
- * - Written bytes may be lost or kept, or only some of their 512-byte sectors, in any order.
- * - A created, renamed or removed name may have its old or new state until its directory is synced.
+ * Everything that was fsynced survives a machine crash. Anything else is uncertain:
+ * - Written bytes may be lost, or survive in any subset of their 512-byte sectors.
+ * - A created, renamed or removed directory entry may have its old or new state until the directory is fsynced.
  */
 export interface Disk {
   /**
-   * Opens a file for reading and writing. If the file is missing, `create` creates it for the owner alone; otherwise the call throws DiskError with
-   * code ENOENT. With `readOnly`, writes throw.
+   * Opens a file for reading and writing. If the file is missing, `create` creates it with owner-only permissions; otherwise the call
+   * throws DiskError with code ENOENT. With `readOnly`, writes throw.
    */
   open(path: string, options?: { create?: boolean; readOnly?: boolean }): DiskFile
   exists(path: string): boolean
@@ -23,19 +23,19 @@ export interface Disk {
   makeDirectory(path: string): void
   /** Replaces `to` atomically. Durable after the directory is synced. */
   rename(from: string, to: string): void
-  /** Like `rename`, in the thread pool: while other files are synced, a rename may take as long as the syncs. */
+  /** Like `rename`, but in the thread pool, because a rename may block for as long as concurrent fsyncs of other files. */
   replaceName(from: string, to: string): Promise<void>
   /** Removes one file. Throws ENOENT if it is missing. */
   remove(path: string): void
   /** Removes a directory with its content, in the thread pool. No error if it is missing. */
   removeTree(path: string): Promise<void>
-  /** Makes the names in this directory durable, in the thread pool. Covers all changes of names before the call. */
+  /** Fsyncs a directory in the thread pool, which makes all earlier changes of its entries durable. */
   syncNames(path: string): Promise<void>
   /** Reads a small file. Throws ENOENT if it is missing. */
   readFile(path: string): Buffer
-  /** The size and last change of a file or directory. Null if it is missing. */
+  /** Returns the size and modification time of a file or directory, or null if it is missing. */
   stat(path: string): FileStat | null
-  /** The space of the file system that contains the path. */
+  /** Returns the total and usable space of the file system that contains the path. */
   space(path: string): { totalBytes: number; usableBytes: number }
   /**
    * Locks `path/.lock` until `release`. The kernel releases the lock when the process ends, so nothing is left after a crash.
@@ -44,7 +44,7 @@ export interface Disk {
   lockDirectory(path: string): DirectoryLock
 }
 
-/** For threads, commands, and the start and stop of a broker: it blocks until the disk has answered. */
+/** Adds operations that block until the disk completes them. For worker threads, commands, and broker startup and shutdown. */
 export interface BlockingDisk extends Disk {
   open(path: string, options?: { create?: boolean; readOnly?: boolean }): BlockingDiskFile
   /** Like `syncNames`, but blocks. */
@@ -57,7 +57,7 @@ export interface BlockingDisk extends Disk {
 }
 
 export interface FileStat {
-  /** Has no meaning for a directory. */
+  /** Unspecified for a directory. */
   readonly size: number
   readonly modifiedMs: number
   /** The same time with the full resolution of the file system. Any change gives a new value. */
@@ -75,7 +75,7 @@ export interface DirectoryLock {
 
 export interface DiskFile {
   readonly path: string
-  /** The current size in bytes. Asks the file system, so do not call it on a hot path. */
+  /** The current size in bytes. Makes a system call, so avoid it on hot paths. */
   size(): number
   /** Writes all of `bytes` at `position`. If it throws DiskError (ENOSPC, EIO …), a part of the bytes may be written. */
   write(bytes: Uint8Array, position: number): void
@@ -86,7 +86,7 @@ export interface DiskFile {
   /** Makes the bytes and the size of the file durable (fdatasync), in the thread pool. Covers all writes before the call. */
   sync(): Promise<void>
   truncate(size: number): void
-  /** Idempotent. No read or sync of this file may be running. */
+  /** Idempotent. No read or fsync of this file may be in flight. */
   close(): void
 }
 

@@ -1,6 +1,6 @@
 /**
- * The simulated device of a MemoryDisk, through which every operation passes. Owns the injected faults, the number of operations,
- * the crash point, the waiting syncs, and the free space. Does not know the names or the content of files.
+ * The simulated device of a MemoryDisk, through which every operation passes. Owns the injected faults, the operation count, the crash
+ * point, the pending fsyncs, and the free space. It is unaware of file names and contents.
  */
 import { assert } from '../assert.ts'
 import { type Deferred, deferred } from '../deferred.ts'
@@ -8,7 +8,7 @@ import type { Random } from '../random.ts'
 import type { Timers } from '../time/timers.ts'
 import { DiskError } from './disk.ts'
 
-/** Operations that influence the state after a crash are counted, and refused by a read-only disk. The others are not. */
+/** Operations that affect the state after a crash are counted, and a read-only disk rejects them. */
 const IS_CHANGING = {
   create: true,
   write: true,
@@ -58,7 +58,7 @@ export class MemoryDevice {
   usedBytes = 0
   /** Increases with each crash. Files that were opened under an earlier number are stale. */
   boot = 0
-  /** The number of changing operations so far. */
+  /** The number of mutating operations so far. */
   operations = 0
   readonly #random: Random | null
   readonly #syncDelay: SyncDelay | null
@@ -67,7 +67,7 @@ export class MemoryDevice {
   #crashAt = Infinity
   #onCrash: (() => void) | null = null
   #crashed = false
-  /** Syncs of paths that begin so do not end. */
+  /** Fsyncs of paths with this prefix do not complete. */
   #heldPrefix: string | null = null
 
   constructor(options: { random: Random | null; capacityBytes: number; syncDelay: SyncDelay | null }) {
@@ -86,8 +86,11 @@ export class MemoryDevice {
   }
 
   crashAtOperation(operation: number, onCrash?: () => void): void {
-    assert(this.#random !== null, 'A disk without randomness cannot crash')
-    assert(operation > this.operations, `Operation ${operation} is over: ${this.operations} were done`)
+    assert(this.#random !== null, 'A disk without a random source cannot crash')
+    assert(
+      operation > this.operations,
+      `Cannot crash at past operation ${operation}: ${this.operations} have already run`,
+    )
     this.#crashAt = operation
     this.#onCrash = onCrash ?? null
   }
@@ -103,7 +106,7 @@ export class MemoryDevice {
     return run()
   }
 
-  /** Takes space for up to this many bytes, and returns how many were free. */
+  /** Allocates up to this many bytes of space, and returns the number allocated. */
   claim(bytes: number): number {
     const granted = Math.max(0, Math.min(bytes, this.capacityBytes - this.usedBytes))
     this.usedBytes += granted
@@ -114,7 +117,7 @@ export class MemoryDevice {
     this.usedBytes -= bytes
   }
 
-  /** Calls `done` when the sync has ended: at once, after the delay, or at `releaseSyncs`. */
+  /** Calls `done` when the fsync completes: immediately, after the delay, or at `releaseSyncs`. */
   endSync(path: string, done: () => void): Promise<void> {
     const isHeld = this.#heldPrefix !== null && `${path}/`.startsWith(this.#heldPrefix)
     if (!isHeld && this.#syncDelay === null) {
@@ -142,7 +145,7 @@ export class MemoryDevice {
     for (const waiting of [...this.#waitingSyncs]) this.#finishSync(waiting)
   }
 
-  /** Restarts the machine after a crash. Rejects the promises of syncs that had not ended, so that no caller hangs. */
+  /** Restarts the machine after a crash. Rejects all pending fsyncs, so that no caller hangs. */
   restart(): void {
     this.boot++
     this.#crashed = false
@@ -167,7 +170,7 @@ export class MemoryDevice {
     throw new DiskError(`Cannot ${operation} "${path}": injected ${fault!.code}`, fault!.code)
   }
 
-  /** The operation has its effect or not, by chance. The caller cannot know. */
+  /** The operation randomly takes effect or not. The caller cannot know which. */
   #crashDuring(operation: DiskOperation, path: string, run: () => unknown): never {
     if (this.#random?.below(2) === 0) run()
     this.#crashed = true

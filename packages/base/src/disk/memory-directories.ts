@@ -1,20 +1,20 @@
 /**
- * The directories of a MemoryDisk: which names exist now, and which names a crash leaves. The content of files is elsewhere.
+ * The directories of a MemoryDisk: the current entries, and those that survive a crash. File contents are stored elsewhere.
  *
- * A changed name is pending until its directory is synced. The sync also makes all earlier changes in the same directories durable,
- * as the journal of a file system does. A crash keeps either all pending changes up to a random point, or a random selection.
+ * A change to an entry is pending until its directory is fsynced. The fsync also makes all earlier changes in the same directories durable,
+ * as a file system journal does. A crash preserves either all pending changes up to a random point, or a random subset.
  *
- * The sync of a file does not make its name durable. The sync of a directory does not make its own name in its parent durable.
+ * Fsyncing a file does not make its directory entry durable, and fsyncing a directory does not make its entry in the parent durable.
  */
 import type { Random } from '../random.ts'
 import { DiskError } from './disk.ts'
 
 export class NameDirectory<File> {
   entries = new Map<string, NameNode<File>>()
-  /** The names that a crash cannot change. */
+  /** The entries that survive any crash. */
   durable = new Map<string, NameNode<File>>()
   modifiedMs = 0
-  /** How often its names have changed, also by a crash. */
+  /** The number of changes to the entries, including those caused by a crash. */
   changes = 0
 }
 
@@ -109,7 +109,7 @@ export class MemoryDirectories<File extends object> {
     return node
   }
 
-  /** Starts a sync of the names in a directory. The caller calls the returned function when the sync has ended. */
+  /** Starts an fsync of a directory. Call the returned function when the fsync completes. */
   beginSync(path: string): () => void {
     const concerned = new Set([this.directory(path, 'sync directory')])
     const due = new Set<PendingChange<File>>()
@@ -151,7 +151,7 @@ export class MemoryDirectories<File extends object> {
     this.#changed([directory], () => directory.durable.set(name, node))
   }
 
-  /** Notes a pending change, but only if the disk can crash. */
+  /** Records a pending change, but only if the disk can crash. */
   #changed(directories: NameDirectory<File>[], apply: () => void): void {
     for (const directory of directories) {
       directory.modifiedMs = this.#nowMs()

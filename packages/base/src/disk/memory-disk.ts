@@ -1,12 +1,12 @@
 /**
- * A Disk in memory, for tests and for brokers that do not keep their data.
+ * An in-memory Disk, for tests and for ephemeral brokers.
  *
- * With `random` it models a crash of the machine, as disk.ts describes it. `crash()` chooses by random numbers which unsynced
- * sectors and names are lost or kept. It also releases all locks. Files that were open before the crash become stale: their
- * operations and running syncs fail with ESTALE.
+ * With `random` it models a machine crash as described in disk.ts. `crash()` randomly chooses which unsynced sectors and directory entries
+ * survive, and releases all locks. Files that were open before the crash become stale: their operations and pending fsyncs fail with
+ * ESTALE.
  *
- * Tests inject faults with `failNext`, `readOnly`, `capacityBytes` and `holdSyncs`. `crashAtOperation` crashes the machine at an
- * exact operation.
+ * Tests inject faults with `failNext`, `readOnly`, `capacityBytes` and `holdSyncs`. `crashAtOperation` crashes the machine at an exact
+ * operation.
  *
  * Without `random` it keeps no history of changes and cannot crash.
  */
@@ -29,7 +29,7 @@ import { MemoryFile, MemoryFileHandle } from './memory-file.ts'
 export interface MemoryDiskOptions {
   readonly random?: Random
   readonly capacityBytes?: number
-  /** How long a sync takes. Default: no time. */
+  /** The duration of an fsync. Default: 0. */
   readonly syncDelay?: SyncDelay
   readonly clock?: Clock
 }
@@ -50,7 +50,7 @@ export class MemoryDisk implements BlockingDisk {
   }
 
   open(path: string, { create = false, readOnly = false } = {}): BlockingDiskFile {
-    assert(!(create && readOnly), `Cannot create "${path}" for reading only`)
+    assert(!(create && readOnly), `Cannot create "${path}" in read-only mode`)
     const known = this.#device.perform('open', path, () => this.#names.findFile(path, 'open'))
     if (known === undefined && !create) throw missing('open', path)
     const file = known ?? this.#device.perform('create', path, () => this.#create(path))
@@ -133,7 +133,7 @@ export class MemoryDisk implements BlockingDisk {
     const node = this.#device.perform('stat', path, () => this.#names.find(path))
     if (node === undefined) return null
     const { modifiedMs, changes } = node
-    // The time may stand still in a test, but each change must give a new value.
+    // The clock may be frozen in a test, but each change must produce a new value.
     const modifiedNs = BigInt(Math.floor(modifiedMs)) * 1_000_000n + BigInt(changes)
     return { size: node instanceof NameDirectory ? 0 : node.size, modifiedMs, modifiedNs }
   }
@@ -158,15 +158,15 @@ export class MemoryDisk implements BlockingDisk {
 
   /** Crashes and restarts the machine. Files that were open become stale. */
   crash(): void {
-    assert(this.#random !== null, 'A disk without randomness cannot crash')
+    assert(this.#random !== null, 'A disk without a random source cannot crash')
     this.#names.crash(this.#random)
     for (const file of this.#names.files()) file.crash()
     this.#beginProcess()
   }
 
   /**
-   * Kills the process that uses the disk, and begins the next one. Files that were open become stale. All that was written stays,
-   * but what was not synced can still be lost in a later `crash`.
+   * Simulates killing and restarting the process that uses the disk. Open files become stale. All written data remains, but unsynced data
+   * can still be lost in a later `crash`.
    */
   killProcess(): void {
     this.#beginProcess()
@@ -189,7 +189,7 @@ export class MemoryDisk implements BlockingDisk {
     for (const file of this.#names.files()) file.beginSync()()
   }
 
-  /** The next operation of this kind fails with this code, on any path or only on the given one. Faults add up. */
+  /** Makes the next operation of this kind fail with this code, on any path or only on the given one. Faults accumulate. */
   failNext(fault: DiskFault): void {
     this.#device.failNext(fault)
   }
@@ -199,21 +199,20 @@ export class MemoryDisk implements BlockingDisk {
     this.#device.forgetFaults()
   }
 
-  /** How many operations so far can influence the state after a crash. This includes syncs. */
+  /** The number of operations so far that can affect the state after a crash, including fsyncs. */
   get operations(): number {
     return this.#device.operations
   }
 
   /**
-   * The operation with this number throws CrashError. It may or may not have had its effect. All later operations throw
-   * CrashError too, until `crash()`. Before the first error is thrown, `onCrash` is called. It must not use the disk. Infinity takes
-   * the crash back.
+   * Makes the operation with this number throw CrashError, whether or not it has taken effect. All later operations also throw CrashError,
+   * until `crash()`. `onCrash` is called before the first error is thrown, and must not use the disk. Infinity cancels the planned crash.
    */
   crashAtOperation(operation: number, onCrash?: () => void): void {
     this.#device.crashAtOperation(operation, onCrash)
   }
 
-  /** From now on syncs do not end until `releaseSyncs`: all, or those of this file or directory and of what is below it. */
+  /** Blocks fsyncs until `releaseSyncs`: all of them, or only those at or below this path. */
   holdSyncs(path?: string): void {
     this.#device.holdSyncs(path === undefined ? '' : `${path}/`)
   }
@@ -222,7 +221,7 @@ export class MemoryDisk implements BlockingDisk {
     this.#device.releaseSyncs()
   }
 
-  /** The number of syncs that have started and not ended. */
+  /** The number of fsyncs in flight. */
   get waitingSyncs(): number {
     return this.#device.waitingSyncs
   }

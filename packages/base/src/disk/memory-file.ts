@@ -8,7 +8,7 @@ import { ChunkedBytes } from './memory-file-bytes.ts'
 
 export class MemoryFile {
   modifiedMs: number
-  /** The number of the disk's operations at the last change, so that a file differs from the one that it has replaced. */
+  /** The disk's operation count at the last change, which distinguishes a file from the one that it replaced. */
   changes = 0
   readonly #device: MemoryDevice
   /** CrashableBytes keep the history of unsynced changes, which only a disk that can crash needs. */
@@ -53,7 +53,7 @@ export class MemoryFile {
     return true
   }
 
-  /** Starts a sync. The caller calls the returned function when the sync has ended. */
+  /** Starts an fsync. Call the returned function when the fsync completes. */
   beginSync(): () => void {
     const bytes = this.#bytes
     if (!(bytes instanceof CrashableBytes)) return () => {}
@@ -66,11 +66,11 @@ export class MemoryFile {
   }
 
   crash(): void {
-    assert(this.#bytes instanceof CrashableBytes, 'A disk without randomness cannot crash')
+    assert(this.#bytes instanceof CrashableBytes, 'A disk without a random source cannot crash')
     this.#bytes.crash()
   }
 
-  /** The process that had it open has ended; the file has a name. */
+  /** Drops the handles of a process that has exited. The file must still have a name. */
   abandoned(): void {
     this.#handles = 0
     this.#isNamed = true
@@ -188,7 +188,7 @@ export class MemoryFileHandle implements DiskFile {
 
   #refuseReadOnly(operation: DiskOperation): void {
     if (this.#options.readOnly) {
-      throw new DiskError(`Cannot ${operation} "${this.path}": it was opened for reading only`, 'EBADF')
+      throw new DiskError(`Cannot ${operation} "${this.path}": it was opened read-only`, 'EBADF')
     }
   }
 

@@ -50,7 +50,7 @@ describe('NodeDisk', () => {
 
   test('the error of a directory that cannot be locked asks for the usual reason', () => {
     const { path } = new NodeDisk().open(join(newRoot(), 'file'), { create: true })
-    assert.throws(() => new NodeDisk().lockDirectory(path), /Is this a directory in which this user may write/)
+    assert.throws(() => new NodeDisk().lockDirectory(path), /Check that it is a directory and that this user can write/)
   })
 
   test('a lock excludes other processes, and is free after its process is killed', async () => {

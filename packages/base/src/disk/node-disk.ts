@@ -1,7 +1,7 @@
 /**
- * The Disk on the real file system. Its only state are the descriptors of open files.
+ * The Disk on the real file system. Its only state is the descriptors of open files.
  *
- * Asynchronous reads and syncs use the callback functions of `node:fs`, because the promise functions cost about twice as much.
+ * Asynchronous reads and fsyncs use the callback API of `node:fs`, because the promise API costs about twice as much.
  */
 import { dirname, resolve as fullPath } from 'node:path'
 import { assert } from '../assert.ts'
@@ -20,14 +20,14 @@ import {
 /** The mode of a file that only its owner can use. */
 const PRIVATE = 0o600
 
-/** Windows refuses to sync a directory: its file system writes changed names to a journal. */
+/** Windows cannot fsync a directory. Its file system journals directory changes instead. */
 function keepsNamesItself(): boolean {
   return process.platform === 'win32'
 }
 
 export class NodeDisk implements BlockingDisk {
   open(path: string, { create = false, readOnly = false } = {}): BlockingDiskFile {
-    assert(!(create && readOnly), `Cannot create "${path}" for reading only`)
+    assert(!(create && readOnly), `Cannot create "${path}" in read-only mode`)
     const { O_CREAT, O_RDWR, O_RDONLY } = fs.constants
     const flags = readOnly ? O_RDONLY : create ? O_RDWR | O_CREAT : O_RDWR
     return attempt('open', path, () => new NodeDiskFile(path, fs.openSync(path, flags, PRIVATE)))
@@ -44,15 +44,15 @@ export class NodeDisk implements BlockingDisk {
       .sort((left, right) => (left.name < right.name ? -1 : 1))
   }
 
-  /** Other users of the machine can neither list nor read a new directory. One that exists stays as it is. */
+  /** A new directory is accessible only to its owner. An existing directory is left unchanged. */
   makeDirectory(path: string): void {
     attempt('make directory', path, () => fs.mkdirSync(path, { recursive: true, mode: 0o700 }))
   }
 
   /**
-   * Lets only the owner read and write this file. A missing one is created if asked. Where this is not possible, as for another user's
-   * file, nothing changes: whoever opens the file next learns whether it can be used. Never opens a file that exists, because to close
-   * it would end the locks that SQLite has on it.
+   * Restricts a file to its owner, and creates it first if requested. If that fails, for example for another user's file, nothing changes,
+   * and the next open reports whether the file is usable. Never opens an existing file, because closing it would release SQLite's locks on
+   * it.
    */
   makePrivate(path: string, { create = false } = {}): void {
     const { O_CREAT, O_EXCL, O_RDWR } = fs.constants
@@ -60,7 +60,7 @@ export class NodeDisk implements BlockingDisk {
       if (create && !this.exists(path)) fs.closeSync(fs.openSync(path, O_RDWR | O_CREAT | O_EXCL, PRIVATE))
       else fs.chmodSync(path, PRIVATE)
     } catch {
-      // Described above.
+      // Ignored: see the docstring.
     }
   }
 
@@ -260,7 +260,7 @@ function syncOnce(fd: number): Promise<void> {
   return promise
 }
 
-/** For directories. Their names are metadata, which fdatasync may leave out. */
+/** For directories, whose entries are metadata that fdatasync may skip. */
 function syncMetadataOnce(fd: number): Promise<void> {
   const { promise, resolve, reject } = deferred<void>()
   fs.fsync(fd, (error) => (error == null ? resolve() : reject(error)))
@@ -289,6 +289,6 @@ function diskError(operation: string, path: string, cause: unknown): unknown {
   if (cause instanceof DiskError || typeof code !== 'string') return cause
   // Node's message ends with the call and the path once more: "ENOENT: no such file or directory, open 'data'".
   const reason = String(message).replace(/, \w+ '.*'$/s, '')
-  // In full, because a service does not start where its operator looks.
+  // Use the absolute path, because a service's working directory is often not the one that its operator expects.
   return new DiskError(`Cannot ${operation} "${fullPath(path)}": ${reason}`, code, { cause })
 }

@@ -1,12 +1,12 @@
 /**
- * Schedules what makes the files of a broker durable, in the thread pool: syncs of files, syncs of the names in a directory, and
- * replacements of small files. Owns no file: before the owner of a file closes it, it waits for its sync.
+ * Schedules a broker's durability operations in the thread pool: fsyncs of files, fsyncs of directories, and replacements of small files.
+ * The queue owns no files: the owner of a file must wait for its fsync before closing it.
  *
- * Only one sync of a file or directory runs at a time. All requests that arrive meanwhile share the next sync. Files take turns in
- * the order of their requests. So a slow or busy file delays the others by at most one sync.
+ * Only one fsync of a file or directory runs at a time, and all requests that arrive meanwhile share the next one. Files are served in
+ * request order, so a slow or busy file delays the others by at most one fsync.
  *
- * Each log directory may run its own number of syncs at the same time, because it may be on a disk of its own. So a slow disk
- * delays neither the files of other directories nor the event loop.
+ * Each log directory has its own concurrency limit, because it may be on a separate disk. So a slow disk delays neither the files of other
+ * directories nor the event loop.
  */
 import { dirname } from 'node:path'
 import { assert } from '../assert.ts'
@@ -36,7 +36,7 @@ interface Task {
 interface Lane {
   readonly directory: string
   readonly waiting: BoundedQueue<Task>
-  /** Starts one at a time, where nothing else waits. */
+  /** Low-priority tasks, which run one at a time when no other task is waiting. */
   readonly background: BoundedQueue<Task>
   isInBackground: boolean
   running: number
@@ -48,14 +48,14 @@ export class SyncQueue {
   readonly syncs = new Counter()
   readonly failures = new Counter()
   readonly #disk: Disk
-  /** The most tasks of one directory that run at the same time. */
+  /** The maximum number of concurrent tasks per directory. */
   readonly #concurrency: number
   readonly #tasks = new Map<Task['key'], Task>()
   readonly #lanes: readonly Lane[]
   /** The files that are being replaced. */
   readonly #replacing = new Set<string>()
 
-  /** `concurrency` is for all directories together, but each gets at least 1. Default: one directory for all files. */
+  /** `concurrency` is the total for all directories, but each gets at least 1. By default all files share one queue. */
   constructor(disk: Disk, options: { concurrency?: number; directories?: readonly string[] } = {}) {
     const { concurrency = SYNC_CONCURRENCY_DEFAULT, directories = [''] } = options
     assert(concurrency >= 1 && directories.length >= 1, `Cannot run ${concurrency} syncs at once`)
@@ -84,20 +84,20 @@ export class SyncQueue {
     return this.#countedSync(file, file.path, () => file.sync())
   }
 
-  /** As `sync`, but before all that waits: for a file that many others depend on. The caller asks for one sync at a time. */
+  /** Like `sync`, but bypasses the queue, for a file that many others depend on. The caller requests one fsync at a time. */
   async syncAtOnce(file: DiskFile): Promise<void> {
     this.requests.add()
     await this.#counted(() => file.sync())()
   }
 
-  /** As `sync`, for the names in a directory: covers all that were created, changed or removed before the call. */
+  /** Like `sync`, for a directory: covers all entries that were created, renamed or removed before the call. */
   syncNames(directory: string): Promise<void> {
     return this.#countedSync(directory, directory, () => this.#disk.syncNames(directory))
   }
 
   /**
-   * As `syncNames`, but begins only while nothing else waits, one directory after the other. Does nothing if `isNeeded` is false
-   * by then.
+   * Like `syncNames`, but at low priority: runs only when no other task is waiting, one directory at a time. Does nothing if `isNeeded`
+   * returns false by then.
    */
   syncNamesLater(directory: string, isNeeded: () => boolean): Promise<void> {
     const lane = this.#laneOf(directory)
@@ -117,19 +117,19 @@ export class SyncQueue {
   }
 
   /**
-   * Replaces a small file durably and atomically: writes `path.tmp`, syncs it, renames it and syncs the directory. After a crash
-   * the file has the old or the new content, never a mixture. Rejects with DiskError: then the file has either of them.
+   * Replaces a small file durably and atomically: writes `path.tmp`, fsyncs it, renames it and fsyncs the directory. After a crash the file
+   * has the old or the new content, never a mixture. Rejects with DiskError, in which case the file may have either content.
    *
-   * The caller does not replace the same file again meanwhile.
+   * The caller must not replace the same file concurrently.
    */
   async replaceFile(path: string, content: Uint8Array): Promise<void> {
     await this.replaceUnsyncedName(path, content)
     await this.syncNames(dirname(path))
   }
 
-  /** As `replaceFile`, but the caller syncs the directory, together with other changes of its names. */
+  /** Like `replaceFile`, but the caller fsyncs the directory, together with its other changes. */
   async replaceUnsyncedName(path: string, content: Uint8Array): Promise<void> {
-    assert(!this.#replacing.has(path), `"${path}" is replaced once at a time`)
+    assert(!this.#replacing.has(path), `"${path}" is already being replaced`)
     this.#replacing.add(path)
     const temporary = `${path}.tmp`
     try {
@@ -159,7 +159,7 @@ export class SyncQueue {
     try {
       this.#disk.remove(path)
     } catch (error) {
-      // It may fail for the same reason as the replacement, whose error the caller gets.
+      // The removal may fail for the same reason as the replacement, whose error is thrown to the caller.
       if (!(error instanceof DiskError)) throw error
     }
   }
@@ -181,7 +181,7 @@ export class SyncQueue {
     }
   }
 
-  /** Resolves when `run` was called after this call, and has ended. Requests with the same key share it. */
+  /** Resolves when a call of `run` that started after this request has completed. Requests with the same key share that call. */
   #request(key: Task['key'], path: string, run: () => Promise<void>): Promise<void> {
     const task = this.#tasks.get(key) ?? { key, run, lane: this.#laneOf(path), running: false, next: null }
     if (task.next !== null) return task.next.promise

@@ -1,13 +1,15 @@
-/** The open connections of an HTTP server, and which of them wait for no answer. The server is full of idle ones only until others come. */
+/**
+ * Tracks the open connections of an HTTP server and which of them are idle, so that a full server can evict idle connections for new ones.
+ */
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { carrierOf } from '../network/onread-socket.ts'
 
 export class HttpClients implements Disposable {
-  /** The one that was used last is at the end. */
+  /** Ordered by last use, the most recent last. */
   readonly #open = new Set<Duplex>()
-  /** How many requests of each connection are not answered yet. */
+  /** The number of pending requests per connection. */
   readonly #unanswered = new WeakMap<Duplex, number>()
 
   get count(): number {
@@ -19,7 +21,7 @@ export class HttpClients implements Disposable {
     connection.once('close', () => this.#open.delete(connection))
   }
 
-  /** Learns from the server when a connection is used. */
+  /** Tracks the activity of the server's connections. */
   follow(server: Server): void {
     server.on('request', ({ socket }: { readonly socket: Socket }, response) => {
       const connection = carrierOf(socket)
@@ -35,7 +37,7 @@ export class HttpClients implements Disposable {
     this.#unanswered.set(connection, (this.#unanswered.get(connection) ?? 0) + more)
   }
 
-  /** Closes the connection that has been idle for the longest time. False if there is none. */
+  /** Closes the connection that has been idle longest. Returns false if none is idle. */
   closeIdle(): boolean {
     const idle = this.#open.values().find((connection) => (this.#unanswered.get(connection) ?? 0) === 0)
     idle?.destroy()

@@ -1,4 +1,4 @@
-/** An HTTP server without a port: it answers on connections that a listener for another protocol has accepted. */
+/** An HTTP server without its own port: it serves connections that a listener for another protocol has accepted. */
 import type { Server } from 'node:http'
 import { ConnectionStream, type ConnectionStreamOptions } from '../network/connection-stream.ts'
 import type { Connection } from '../network/network.ts'
@@ -18,14 +18,14 @@ export class HttpConnections implements Disposable {
     return new HttpConnections(await nodeHttpServer(options))
   }
 
-  /** The owner before has paused the connection. */
+  /** The previous owner must have paused the connection. */
   take(connection: Connection, options: ConnectionStreamOptions): void {
     const stream = new ConnectionStream(connection, options)
     this.#clients.add(stream)
     this.#http.emit('connection', stream)
   }
 
-  /** Closes the connection that has been idle for the longest time. False if there is none. */
+  /** Closes the connection that has been idle longest. Returns false if none is idle. */
   closeIdle(): boolean {
     return this.#clients.closeIdle()
   }

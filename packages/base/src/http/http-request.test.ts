@@ -25,10 +25,7 @@ test('a failure names the address, without what may be secret in it', async () =
   const url = new URL(`http://user:hush@127.0.0.1:${server.port}/keys?token=hush`)
   await assert.rejects(httpRequest({ url }), (error: Error) => {
     assert.ok(error instanceof NetworkError)
-    assert.equal(
-      error.message,
-      `Cannot ask http://127.0.0.1:${server.port}/keys: its answer has more than 1048576 bytes`,
-    )
+    assert.equal(error.message, `Cannot fetch http://127.0.0.1:${server.port}/keys: the response exceeds 1048576 bytes`)
     return true
   })
 })
@@ -37,7 +34,7 @@ test('an address with a password that cannot be decoded is a failure like others
   const url = new URL('http://user:100%hush@127.0.0.1:1/keys')
   await assert.rejects(httpRequest({ url }), (error: Error) => {
     return (
-      error instanceof NetworkError && /^Cannot ask http:\/\/127\.0\.0\.1:1\/keys: URI malformed$/.test(error.message)
+      error instanceof NetworkError && /^Cannot fetch http:\/\/127\.0\.0\.1:1\/keys: URI malformed$/.test(error.message)
     )
   })
 })

@@ -1,6 +1,6 @@
 /**
- * A small HTTP client, for the identity providers of logins: one request and its whole answer. It follows no redirects and uses no
- * proxy, so nothing goes to another server than the one that an operator has named.
+ * A minimal HTTP client for identity providers: one request and its buffered response. It follows no redirects and uses no proxy, so data
+ * goes only to the server that the operator has configured.
  */
 import type { IncomingMessage } from 'node:http'
 import type { RequestOptions } from 'node:https'
@@ -9,12 +9,12 @@ import { NetworkError, networkError } from '../network/network.ts'
 import type { ClientTls } from '../network/tls/tls-settings.ts'
 
 export interface OutgoingRequest {
-  /** Its protocol is http or https. */
+  /** An http or https URL. */
   readonly url: URL
   readonly headers?: Readonly<Record<string, string>>
-  /** Sends it with POST. */
+  /** If present, the request is a POST. */
   readonly body?: string
-  /** For https. The public authorities are trusted when left out. */
+  /** For https. Default: trust the public CAs. */
   readonly tls?: ClientTls
 }
 
@@ -23,10 +23,10 @@ export interface HttpReply {
   readonly body: string
 }
 
-/** Rejects with NetworkError. The message has no part of the request except host and path. */
+/** Rejects with NetworkError. The message contains no part of the request except host and path. */
 export type HttpClient = (request: OutgoingRequest) => Promise<HttpReply>
 
-/** For the whole exchange. */
+/** Timeout of the whole request, including the response. */
 const TIMEOUT_MS = 10_000
 const REPLY_BYTES_MAX = 1_048_576
 
@@ -45,13 +45,13 @@ export const httpRequest: HttpClient = async (request) => {
   }
   const { promise, resolve, reject } = deferred<HttpReply>()
   try {
-    // Throws at once for an address that Node cannot use.
+    // Throws synchronously for a URL that Node cannot use.
     const sent = open(url, options, (reply) => read(reply, resolve, reject))
     sent.once('error', reject)
     sent.end(body)
     return await promise
   } catch (error) {
-    const what = `Cannot ask ${url.origin}${url.pathname}`
+    const what = `Cannot fetch ${url.origin}${url.pathname}`
     const { name, message } = error as Error
     if (name === 'AbortError') throw new NetworkError(`${what}: ${TIMEOUT_MS} ms passed`, 'ETIMEDOUT', { cause: error })
     throw error instanceof NetworkError
@@ -71,7 +71,7 @@ function read(reply: IncomingMessage, resolve: (reply: HttpReply) => void, rejec
   reply.on('data', (part: Buffer) => {
     bytes += part.length
     if (bytes <= REPLY_BYTES_MAX) parts.push(part)
-    else reply.destroy(new NetworkError(`its answer has more than ${REPLY_BYTES_MAX} bytes`, 'EMSGSIZE'))
+    else reply.destroy(new NetworkError(`the response exceeds ${REPLY_BYTES_MAX} bytes`, 'EMSGSIZE'))
   })
   reply.once('error', reject)
   reply.once('end', () => resolve({ status: reply.statusCode!, body: Buffer.concat(parts).toString('utf8') }))

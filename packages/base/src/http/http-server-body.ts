@@ -1,6 +1,6 @@
 /**
- * Takes the bodies of requests. A client may take as long as its line needs, but not longer than at SLOWEST_RATE. What nobody reads is
- * taken, too, and dropped: otherwise the client could not send its rest, and its next request on the connection would get no answer.
+ * Reads request bodies. A client may upload slowly, but no slower than SLOWEST_BYTES_PER_SECOND. A body that the handler does not read is
+ * drained and discarded; otherwise the client could not finish sending, and its next request on the connection would get no response.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type Clock, systemClock } from '../time/clock.ts'
@@ -14,14 +14,14 @@ export interface BodyTime {
 
 export const REAL_TIME: BodyTime = { clock: systemClock, timers: systemTimers }
 
-/** For a connection that begins slowly, or stands still for a moment. */
+/** Grace period for a connection that starts slowly or stalls briefly. */
 const GRACE_MS = 10_000
 const SLOWEST_BYTES_PER_SECOND = 16 * 1024
-/** For what comes behind the answer. */
+/** Timeout for the part of the body that arrives after the response. */
 const REST_MS_MAX = 60_000
 const CHECK_MS = 2_000
 
-/** Resolves with null if the body has more bytes. The rest is dropped then. */
+/** Resolves with null if the body exceeds `bytesMax`. The rest is then discarded. */
 export async function bodyOf(message: IncomingMessage, bytesMax: number): Promise<Buffer | null> {
   const parts: Buffer[] = []
   let size = 0
@@ -37,7 +37,10 @@ export function isTooSlow(bytes: number, elapsedMs: number): boolean {
   return bytes < ((elapsedMs - GRACE_MS) / 1000) * SLOWEST_BYTES_PER_SECOND
 }
 
-/** Answers 408 to a client that sends its body too slowly, and closes the connection if the rest does not come after the answer. */
+/**
+ * Responds with 408 to a client that sends its body too slowly, and closes the connection if the rest of the body does not arrive after the
+ * response.
+ */
 export function watchBody(message: IncomingMessage, response: ServerResponse, { clock, timers }: BodyTime): void {
   const { headers, socket } = message
   if (headers['transfer-encoding'] === undefined && Number(headers['content-length'] ?? 0) === 0) return

@@ -1,6 +1,6 @@
 /**
- * An HTTP server for operators and for the console. One function gets each request and returns the answer; the body of an answer
- * may be a stream. `node:http` is loaded at the first connection, because loading it is slow and most brokers are never asked.
+ * An HTTP server for operators and for the console. One handler receives each request and returns the response, whose body may be a stream.
+ * `node:http` is loaded on the first connection, because loading is slow and most brokers never receive an HTTP request.
  */
 import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
 import { type AddressInfo, createServer, type Server as NetServer, type Socket } from 'node:net'
@@ -17,20 +17,20 @@ import { Notifier } from '../notifier.ts'
 import { HttpClients } from './http-clients.ts'
 import { type BodyTime, bodyOf, REAL_TIME, watchBody } from './http-server-body.ts'
 
-/** Requests of a connection that wait for their turn. With more, it is closed. */
+/** Maximum number of queued requests per connection. A connection that exceeds it is closed. */
 export const WAITING_REQUESTS_MAX = 100
 
-/** In this time a client has to take so much, or all that is left. */
+/** Within this time a client must read TAKEN_BYTES_MIN, or the rest of the response. */
 export const STANDSTILL_MS = 60_000
 const TAKEN_BYTES_MIN = 16 * 1024
-/** No content, and not modified: the length would be that of the content which the client has, or be refused by a proxy. */
+/** No Content and Not Modified. A Content-Length would refer to the client's cached content, or be rejected by a proxy. */
 const WITHOUT_CONTENT: readonly number[] = [204, 304]
 
 export interface HttpAnswer {
   readonly status: number
   readonly contentType: string
   readonly headers?: Readonly<Record<string, string>>
-  /** The next part of a stream is requested when the client has taken the last one. If the client leaves, the stream is ended. */
+  /** The next chunk of a stream is requested when the client has read the previous one. The stream is closed if the client disconnects. */
   readonly body: string | Uint8Array | AsyncIterable<string | Uint8Array>
 }
 
@@ -40,15 +40,15 @@ export interface HttpRequest {
   readonly url: string
   /** The names are in lower case. */
   readonly headers: Readonly<Record<string, string>>
-  /** Whether the client has an address that only this machine can have. */
+  /** Whether the client has a loopback address. */
   readonly isLocal: boolean
   /** The IP address of the client. */
   readonly remoteAddress: string
-  /** Who the client is by its certificate, where a listener for another protocol has found that out. */
+  /** The principal from the client certificate, if the listener that accepted the connection has determined one. */
   readonly principal: string | null
-  /** Aborts when the client has closed the connection, and when the answer is complete. */
+  /** Aborts when the client closes the connection or the response is complete. */
   readonly gone: AbortSignal
-  /** Reads the body. Resolves with null if it has more bytes. */
+  /** Reads the body. Resolves with null if it exceeds `bytesMax`. */
   body(bytesMax: number): Promise<Buffer | null>
 }
 
@@ -56,27 +56,27 @@ export type HttpHandler = (request: HttpRequest) => HttpAnswer | Promise<HttpAns
 
 export interface HttpServerOptions {
   readonly host: string
-  /** 0 takes a free port. */
+  /** 0 selects a free port. */
   readonly port: number
   readonly answer: HttpHandler
-  /** Called for each connection. Absent: without TLS. */
+  /** Called for each connection. Absent for plaintext HTTP. */
   readonly tls?: () => ServerTls
-  /** How long a client may take for the headers of a request. For tests. */
+  /** Timeout for the headers of a request. For tests. */
   readonly headersMsMax?: number
-  /** For the time that clients may take for their requests. */
+  /** The clock and timers for request timeouts. */
   readonly time?: BodyTime
-  /** How many files the process may have open. For tests. */
+  /** The open file limit of the process. For tests. */
   readonly filesMax?: () => number
 }
 
 const HEADERS_TIMEOUT_MS = 10_000
-/** How often Node looks for connections whose headers are late. */
+/** Interval at which Node checks for header timeouts. */
 const LOOK_INTERVAL_MS = 5_000
 const HEADER_BYTES_MAX = 65_536
-/** An eighth of the files of the process, if that is less: those who watch a broker must not keep its clients out. */
+/** Capped at an eighth of the open file limit, so that monitoring cannot lock out Kafka clients. */
 const CONNECTIONS_MAX = 1_000
 const FILES_DIVISOR = 8
-const FAILED: HttpAnswer = { status: 500, contentType: 'text/plain', body: 'The server failed\n' }
+const FAILED: HttpAnswer = { status: 500, contentType: 'text/plain', body: 'Internal server error\n' }
 
 export class HttpServer implements AsyncDisposable {
   readonly port: number
@@ -93,14 +93,14 @@ export class HttpServer implements AsyncDisposable {
     this.#descriptors = new FreeDescriptors(options.filesMax)
     this.port = (listener.address() as AddressInfo).port
     listener.on('connection', (socket: Socket) => void this.#take(socket))
-    // A connection could not be accepted. Its client comes again.
+    // A connection could not be accepted. The client will retry.
     listener.on('error', () => {})
   }
 
   /** Rejects with NetworkError if it cannot listen on the address. */
   static async listen(options: HttpServerOptions): Promise<HttpServer> {
     const { host, port, tls } = options
-    // With TLS, a client that leaves during the handshake would be noticed only by its time limit.
+    // With TLS, a half-open socket would hide a disconnect during the handshake until the timeout.
     const listener = createServer({ noDelay: true, pauseOnConnect: true, allowHalfOpen: tls === undefined })
     const { promise, resolve, reject } = deferred<void>()
     listener.once('error', reject)
@@ -120,7 +120,7 @@ export class HttpServer implements AsyncDisposable {
     this.#http ??= this.#open()
     const http = await this.#http
     const begin = () => void http.emit('connection', socket)
-    // TLS reads below this socket, which stays paused.
+    // TLS reads from the underlying handle, so this socket stays paused.
     if (this.#options.tls !== undefined) return this.#handshakes.add(socket, { begin, failed: () => {} })
     begin()
     socket.resume()
@@ -149,10 +149,10 @@ export class HttpServer implements AsyncDisposable {
 
 export type NodeHttpOptions = Pick<HttpServerOptions, 'answer' | 'tls' | 'time' | 'headersMsMax'>
 
-/** Node's server, which never listens: others accept its connections. */
+/** Creates a Node HTTP server that never listens. The caller passes it accepted connections. */
 export async function nodeHttpServer(options: NodeHttpOptions): Promise<Server> {
   const http = await newNodeServer(options)
-  // Node looks for clients that are late with their headers from this event on.
+  // This event starts Node's checks for header timeouts.
   http.emit('listening')
   return http
 }
@@ -162,7 +162,7 @@ async function newNodeServer(options: NodeHttpOptions): Promise<Server> {
   const limits = {
     headersTimeout: headersMsMax,
     connectionsCheckingInterval: Math.min(headersMsMax, LOOK_INTERVAL_MS),
-    // The time for a body depends on its size.
+    // The timeout for a body depends on its size.
     requestTimeout: 0,
     maxHeaderSize: HEADER_BYTES_MAX,
     noDelay: true,
@@ -187,7 +187,7 @@ async function serve(
   try {
     await sender.send(await handler(requestOf(message, gone.signal)))
   } catch {
-    // If the answer has begun, the client learns by the closed connection that it is not whole.
+    // If the response has started, closing the connection signals that it is incomplete.
     if (response.headersSent) response.destroy()
     else await sender.send(FAILED)
   }
@@ -217,14 +217,14 @@ function textsOf(headers: IncomingHttpHeaders): Record<string, string> {
 }
 
 /**
- * Lets each connection have one request at work. A client may send many without waiting for the answers, in a few kilobytes, and Node would
- * hand over all of them at once. No browser does that.
+ * Limits each connection to one request in progress. A client can pipeline many requests in a few kilobytes, and Node would dispatch them
+ * all at once. Browsers do not pipeline.
  */
 class RequestTurns {
-  /** What waits on each connection that has a request at work. */
+  /** The queued requests of each connection that has a request in progress. */
   readonly #waiting = new WeakMap<Socket, (() => void)[]>()
 
-  /** Calls `serve` when the answers before this one are complete. Never, if the connection closes before. */
+  /** Calls `serve` when all earlier responses are complete, or never if the connection closes first. */
   take(socket: Socket, response: ServerResponse, serve: () => void): void {
     const waiting = this.#waiting.get(socket)
     const begin = (): void => {
@@ -246,8 +246,8 @@ class RequestTurns {
 }
 
 /**
- * Sends answers. The next part of a stream is asked for when the client has taken the last one. A client that stands still in the middle of
- * an answer is closed: otherwise many of them could hold connections and memory for ever.
+ * Sends responses. The next chunk of a stream is requested when the client has read the previous one. A client that stalls during a
+ * response is disconnected, because such clients could otherwise hold connections and memory indefinitely.
  */
 class AnswerSender {
   readonly #response: ServerResponse
@@ -266,7 +266,7 @@ class AnswerSender {
     const [response, isHead] = [this.#response, this.#isHead]
     const isWhole = typeof body === 'string' || body instanceof Uint8Array
     const length = isWhole && !WITHOUT_CONTENT.includes(status) ? { 'content-length': Buffer.byteLength(body) } : {}
-    // No browser looks for a page in a text that has names of others.
+    // Disable content sniffing, so that browsers never treat a text with untrusted names as HTML.
     response.writeHead(status, {
       'content-type': contentType,
       'x-content-type-options': 'nosniff',
@@ -288,7 +288,7 @@ class AnswerSender {
 function closeAtStandstill(response: ServerResponse, { timers }: BodyTime): void {
   const { socket } = response
   if (socket === null) return
-  /** At the last look; null if nothing waited then. */
+  /** The bytes sent at the last check. Null if no data was pending then. */
   let before: number | null = null
   const look = (): void => {
     const taken = socket.writableLength === 0 ? null : takenBytes(socket)
@@ -300,7 +300,7 @@ function closeAtStandstill(response: ServerResponse, { timers }: BodyTime): void
   response.once('close', () => timer.cancel())
 }
 
-/** Of a socket with TLS: those of the connection below it, which are encrypted. */
+/** For a TLS socket, counts the encrypted bytes of the underlying connection. */
 function takenBytes(socket: Socket): number {
   return socket instanceof ConnectionStream ? socket.takenBytes : takenBytesOf(carrierOf(socket))
 }

@@ -1,6 +1,6 @@
 /**
- * Checks the address of an identity provider. It must be a file, https, or http on this machine: whoever can change the keys of a
- * provider on their way can log in as anybody, and whoever reads a request for a token has the secret of its client.
+ * Validates the URL of an identity provider. It must be a file, https, or http on this machine: an attacker who can alter the provider's
+ * keys in transit can authenticate as any user, and one who can read a token request learns the client secret.
  */
 
 export class ProviderUrlError extends Error {
@@ -10,12 +10,13 @@ export class ProviderUrlError extends Error {
 /** Throws ProviderUrlError. */
 export function providerUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : null
-  if (url === null) throw new ProviderUrlError('it is no URL: expected https://HOST/PATH or file:///PATH')
-  if (url.protocol === 'file:' && url.host !== '') throw new ProviderUrlError('a file needs the form file:///PATH')
+  if (url === null) throw new ProviderUrlError('invalid URL: expected https://HOST/PATH or file:///PATH')
+  if (url.protocol === 'file:' && url.host !== '')
+    throw new ProviderUrlError('a file URL must have the form file:///PATH')
   if (url.protocol === 'https:' || url.protocol === 'file:') return url
   if (url.protocol === 'http:' && isLoopback(url.hostname)) return url
   if (url.protocol !== 'http:') throw new ProviderUrlError(`${url.protocol} is neither https: nor file:`)
-  throw new ProviderUrlError(`http is not safe on the way to ${url.hostname}: use https`)
+  throw new ProviderUrlError(`plaintext http to ${url.hostname} is insecure: use https`)
 }
 
 function isLoopback(host: string): boolean {

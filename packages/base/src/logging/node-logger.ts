@@ -1,9 +1,9 @@
 /**
- * The Logger that writes lines to standard error, as JSON for programs or as text for people. Writes are synchronous, so that the
- * last lines before a crash are not lost.
+ * The Logger that writes lines to standard error, as JSON or as human-readable text. Writes are synchronous, so that the last lines before
+ * a crash are not lost.
  *
- * Messages and fields may hold names that clients have sent. So texts are cut, and control characters are escaped: no client can write
- * a line of its own, or fill the disk.
+ * Messages and fields may contain names that clients have sent. Strings are therefore truncated and control characters escaped, so that no
+ * client can forge a log line or fill the disk.
  */
 import { fs, util } from '../node-modules.ts'
 import { printable, shortened } from '../printable.ts'
@@ -17,11 +17,11 @@ export interface NodeLoggerOptions {
   /** The lowest level that is written. */
   readonly level: LogLevel
   readonly format: 'json' | 'human'
-  /** Gets a whole line with its newline. Default: writes to standard error. */
+  /** Receives a whole line, including the newline. Default: writes to standard error. */
   readonly write?: (line: string) => void
 }
 
-/** The length of a message or of a text in a field, and that of an error with its stack. */
+/** The maximum length of a message or string field, and of an error with its stack. */
 const TEXT_LENGTH_MAX = 1000
 const ERROR_LENGTH_MAX = 10_000
 
@@ -61,7 +61,7 @@ export class NodeLogger implements Logger {
     if (RANKS[level] < RANKS[this.#options.level]) return
     const time = new Date(clock.wallMs()).toISOString()
     const all = { ...this.#fields, ...fields }
-    // An event of this level is no failure of the program. A stack would look like one.
+    // An event at this level is not a failure, and a stack trace would make it look like one.
     const isBrief = level === 'info' && this.#options.level === 'info'
     if (format === 'json') write(jsonLine(time, level, message, isBrief ? withBriefErrors(all, briefly) : all))
     else write(humanLine(time, level, message, isBrief ? withBriefErrors(all, (error) => error.message) : all))
@@ -87,7 +87,7 @@ function jsonLine(time: string, level: LogLevel, message: string, fields: LogFie
   }
 }
 
-/** JSON has no form for bigints and errors. */
+/** JSON cannot represent bigints and errors. */
 function plainValue(name: string, value: unknown): unknown {
   if (typeof value === 'string') return shortened(value, name === 'stack' ? ERROR_LENGTH_MAX : TEXT_LENGTH_MAX)
   if (typeof value === 'bigint') return value.toString()
@@ -113,8 +113,8 @@ function indented(error: Error): string {
 }
 
 /**
- * If standard error is a full pipe, or its reader has closed it, the broker must continue. Then this line is lost, or its end.
- * `write` writes bytes from `start` on, returns how many it has written, and throws if it can write none.
+ * The broker must keep running if standard error is a full or closed pipe. The line, or its end, is then lost. `write` writes bytes from
+ * `start` on, returns the number written, and throws if it can write none.
  */
 export function lineWriter(write: (bytes: Uint8Array, start: number) => number): (line: string) => void {
   let isCut = false

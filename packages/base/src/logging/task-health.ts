@@ -36,12 +36,12 @@ export type TaskName = keyof typeof SHOWN_MS
 
 export const TASK_NAMES = Object.keys(SHOWN_MS) as readonly TaskName[]
 
-/** Shown for each task. The metric stays at this value, and further failures appear when earlier ones end. */
+/** The maximum number of failures shown per task. The metric is capped at this value, and further failures appear when earlier ones end. */
 export const FAILURES_MAX = 100
 
 export interface TaskFailure {
   readonly task: TaskName
-  /** What the task has failed for, such as a link or a listener. Empty if the task fails as a whole. */
+  /** The subject of the failure, such as a link or a listener. Empty if the task fails as a whole. */
   readonly subject: string
   /** The message of the log line, with its cause. */
   readonly message: string
@@ -88,7 +88,7 @@ export class TaskHealth {
     )
   }
 
-  /** Without a message, the task has recovered. */
+  /** A null message means that the task has recovered. */
   #record(message: string | null, fields: LogFields): void {
     if (!this.#failing.has(fields.task as string)) return
     const failing = this.#current(fields.task as TaskName)

@@ -1,17 +1,16 @@
 /**
- * Measures the delay of the event loop: how late a timer fires that is due every INTERVAL_MS. Up to about 1 ms of the delay comes
- * from the resolution of the system's timers. A long stall counts once for each tick that it delayed. So the quantiles show
- * the delay that a request at a random time would have had.
+ * Measures event loop delay: how late a timer fires that is due every INTERVAL_MS. Up to about 1 ms of the delay comes from the resolution
+ * of the system's timers. A long stall is recorded once for each tick that it delayed, so the quantiles show the delay of a request that
+ * arrives at a random time.
  *
- * Node's own `monitorEventLoopDelay` has quantiles but no buckets. Without buckets, the values between two readings cannot be
- * computed.
+ * Node's own `monitorEventLoopDelay` has quantiles but no buckets, which are needed to compute the values between two scrapes.
  */
 import { Histogram } from '../counters.ts'
 import type { Clock } from '../time/clock.ts'
 import type { Timer, Timers } from '../time/timers.ts'
 
 const INTERVAL_MS = 10
-/** The most ticks that one stall counts for. Otherwise a laptop that wakes up would count every tick of the night. */
+/** The maximum number of ticks recorded for one stall. Otherwise a laptop that wakes from sleep would record every missed tick. */
 const HELD_UP_MAX = 1000
 
 export class EventLoopDelay implements Disposable {

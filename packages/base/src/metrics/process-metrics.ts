@@ -1,13 +1,13 @@
-/** Figures of this process that monitoring systems know by name. */
+/** The standard process metrics that monitoring systems expect. */
 import fs from 'node:fs'
 import { openFilesMax } from '../process/process-limits.ts'
 import { systemClock } from '../time/clock.ts'
 
 export interface ProcessFigures {
   readonly cpuSeconds: number
-  /** Since 1970. */
+  /** Seconds since the Unix epoch. */
   readonly startSeconds: number
-  /** -1 if the system does not tell. */
+  /** -1 if the system does not report it. */
   readonly openFiles: number
   readonly openFilesMax: number
 }

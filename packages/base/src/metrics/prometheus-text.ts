@@ -10,7 +10,7 @@ export type Values = number | readonly Sample[]
 export interface MetricDefinition {
   readonly type: 'counter' | 'gauge' | 'histogram' | 'summary'
   readonly help: string
-  /** For the reference: each label with its values or its meaning, or with an empty string if its name says it all. */
+  /** For the reference: each label with its values or meaning, or an empty string if its name is self-explanatory. */
   readonly labels?: Labels
   /** A former name, under which `family` writes the metric a second time. */
   readonly deprecatedName?: string
@@ -32,7 +32,7 @@ export function line(name: string, labels: Labels, value: number): string {
   return `${name}${pairs.length > 0 ? `{${pairs.join(',')}}` : ''} ${value}\n`
 }
 
-/** The lines of one histogram. `bounds` are in the unit of the histogram; `scale` makes the unit of the metric from it. */
+/** Returns the lines of one histogram. `bounds` are in the histogram's unit, and `scale` converts that to the metric's unit. */
 export function histogramLines(
   name: string,
   labels: Labels,
@@ -55,7 +55,7 @@ function countUpTo(histogram: Histogram, bound: number): number {
   return sum
 }
 
-/** Names of groups may have any character. */
+/** Group names may contain any character. */
 export function escaped(text: string): string {
   return /["\\\n]/.test(text) ? text.replace(/[\\"]/g, '\\$&').replaceAll('\n', '\\n') : text
 }

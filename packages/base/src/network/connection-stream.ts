@@ -1,14 +1,14 @@
 /**
- * A connection of the Network as a stream of Node, for code that knows only those, such as Node's HTTP server. The stream begins with
- * bytes that were read before. Owns the connection from `start` on.
+ * Adapts a Connection to a Node stream, for code that needs one, such as Node's HTTP server. The stream starts with the bytes that were
+ * already read. Owns the connection from `start` on.
  */
 import { Duplex } from 'node:stream'
 import type { Connection } from './network.ts'
 
 export interface ConnectionStreamOptions {
-  /** What the owner before has read. Null if it has read nothing. */
+  /** The bytes that the previous owner has read. Null if there are none. */
   readonly begin: Buffer | null
-  /** Who the client is by its certificate. Null if that tells nothing. */
+  /** The principal from the client certificate. Null if the certificate provides none. */
   readonly principal: string | null
   /** Called once, when the connection has closed. */
   readonly closed: () => void
@@ -47,12 +47,12 @@ export class ConnectionStream extends Duplex {
     return this.#bytesRead
   }
 
-  /** Of what was written: how much the kernel has taken. */
+  /** The number of written bytes that the kernel has accepted. */
   get takenBytes(): number {
     return this.#connection.takenBytes
   }
 
-  /** As that of a socket: emits `timeout` when nothing has moved for this time. 0 for never. */
+  /** As on a socket: emits `timeout` after this much inactivity. 0 disables the timeout. */
   setTimeout(ms: number, onTimeout?: () => void): this {
     this.#timeoutMs = ms
     if (onTimeout !== undefined) this.once('timeout', onTimeout)
@@ -102,7 +102,7 @@ export class ConnectionStream extends Duplex {
   #send(parts: readonly Buffer[], written: () => void): void {
     this.#connection.write(parts, () => {
       this.#moved()
-      // A connection whose peer has left drops all writes at once, and must get its turn to close.
+      // A connection whose peer has disconnected drops all writes immediately, so yield to the event loop to let it close.
       setImmediate(written)
     })
   }

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net'
 import { openFilesMax, presentOpenFilesMax } from '../process/process-limits.ts'
 import { descriptorOf } from './onread-socket.ts'
 
-/** Accepted connections leave this many. */
+/** The number of descriptors that accepted connections must leave free. */
 const DESCRIPTORS_LEFT = 16
 
 export class FreeDescriptors {
@@ -19,7 +19,7 @@ export class FreeDescriptors {
     this.#filesMax = readMax() ?? openFilesMax()
   }
 
-  /** How many files the process may have open. */
+  /** The open file limit of the process. */
   get filesMax(): number {
     return this.#filesMax
   }

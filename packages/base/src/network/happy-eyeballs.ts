@@ -16,7 +16,7 @@ interface Dialled {
   readonly socket: Socket
 }
 
-/** `dial` begins to connect to an address. Rejects with NetworkError or the signal's reason; no socket is left then. */
+/** `dial` starts connecting to an address. Rejects with NetworkError or the signal's reason, and then leaves no socket open. */
 export async function firstToConnect<T extends Dialled>(
   { host, port, timeoutMs, signal }: ConnectOptions,
   dial: (address: string) => T,

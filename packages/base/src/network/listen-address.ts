@@ -6,7 +6,7 @@
 import { isIP } from 'node:net'
 import { deferred } from '../deferred.ts'
 
-/** Returns an IP address unchanged, and also an empty text, which means all addresses. Rejects with the system's error. */
+/** Returns an IP address unchanged, and likewise the empty string, which means all interfaces. Rejects with the system's error. */
 export async function listenAddress(host: string): Promise<string> {
   if (host === '' || isIP(host) !== 0) return host
   const { promise, resolve, reject } = deferred<string>()

@@ -10,7 +10,7 @@ import { type Connection, type ConnectionHandlers, NetworkError } from './networ
 
 const IN_FLIGHT_BYTES_MAX = 256 * 1024
 const READ_BYTES_MAX = 64 * 1024
-/** One of this many reads gets only a part of the bytes that have arrived. The others get all, as usual with TCP. */
+/** One in this many reads receives only part of the available bytes. The others receive all, as is usual with TCP. */
 const CUT_ONE_IN = 4
 /** Overwrites the bytes after `onData` returns, so that a handler that keeps the buffer fails in tests. */
 const STALE_BYTE = 0xdd
@@ -19,7 +19,7 @@ export interface ConnectionPair {
   readonly timers: Timers
   readonly random: Random | null
   readonly isCut: (fromHost: string, toHost: string) => boolean
-  /** The time that bytes always need from one host to the other. */
+  /** The fixed latency from one host to the other. */
   readonly distanceMs: (fromHost: string, toHost: string) => number
   /** The additional delay of bytes that are sent now. */
   readonly delayMs: (fromHost: string, toHost: string) => number
@@ -28,16 +28,16 @@ export interface ConnectionPair {
 
 /** Writes that arrive together. They arrive after their delay, and after all earlier writes. */
 interface Journey {
-  /** The number of the last write that arrives, counted from the start of the connection. */
+  /** The index of the last write in this group, counted from the start of the connection. */
   writes: number
-  /** It has a delay, so later writes need a journey of their own. */
+  /** Whether the group has an extra delay, so that later writes need a separate `Journey`. */
   readonly isLong: boolean
   isOver: boolean
 }
 
 interface Write {
   readonly parts: readonly Uint8Array[]
-  /** The joined parts without the bytes that are sent. Null before the first byte is sent. */
+  /** The unsent remainder of the concatenated parts. Null until the first byte is sent. */
   rest: Buffer | null
   readonly written: (() => void) | undefined
 }
@@ -61,12 +61,12 @@ export class MemoryConnection implements Connection {
   #writesDue = 0
   readonly #journeys: Journey[] = []
   #isPaused = false
-  /** This end sends no more. The peer sees this after the last byte. */
+  /** Whether this end has stopped sending. The peer sees this after the last byte. */
   #isEnded = false
-  /** This end sends no more, and the peer has read everything. */
+  /** Whether this end has stopped sending and the peer has read everything. */
   #isFinished = false
   #isClosed = false
-  /** Nothing that this end has sent arrives any more, and the peer sees a reset. */
+  /** Whether this end was reset: its bytes in flight are lost, and the peer sees a reset. */
   #hasReset = false
   constructor(pair: ConnectionPair, names: { localHost: string; remoteHost: string; remotePort: number }) {
     this.#pair = pair
@@ -137,7 +137,7 @@ export class MemoryConnection implements Connection {
     this.schedule()
   }
 
-  /** The process of this end has ended: none of its callbacks is called again, and the peer sees a reset. */
+  /** Simulates a process crash at this end: none of its callbacks is called again, and the peer sees a reset. */
   crash(): void {
     this.handlers = SILENT
     this.#writes.length = 0
@@ -189,7 +189,7 @@ export class MemoryConnection implements Connection {
     while (this.#journeys[0]?.isOver) this.#writesDue = this.#journeys.shift()!.writes
     if (this.#hasReset) return
     if (this.#peer.#hasReset) {
-      // The reset comes from the peer, so it needs the direction from there.
+      // The reset comes from the peer, so that direction must not be partitioned.
       if (this.#pair.isCut(this.remoteAddress, this.localHost)) return
       this.#close(new NetworkError(`Connection to ${this.remoteAddress} was reset`, 'ECONNRESET'))
       return
@@ -249,7 +249,7 @@ export class MemoryConnection implements Connection {
     return first.subarray(0, bytes)
   }
 
-  /** The peer has read everything. It then ends too, after its own writes, and both ends close. */
+  /** Called when the peer has read everything. The peer then finishes its own writes, and both ends close. */
   #finish(): void {
     const peer = this.#peer
     this.#isFinished = true

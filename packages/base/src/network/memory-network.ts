@@ -1,14 +1,14 @@
 /**
- * A network inside one process, for tests and the simulator. Hosts join it by name, and connect to each other by name and port.
- * `localhost` is the host itself. Bytes arrive in order, at the end of the turn or after `distanceMs`. As with TCP, the pieces
- * that arrive may differ from those that were written: with `random` they have any length.
+ * An in-process network for tests and the simulator. Hosts join by name, and connect to each other by name and port. `localhost` is the
+ * host itself. Bytes arrive in order, at the end of the turn or after `distanceMs`. As with TCP, reads need not match writes: with
+ * `random`, chunks have any length.
  *
  * Faults:
- * - `cut` stops all bytes between two hosts until `heal`. New connections time out. `cutOneWay` stops one direction.
+ * - `cut` partitions two hosts until `heal`. New connections time out. `cutOneWay` blocks one direction.
  * - `slow` delays the bytes.
- * - `reset` breaks the connections between two hosts for both sides. Bytes that have not arrived are lost.
+ * - `reset` breaks the connections between two hosts for both sides. Bytes in flight are lost.
  * - `giveUp` breaks the connections for one side. Bytes that it has sent still arrive.
- * - `crash` ends the process of a host: its callbacks are never called again, and its peers see a reset.
+ * - `crash` kills the process of a host: its callbacks are never called again, and its peers see a reset.
  */
 import { assert } from '../assert.ts'
 import { deferred } from '../deferred.ts'
@@ -65,12 +65,12 @@ export class MemoryNetwork {
     }
   }
 
-  /** Stops all bytes between the two hosts, or between `host` and all others. */
+  /** Partitions the two hosts from each other, or `host` from all others. */
   cut(host: string, other = '*'): void {
     this.#cuts.add(pairName(host, other))
   }
 
-  /** Stops all bytes from `from` to `to`, but not the other direction. New connections time out. */
+  /** Blocks traffic from `from` to `to`, but not in the other direction. New connections time out. */
   cutOneWay(from: string, to: string): void {
     this.#cuts.add(wayName(from, to))
   }
@@ -107,7 +107,7 @@ export class MemoryNetwork {
     for (const attempt of [...this.#attempts]) attempt()
   }
 
-  /** Ends the process of the host. Its name may be used again at once. */
+  /** Kills the process of the host. Its name may be reused immediately. */
   crash(host: string): void {
     for (const name of [...this.#listeners.keys()]) {
       if (name.startsWith(`${host}:`)) this.#listeners.delete(name)
@@ -129,11 +129,12 @@ export class MemoryNetwork {
   }
 
   #listen(localHost: string, { host, port, accept, tls }: ListenOptions): Listening {
-    if (tls !== undefined) throw new NetworkError('A network in memory has no TLS', 'ENOTSUP')
+    if (tls !== undefined) throw new NetworkError('The in-memory network does not support TLS', 'ENOTSUP')
     if (!isLocal(host, localHost)) throw new NetworkError(`Cannot listen on ${host}:${port}`, 'EADDRNOTAVAIL')
     const actualPort = port === 0 ? this.#portNext++ : port
     const name = `${localHost}:${actualPort}`
-    if (this.#listeners.has(name)) throw new NetworkError(`Cannot listen on ${name}: it is taken`, 'EADDRINUSE')
+    if (this.#listeners.has(name))
+      throw new NetworkError(`Cannot listen on ${name}: address already in use`, 'EADDRINUSE')
     const listener = { accept }
     this.#listeners.set(name, listener)
     return {
@@ -154,10 +155,10 @@ export class MemoryNetwork {
       this.#attempts.delete(attempt)
       const listener = this.#listeners.get(`${host}:${port}`)
       if (listener !== undefined) resolve(this.#join(localHost, { host, port, listener }))
-      else reject(new NetworkError(`Cannot connect to ${host}:${port}: nobody listens`, 'ECONNREFUSED'))
+      else reject(new NetworkError(`Cannot connect to ${host}:${port}: connection refused`, 'ECONNREFUSED'))
     }
     const expired = () =>
-      reject(new NetworkError(`Cannot connect to ${host}:${port}: ${timeoutMs} ms passed`, 'ETIMEDOUT'))
+      reject(new NetworkError(`Cannot connect to ${host}:${port}: timed out after ${timeoutMs} ms`, 'ETIMEDOUT'))
     const abort = () => reject(signal?.reason)
     const timer = this.#timers.after(timeoutMs, expired)
     signal?.addEventListener('abort', abort, { once: true })

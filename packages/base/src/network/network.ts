@@ -9,7 +9,7 @@
 import type { ClientTls, ServerTls } from './tls/tls-settings.ts'
 
 export interface Network {
-  /** Starts to listen. Port 0 takes a free port. Rejects with NetworkError (EADDRINUSE, EADDRNOTAVAIL, EACCES …). */
+  /** Starts listening. Port 0 selects a free port. Rejects with NetworkError (EADDRINUSE, EADDRNOTAVAIL, EACCES …). */
   listen(options: ListenOptions): Promise<Listening>
   /** Rejects with NetworkError (ECONNREFUSED, ETIMEDOUT, ENOTFOUND …), HandshakeError or the signal's reason. */
   connect(options: ConnectOptions): Promise<Connection>
@@ -30,7 +30,7 @@ export interface ListenOptions {
 }
 
 export interface Listening {
-  /** The actual port, also if the option was 0. */
+  /** The bound port, even if port 0 was requested. */
   readonly port: number
   /** Accepts no more connections. Open connections stay open. */
   stop(): Promise<void>
@@ -51,15 +51,15 @@ export interface Connection {
   /** The callbacks of the owner. Set once, before the current turn of the event loop ends. */
   handlers: ConnectionHandlers
   /**
-   * Sends the parts in order, with one system call if possible. Calls `written` once, when the kernel has taken all bytes or the
-   * connection has ended. From then on the caller may reuse the parts.
+   * Sends the parts in order, with one system call if possible. Calls `written` once, when the kernel has accepted all bytes or the
+   * connection has closed. The caller may then reuse the parts.
    */
   write(parts: readonly Uint8Array[], written?: () => void): void
-  /** The number of written bytes that the kernel has not taken yet. */
+  /** The number of written bytes that the kernel has not accepted yet. */
   readonly bufferedBytes: number
   /**
-   * How many bytes the kernel has taken since the connection began, with TLS the encrypted ones. Unlike `bufferedBytes` this also
-   * tells how far a large write has come. For occasional calls.
+   * The total number of bytes that the kernel has accepted on this connection (encrypted bytes with TLS). Unlike `bufferedBytes`, it also
+   * shows the progress of a large write. Not for hot paths.
    */
   readonly takenBytes: number
   /** No more `onData` until `resume`. TCP flow control then slows the peer down. */
@@ -67,30 +67,30 @@ export interface Connection {
   resume(): void
   /** Closes after all written bytes are sent. */
   end(): void
-  /** Closes at once. Bytes that the kernel has not taken are lost; it still sends the others. Idempotent. */
+  /** Closes immediately. Bytes that the kernel has not accepted are lost; it still sends the others. Idempotent. */
   destroy(): void
   /**
-   * Closes at once with a reset. The kernel does not send again what the peer has not received, so these bytes cannot arrive late.
-   * This is `destroy` if the kernel has not taken all bytes, and for accepted connections with TLS. Idempotent.
+   * Closes immediately with a TCP reset. The kernel does not retransmit, so bytes that the peer has not received cannot arrive later.
+   * Equivalent to `destroy` if the kernel has not accepted all bytes, and for accepted TLS connections. Idempotent.
    */
   reset(): void
 }
 
 export interface ConnectionHandlers {
   /**
-   * Called once after the handshake of a listener with TLS, before the first byte: the certificate of the client in DER form,
-   * or null if it has none. It is trusted.
+   * On a TLS listener, called once after the handshake and before the first byte, with the verified client certificate in DER form, or null
+   * if the client has none.
    */
   onSecured?(certificate: Buffer | null): void
   /**
-   * Memory of the owner, at least a byte, that the next read may fill from its start. Then `onData` gets a view of it. Null if the
-   * owner expects little. Asked after each `onData`, and not by every kind of connection. The memory must stay until the next
-   * `onData`, or until the connection has closed.
+   * Returns a buffer of at least one byte that the next read may fill from its start; `onData` then receives a view of it. Returns null if
+   * the owner expects little data. Called after each `onData`, but not by every kind of connection. The buffer must stay valid until the
+   * next `onData`, or until the connection has closed.
    */
   readInto?(): Buffer | null
   /** `bytes` is valid only during the call, unless it is in the memory that `readInto` has offered. */
   onData(bytes: Buffer): void
-  /** Called once, when the connection has closed for any reason. `error` is null after an orderly close. */
+  /** Called once, when the connection has closed for any reason. `error` is null after a clean close. */
   onClose(error: Error | null): void
 }
 
@@ -103,15 +103,15 @@ export class NetworkError extends Error {
   }
 }
 
-/** The two sides could not agree on TLS, or one does not accept the other. Another attempt fails in the same way. */
+/** The TLS negotiation failed, or one side rejected the other. A retry fails in the same way. */
 export class HandshakeError extends NetworkError {
   override name = 'HandshakeError'
 }
 
-/** Has the system's error code, or EUNKNOWN if there is none. */
+/** Wraps an error and preserves the system's error code, or uses EUNKNOWN if there is none. */
 export function networkError(message: string, cause: Error): NetworkError {
   const { code = 'EUNKNOWN' } = cause as NodeJS.ErrnoException
-  // Node's message ends with the address, which is mostly there already: "connect ECONNREFUSED 127.0.0.1:9092".
+  // Node's message ends with the address, which `message` usually contains already: "connect ECONNREFUSED 127.0.0.1:9092".
   const [, reason, address] = /^(.*) (\S+)$/s.exec(cause.message) ?? []
   const isTold = address !== undefined && message.includes(` ${address}`)
   return new NetworkError(`${message}: ${(isTold ? reason : cause.message) || code}`, code, { cause })

@@ -1,4 +1,4 @@
-/** A Connection on a socket of Node. Owns the socket from `attach` on, and reports its error to `onClose`. */
+/** A Connection on a Node socket. Owns the socket from `attach` on, and reports its error to `onClose`. */
 
 import type { Socket } from 'node:net'
 import { assert } from '../assert.ts'
@@ -13,14 +13,14 @@ import { handshakeProblem } from './tls/handshake-problem.ts'
  * the peer may lose the last response.
  */
 const LINGER_MS_MAX = 1_000
-/** An ended connection is closed if the kernel has taken none of the written bytes for this long. */
+/** An ended connection is closed if the kernel has accepted none of its written bytes for this long. */
 const UNSENT_MS_MAX = 10_000
 
 export class ConnectionOnSocket implements Connection {
   remoteAddress = ''
   remotePort = 0
   handlers: ConnectionHandlers = UNOWNED
-  /** For the network that has made the connection. */
+  /** A close callback for the network that created the connection. */
   onceClosed: (() => void) | null = null
   #socket!: Socket
   /** The TCP socket: `#socket` itself, or the socket below TLS. */
@@ -50,8 +50,8 @@ export class ConnectionOnSocket implements Connection {
   }
 
   /**
-   * Calls `close` when the peer has closed its direction, but not while the connection is paused: its owner may keep requests that it has
-   * not handled yet, and would drop them.
+   * Calls `close` when the peer has half-closed, but not while the connection is paused, because its owner may hold unhandled requests that
+   * would be dropped.
    */
   closeAfterPeer(close: () => void): void {
     this.#socket.allowHalfOpen = true
@@ -66,7 +66,10 @@ export class ConnectionOnSocket implements Connection {
     if (!this.#isPaused) this.#socket.resume()
   }
 
-  /** Where the next read goes. An owner that offers memory copies what comes elsewhere, so that is little. */
+  /**
+   * Returns the buffer for the next read. An owner that offers its own memory must copy data that is read elsewhere, so it gets the small
+   * buffer as a fallback.
+   */
   nextBuffer({ large, small }: ReadBuffers): Buffer {
     const { handlers } = this
     return handlers.readInto === undefined ? large : (handlers.readInto() ?? small)
@@ -157,7 +160,7 @@ export class ConnectionOnSocket implements Connection {
   }
 }
 
-/** In TLS 1.3 a client learns only after the handshake that the server refuses its certificate. */
+/** In TLS 1.3 a client learns only after the handshake that the server has rejected its certificate. */
 function connectionError(what: string, error: NodeJS.ErrnoException): NetworkError {
   const { code = 'EUNKNOWN', message } = error
   if (!code.startsWith('ERR_SSL_')) return new NetworkError(`${what}: ${message}`, code, { cause: error })

@@ -202,7 +202,7 @@ describe('NodeNetwork', () => {
     const listening = await network.listen({ host: '127.0.0.1', port: 0, accept, failed: told.resolve })
     const turnedAway = net.connect(listening.port, '127.0.0.1').resume()
     const { code, message } = await told.promise
-    assert.deepEqual([code, /too many open files: this process may have 20/.test(message)], ['EMFILE', true])
+    assert.deepEqual([code, /too many open files: the limit of this process is 20/.test(message)], ['EMFILE', true])
     await once(turnedAway, 'close')
     filesMax = 1_000_000
     const client = net.connect(listening.port, '127.0.0.1')

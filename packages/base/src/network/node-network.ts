@@ -40,19 +40,19 @@ const CLOSED_PER_TURN_MAX = 200
 
 const HANDSHAKE_MS_MAX = 10_000
 
-/** Without an own value the system waits for two hours. Firewalls forget an idle connection long before, without a word to either side. */
+/** The system default is two hours. Firewalls drop idle connections much earlier, without notifying either side. */
 const KEEP_ALIVE_MS = 60_000
 
 export interface NodeNetworkOptions {
   readonly readBufferBytes?: number
   /**
-   * False: read with `'data'` events, which allocate new memory. This is the default on Windows, where the kernel may fill the
-   * buffers of several connections at the same time.
+   * If false, reads use `'data'` events, which allocate new memory. False is the default on Windows, where the kernel may fill the buffers
+   * of several connections at the same time.
    */
   readonly reuseReadBuffer?: boolean
-  /** How many files the process may have open. For tests. */
+  /** The open file limit of the process. For tests. */
   readonly filesMax?: () => number
-  /** How long a client may take for the handshake of a listener with TLS. For tests. */
+  /** Timeout of the TLS handshake on a listener. For tests. */
   readonly handshakeMsMax?: number
 }
 
@@ -78,7 +78,7 @@ export class NodeNetwork implements Network {
     const descriptors = new FreeDescriptors(this.#filesMax)
     const server = net.createServer(wanted, (socket) => {
       if (descriptors.hasTakenLast(socket)) {
-        const why = `too many open files: this process may have ${descriptors.filesMax}`
+        const why = `too many open files: the limit of this process is ${descriptors.filesMax}`
         failed?.(new NetworkError(`Cannot accept on ${host}:${socket.localPort ?? port}: ${why}`, 'EMFILE'))
         socket.destroy()
         return

@@ -19,18 +19,21 @@ interface Internals {
   } | null
 }
 
-/** The file descriptor of the socket; null if Node does not show it. */
+/** Returns the socket's file descriptor, or null if Node does not expose it. */
 export function descriptorOf(socket: Socket): number | null {
   const number = (socket as unknown as Internals)._handle?.fd
   return typeof number === 'number' && number >= 0 ? number : null
 }
 
-/** The accepted socket below one with TLS; any other socket is its own. */
+/** Returns the accepted TCP socket that underlies a TLS socket, or the socket itself if there is none. */
 export function carrierOf(socket: Socket): Socket {
   return (socket as unknown as { readonly _parent?: Socket | null })._parent ?? socket
 }
 
-/** How many bytes the kernel has taken from the socket; only whole writes count if Node does not show more. */
+/**
+ * Returns the number of bytes that the kernel has accepted from the socket. If Node does not expose partial writes, only complete writes
+ * are counted.
+ */
 export function takenBytesOf(socket: Socket): number {
   const { bytesWritten, writeQueueSize } = (socket as unknown as Internals)._handle ?? {}
   if (typeof bytesWritten === 'number' && typeof writeQueueSize === 'number') return bytesWritten - writeQueueSize

@@ -1,16 +1,16 @@
 /**
- * Decides how much an accepted connection may read at once. All reads use one buffer, so this costs no memory here. But the owner
- * of a connection may have to keep what was read, because it has no memory for the whole request, and pauses the connection only
- * after that. If thousands of clients send at the same moment, what each of them may read at once is what the process needs.
+ * Decides how many bytes an accepted connection may read at once. All reads share one buffer, so the read size costs no memory here. But
+ * the owner of a connection may have to buffer a read while it lacks memory for the whole request, and pauses the connection only after
+ * that read. If thousands of clients send at the same moment, the read size determines the memory that the process needs.
  *
- * So a connection reads a little, and as much as there is once it has much. Only some connections may do that at a time, as a socket
- * that waits for its next bytes keeps the size that was chosen for them.
+ * So a connection starts with small reads, and switches to large reads when it has a lot of data. Only a limited number of connections may
+ * use large reads at a time, because a socket that waits for data keeps the read size that was chosen for it.
  */
 import { allocateForReads } from '../read-memory.ts'
 
 export const SMALL_READ_BYTES = 16 * 1024
 export const LARGE_READERS_MAX = 32
-/** After so many small reads in a row another connection may have the place. Large requests end with a small read, too. */
+/** After this many consecutive small reads, a connection releases its slot for large reads. Large requests end with a small read, too. */
 export const SMALL_READS_MAX = 16
 
 export class ReadBuffers {
@@ -28,7 +28,7 @@ export class ReadBuffers {
 export class Reader {
   readonly #buffers: ReadBuffers
   #smallReads = 0
-  /** For the next read. */
+  /** The buffer for the next read. */
   buffer: Buffer
 
   constructor(buffers: ReadBuffers) {
@@ -36,7 +36,7 @@ export class Reader {
     this.buffer = buffers.small
   }
 
-  /** The connection has read so many bytes into the buffer. */
+  /** Records that the connection has read this many bytes into the buffer. */
   hasRead(bytes: number): void {
     const { large, small, largeReaders } = this.#buffers
     if (this.buffer === large) {
@@ -48,7 +48,7 @@ export class Reader {
     }
   }
 
-  /** Also for a connection that has closed. */
+  /** Releases the slot for large reads. Also called when the connection has closed. */
   release(): void {
     if (this.buffer === this.#buffers.large) this.#buffers.largeReaders--
     this.buffer = this.#buffers.small

@@ -1,7 +1,7 @@
 /**
- * Replaces files of a shared directory if they have a certain version. A file system cannot do that in one step, so all processes take a
- * lock for it. Nothing but SQLite takes such a lock in Node, and it waits for the file system: so a thread of its own does this
- * (replacement-thread.ts). A server of files that hangs then holds up these calls only.
+ * Conditionally replaces files in a shared directory, if they have a given version. A file system cannot do that atomically, so all
+ * processes take a lock. In Node only SQLite can take such a lock, and it blocks on the file system, so the work runs in a dedicated thread
+ * (replacement-thread.ts). A hung file server then blocks only these calls.
  */
 import { type Deferred, deferred } from '../deferred.ts'
 import type { BackgroundThread, BackgroundThreads } from '../threads/background-thread.ts'
@@ -10,9 +10,9 @@ export interface Replacement {
   /** The directory with the lock. */
   readonly locked: string
   readonly path: string
-  /** What `fileVersion` says of the file at `path`. */
+  /** The expected `fileVersion` of the file at `path`. */
   readonly version: string
-  /** The file that takes its place. */
+  /** The path of the replacement file. */
   readonly by: string
 }
 
@@ -38,7 +38,7 @@ export class DirectoryReplacement implements AsyncDisposable {
     this.#threads = threads
   }
 
-  /** False if the file has another version, or is gone. Rejects with an error of the file system, which has a `code`. */
+  /** Resolves with false if the file has another version or is missing. Rejects with a file system error, which has a `code`. */
   replace(replacement: Replacement): Promise<boolean> {
     const replaced = deferred<boolean>()
     const id = ++this.#last
@@ -48,7 +48,7 @@ export class DirectoryReplacement implements AsyncDisposable {
       onMessage: (answer) => this.#hear(answer as ReplacementAnswer),
       onFailure: (error) => this.#failed(error),
     })
-    // A program must not end while it waits for a replacement.
+    // The process must not exit while it waits for a replacement.
     this.#thread.keepProcess()
     this.#thread.post({ ...replacement, id } satisfies ReplacementRequest)
     return replaced.promise
@@ -64,7 +64,7 @@ export class DirectoryReplacement implements AsyncDisposable {
   /** The next call starts another thread. */
   #failed(cause: Error): void {
     this.#thread = null
-    const error = new Error(`the thread that replaces files has ended: ${cause.message}`, { cause })
+    const error = new Error(`the file replacement thread exited: ${cause.message}`, { cause })
     for (const replaced of this.#waiting.values()) replaced.reject(Object.assign(error, { code: 'EIO' }))
     this.#waiting.clear()
   }

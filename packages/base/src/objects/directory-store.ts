@@ -1,8 +1,8 @@
 /**
- * An ObjectStore in a directory, for tests and for file systems that several machines share (NFS). The key is the path of the file.
+ * An ObjectStore in a directory, for tests and for shared file systems (NFS). The key is the path of the file.
  *
- * A new object is written to `~uploads`, synced, and then gets its name, so that nobody sees a part of it. No key contains `~`.
- * All calls run in the thread pool, or in a thread of their own, because a server of files may be slow, or hang.
+ * A new object is written to `~uploads`, fsynced, and only then given its name, so readers never see a partial object. No key contains `~`.
+ * All calls run in the thread pool or in a dedicated thread, because a file server may be slow or hang.
  */
 import type { Stats } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
@@ -32,11 +32,11 @@ import {
 } from './object-store.ts'
 
 const UPLOADS = '~uploads'
-/** Between a directory that is made and the name in it, another process may remove the empty directory. */
+/** Another process may remove a new, empty directory before the file is created in it. */
 const ATTEMPTS_MAX = 10
 
 const CHUNK_BYTES = 1_048_576
-/** A file that was deleted while another client of the server had it open has such a name until then. */
+/** NFS gives such a name to a deleted file for as long as a client has it open. */
 const DELETED = /^\.nfs[\da-f]{8,}$/
 
 const { link, mkdir, open, readdir, rename, rmdir, stat } = fs.promises
@@ -99,7 +99,7 @@ export class DirectoryObjectStore implements ObjectStore {
       try {
         return await (onlyIfAbsent ? link(upload, path) : rename(upload, path))
       } catch (error) {
-        // A server of files that has lost its first answer says that the name exists, or that the upload is gone.
+        // If its first response was lost, a file server reports that the name exists or that the upload is missing.
         if ((await statIfPresent(path))?.ino === stats.ino) return
         if (codeOf(error) === 'EEXIST') throw unfit(object.key, 'it exists')
         if (codeOf(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error
@@ -177,11 +177,11 @@ export class DirectoryObjectStore implements ObjectStore {
     })
   }
 
-  /** Makes the names in the folder and above it durable. Windows refuses to sync a directory, and writes names to a journal. */
+  /** Fsyncs the directory and its ancestors. Windows cannot fsync a directory, and journals directory changes instead. */
   async #syncNames(path: string): Promise<void> {
     if (process.platform === 'win32') return
     for (let folder = path; ; folder = dirname(folder)) {
-      // It is gone if the object was deleted meanwhile.
+      // The directory is missing if the object was deleted meanwhile.
       const file = await open(folder, 'r').catch(unless('ENOENT'))
       try {
         await file?.sync()
@@ -210,7 +210,7 @@ export class DirectoryObjectStore implements ObjectStore {
 interface NewObject {
   readonly key: string
   readonly path: string
-  /** Where its content is. */
+  /** The path of the uploaded content. */
   readonly upload: string
   readonly stats: Stats
 }
@@ -232,7 +232,7 @@ async function removeIfPresent(path: string): Promise<void> {
   await fs.promises.unlink(path).catch(unless('ENOENT', 'ENOTDIR'))
 }
 
-/** For `catch`: throws the error again if it has none of these codes. */
+/** For `catch`: rethrows the error unless it has one of these codes. */
 function unless(...codes: readonly string[]): (error: unknown) => undefined {
   return (error) => {
     if (!codes.includes(codeOf(error))) throw error
@@ -256,7 +256,7 @@ async function writeSource(source: ObjectSource, file: FileHandle, signal?: Abor
   freeBuffer(chunk)
 }
 
-/** Returns how many bytes there were. */
+/** Returns the number of bytes read. */
 async function readFully(file: FileHandle, into: Buffer, position: number): Promise<number> {
   let done = 0
   while (done < into.length) {
@@ -273,7 +273,7 @@ interface Search {
   readonly lengthMax: number
 }
 
-/** The files below a folder, in the order of the bytes of their paths. */
+/** Returns the files below a directory, in bytewise order of their paths. */
 async function firstFiles(root: string, search: Search): Promise<ObjectEntry[]> {
   const found: ObjectEntry[] = []
   await fs.promises.stat(root)
@@ -288,7 +288,7 @@ async function collect(root: string, above: string, search: Search, found: Objec
     .filter(({ name }) => !name.includes('~') && !DELETED.test(name))
     .map((entry) => (entry.isDirectory() ? `${above}${entry.name}/` : `${above}${entry.name}`))
     .filter((path) => mayHold(path, search))
-    // With the `/` of the folders, this is the order of all paths below them.
+    // With a trailing `/` on directories, this is also the order of all paths below them.
     .toSorted((left, right) => (left < right ? -1 : 1))
   for (const path of paths) {
     if (found.length === search.lengthMax) return

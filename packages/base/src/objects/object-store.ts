@@ -1,35 +1,43 @@
 /**
- * The port to an object store. s3-store.ts uses S3 and what speaks its protocol, directory-store.ts a directory, memory-object-store.ts
+ * The port to an object store. s3-store.ts uses S3 and compatible stores, directory-store.ts a directory, and memory-object-store.ts
  * memory. All pass the tests of object-contract.ts. faulty-store.ts adds the faults of real stores, for the simulator.
  *
- * - An object is there whole, and durable, once `put` has resolved; every later call sees it. Nobody sees a part of it.
- * - A change that fails with `unavailable` may have happened, and may still happen later: a copy of its request can be under way for
- *   minutes. So give each object a key of its own, never use a key again after its deletion, and look for what is there (`list`).
- * - A key consists of names with a `/` between them. A key that has other keys below it (`a` and `a/b`) is no object.
+ * - Once `put` has resolved, the object is complete, durable and visible to every later call. A partial object is never visible.
+ * - A change that fails with `unavailable` may have been applied, or may still be applied later, because a duplicate of its request can be
+ *   in flight for minutes. So give each object a unique key, never reuse a deleted key, and use `list` to find out what exists.
+ * - A key consists of names separated by `/`. A key with other keys below it (`a` and `a/b`) cannot be an object.
  */
 import { assert } from '../assert.ts'
 
 export interface ObjectStore extends AsyncDisposable {
-  /** Tests the store with real requests, if its kind needs that. Rejects with `denied` and the reason if a policy or a quirk is in the way. */
+  /**
+   * Tests the store with real requests, if this kind of store needs it. Rejects with `denied` and the reason if a policy or an
+   * incompatibility makes the store unusable.
+   */
   probe?(): Promise<void>
   /**
    * Stores an object, and replaces the one that has this key. Rejects with `precondition-failed` if a condition does not hold. Resolves
    * with the version of the new object. Rejects with ObjectSourceError if the source fails.
    */
   put(key: string, source: ObjectSource, options?: PutOptions): Promise<string>
-  /** Reads a part of an object. It is shorter than asked only at the end of the object. Rejects with `absent` if there is no object. */
+  /**
+   * Reads a range of an object. The result is shorter than requested only at the end of the object. Rejects with `absent` if the object
+   * does not exist.
+   */
   get(key: string, range: ObjectRange): Promise<ObjectPart>
-  /** Deletes any number of objects. Keys without an object are no error. If it rejects, some may be deleted: call it again for all. */
+  /**
+   * Deletes any number of objects. Missing objects are not an error. If the call rejects, some objects may be deleted: retry with all keys.
+   */
   delete(keys: readonly string[]): Promise<void>
   /**
-   * The first objects whose keys begin with `prefix` and come after the key `after`, in the order of the bytes of their keys. At most
-   * `LIST_LENGTH_MAX`; an empty list says that there are no more.
+   * Lists the first objects whose keys start with `prefix` and sort after `after`, in bytewise key order. Returns at most
+   * `LIST_LENGTH_MAX`; an empty list means that there are no more.
    */
   list(prefix: string, options?: ListOptions): Promise<readonly ObjectEntry[]>
   /**
-   * Removes what uploads have left that began before this time and did not end, as after a crash of their process. Ends those that
-   * still run. The parts of such uploads cost as much as objects, and `list` does not show them. A bucket may also have uploads of other
-   * programs: those of keys without `prefix` stay there.
+   * Removes incomplete uploads that started before this time, such as those of a crashed process, and aborts them if they are still
+   * running. Their parts cost as much as objects, and `list` does not show them. Uploads outside `prefix` are left alone, because other
+   * applications may share the bucket.
    */
   removeUploads(options: { readonly beganBeforeMs: number; readonly prefix?: string }): Promise<void>
 }
@@ -37,24 +45,26 @@ export interface ObjectStore extends AsyncDisposable {
 export const LIST_LENGTH_MAX = 1_000
 const CHUNK_BYTES = 1_048_576
 
-/** The content of a new object. An open file with its size is one. */
+/** The content of a new object, such as an open file with its size. */
 export interface ObjectSource {
   readonly size: number
   /**
-   * Fills `into` with the bytes from `position` on. Never asks for more than there are. A part may be read several times, and several
-   * parts at once. Resolves with the number of bytes, which must be all.
+   * Fills `into` with the bytes from `position` on. The store never reads beyond `size`, but may read a range several times, and several
+   * ranges concurrently. Resolves with the number of bytes read, which must be `into.length`.
    */
   read(into: Uint8Array, position: number): Promise<number>
 }
 
 export interface PutOptions {
-  /** Stores the object only if the key has none. */
+  /** Stores the object only if the key does not exist. */
   readonly onlyIfAbsent?: boolean
   /** Stores the object only if the key has this version now. */
   readonly ifMatch?: string
-  /** A client waits for the object, which fits into memory. It is sent in one request, and does not queue behind other uploads. */
+  /**
+   * Set if a client is waiting for the object, which fits in memory. It is sent in one request, and does not queue behind other uploads.
+   */
   readonly isUrgent?: boolean
-  /** Ends the upload. The object may be there nevertheless. */
+  /** Aborts the upload. The object may still be stored. */
   readonly signal?: AbortSignal
 }
 
@@ -88,11 +98,11 @@ export interface ObjectEntry {
 }
 
 /**
- * - `absent`: there is no such object.
- * - `precondition-failed`: the condition of a `put` does not hold. The store has not changed.
- * - `unavailable`: the store did not answer, or could not do it now. The same call may succeed later.
- * - `full`: the store has no room for the object. The same call may succeed when it has.
- * - `denied`: the store refuses this until an operator changes something: credentials, rights, the name of the bucket, a setting.
+ * - `absent`: the object does not exist.
+ * - `precondition-failed`: the condition of a `put` does not hold. The store is unchanged.
+ * - `unavailable`: the store did not respond, or failed temporarily. A retry may succeed.
+ * - `full`: the store has no space for the object. A retry may succeed once space is freed.
+ * - `denied`: the store rejects the call until an operator changes credentials, permissions, the bucket name or a setting.
  */
 export type ObjectFailure = 'absent' | 'precondition-failed' | 'unavailable' | 'full' | 'denied'
 
@@ -121,18 +131,18 @@ export function bytesSource(content: Uint8Array): ObjectSource {
   }
 }
 
-/** The content of a new object could not be read. The cause is the error of its source. The store has no object then. */
+/** The content of a new object could not be read, so the object was not stored. The cause is the source's error. */
 export class ObjectSourceError extends Error {
   override readonly name = 'ObjectSourceError'
 }
 
-/** Reads a part of a source, all of it. */
+/** Reads exactly `into.length` bytes from a source. */
 export async function readSource(source: ObjectSource, into: Uint8Array, position: number): Promise<void> {
-  const what = `Cannot read ${into.length} bytes at ${position} of ${source.size} that are to be stored`
+  const what = `Cannot read ${into.length} bytes at position ${position} of an upload of ${source.size} bytes`
   const count = await source.read(into, position).catch((error: Error) => {
     throw new ObjectSourceError(`${what}: ${error.message}`, { cause: error })
   })
-  if (count !== into.length) throw new ObjectSourceError(`${what}: only ${count} are there`)
+  if (count !== into.length) throw new ObjectSourceError(`${what}: only ${count} bytes were read`)
 }
 
 /** For stores in memory. Rejects with the signal's reason. */
@@ -146,14 +156,14 @@ export async function readWhole(source: ObjectSource, signal?: AbortSignal): Pro
   return content
 }
 
-/** Every store takes these names; a directory takes no longer ones. */
+/** Every store accepts these names. A directory store cannot accept longer ones. */
 const NAME = /^(?!\.{1,2}$)[\w.=-]{1,200}$/
-/** S3 allows 1,024 with the prefix of the store. */
+/** S3 allows 1,024 bytes, including the store's prefix. */
 const KEY_LENGTH_MAX = 800
 
 export function assertKey(key: string): void {
   const isValid = key.length <= KEY_LENGTH_MAX && key.split('/').every((name) => NAME.test(name))
-  assert(isValid, `"${key}" cannot be the key of an object`)
+  assert(isValid, `"${key}" is not a valid object key`)
 }
 
 export function assertRange({ position, bytesMax }: ObjectRange): void {

@@ -10,7 +10,7 @@ import {
   type ReplacementRequest,
 } from './directory-replacement.ts'
 
-/** Each process has the lock for the time of one rename. */
+/** Each process holds the lock for the duration of one rename. */
 const LOCK_ATTEMPTS_MAX = 500
 const LOCK_INTERVAL_MS = 10
 
@@ -50,7 +50,7 @@ function lockWhenFree(path: string): DirectoryLock {
   }
 }
 
-/** A client of NFS answers `stat` from what it has known for up to a minute, but asks the server when it opens a file. */
+/** An NFS client serves `stat` from its attribute cache for up to a minute, but revalidates with the server when it opens a file. */
 function versionAt(path: string): string | null {
   let file: number
   try {

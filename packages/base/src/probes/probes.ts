@@ -33,7 +33,7 @@ export interface Probes {
   knob(name: KnobName): number | undefined
 }
 
-/** For the options of a part that has probes. */
+/** A mixin for the options of components that have probes. */
 export interface WithProbes {
   readonly probes?: Probes | undefined
 }

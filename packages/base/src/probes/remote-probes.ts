@@ -35,7 +35,7 @@ export const REMOTE_PROBES = {
     'diskless.merge-reads-max': [4, 16],
     'diskless.quarantine-ms': [2000, 5000],
     'remote.object-request-timeout-ms': [3000, 3000, 8000],
-    /** Also the time of the quarantine, and between two checks of the manifest. */
+    /** Also the quarantine period, and the interval between checks of the manifest. */
     'remote.orphan-scan-interval-ms': [2000, 6000],
     /** Both the interval of the controller's scan, and the time for which it keeps the objects of an unknown topic. */
     'remote.deleted-topic-delay-ms': [2000, 5000],

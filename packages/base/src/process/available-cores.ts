@@ -1,4 +1,4 @@
-/** Says how many processor cores this process may use: fewer than the machine has under `taskset`, or with a quota of a container. */
+/** Reports how many CPU cores this process may use. Under `taskset` or a container's CPU quota, that is fewer than the machine has. */
 import { availableParallelism } from 'node:os'
 
 export function availableCores(): number {

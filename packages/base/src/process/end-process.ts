@@ -10,8 +10,8 @@
 const LAST_HANDLES_MS = 500
 
 /**
- * Lets the process end with this exit code. All output must have been written. Connections that a client does not close, or an
- * open standard input, delay the end only by a moment.
+ * Lets the process exit with this code. All output must have been written. Connections that a client leaves open, or an open standard
+ * input, delay the exit only briefly.
  */
 export function endProcess(exitCode: number): void {
   process.exitCode = exitCode

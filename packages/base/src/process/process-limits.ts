@@ -7,16 +7,16 @@ const OPEN_FILES_UNKNOWN = 4096
 /** How much memory this process may use: the limit of its container, or all that the machine has. */
 export function memoryBytesMax(): number {
   const containerBytes = process.constrainedMemory()
-  // Node answers 0 or a huge number where there is no limit.
+  // Node returns 0 or a huge number if there is no limit.
   return containerBytes > 0 ? Math.min(containerBytes, os.totalmem()) : os.totalmem()
 }
 
-/** How many files and sockets this process may have open. At its start Node raises this to the hard limit. */
+/** The limit on open files and sockets. At startup Node raises it to the hard limit. */
 export function openFilesMax(): number {
   return presentOpenFilesMax() ?? reportedOpenFilesMax()
 }
 
-/** As `openFilesMax`, where another process can change the limit, as on Linux. Null elsewhere. */
+/** The current value of `openFilesMax` on systems where another process can change the limit, such as Linux. Null elsewhere. */
 export function presentOpenFilesMax(): number | null {
   try {
     const line = /^Max open files +(\d+|unlimited)/m.exec(fs.readFileSync('/proc/self/limits', 'utf8'))

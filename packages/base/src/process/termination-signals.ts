@@ -1,15 +1,15 @@
 /**
- * Owns the signals that end a process: the first SIGINT or SIGTERM starts an orderly stop. If the user sends the same signal
- * again, the system ends the process at once, even if the event loop is blocked.
+ * Handles termination signals: the first SIGINT or SIGTERM starts a graceful shutdown. If the user sends the same signal again, the system
+ * kills the process immediately, even if the event loop is blocked.
  *
- * A signal may arrive twice at the same time: the terminal sends it to npm and to its child process, and npm forwards its own.
+ * A signal may arrive twice at the same time: the terminal sends it to both npm and its child process, and npm forwards its own.
  */
 import type { Timers } from '../time/timers.ts'
 
-/** A second signal within this time counts as a copy of the first. */
+/** A second signal within this time is treated as a duplicate of the first. */
 const SAME_WISH_MS = 1000
 
-/** The exit codes that a shell reports for processes that a signal has ended. */
+/** The exit codes that a shell reports for processes killed by a signal. */
 export const SIGNAL_EXIT_CODES = { SIGINT: 130, SIGTERM: 143 } as const
 
 export type TerminationSignal = keyof typeof SIGNAL_EXIT_CODES

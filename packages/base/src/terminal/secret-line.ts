@@ -1,4 +1,4 @@
-/** Reads a line from the terminal that nobody can read on the screen, such as a password. */
+/** Reads a line from the terminal without echoing it, for example a password. */
 import { aborted } from '../deferred.ts'
 
 /** What the keys send in raw mode. */
@@ -7,7 +7,7 @@ const BACKSPACE = ['\x7f', '\b']
 const INTERRUPT = '\x03'
 const END_OF_INPUT = '\x04'
 
-/** Standard input must be a terminal. Ctrl+C has the effect that it always has. Rejects with the reason of the signal. */
+/** Standard input must be a terminal. Ctrl+C has its usual effect. Rejects with the signal's reason. */
 export async function readSecretLine(signal: AbortSignal): Promise<string> {
   const { stdin, stderr } = process
   const showAgain = (): void => void stdin.setRawMode(false)
@@ -25,7 +25,7 @@ export async function readSecretLine(signal: AbortSignal): Promise<string> {
   }
 }
 
-/** The line that these keys make. Without a last Enter the line ends with the input. */
+/** Returns the line that these keys produce. Without a final Enter, the line ends with the input. */
 export async function typedLine(keys: AsyncIterable<Buffer | string>, interrupt: () => void): Promise<string> {
   const decoder = new TextDecoder()
   const line: string[] = []

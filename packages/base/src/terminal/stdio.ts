@@ -21,7 +21,7 @@ export interface Stdio {
    * reader has caught up, or when the output has closed.
    */
   write(bytes: Uint8Array | string): Promise<void> | null
-  /** Resolves when the system has taken all output, or when the output has closed. */
+  /** Resolves when all output has been flushed, or when the output has closed. */
   drained(): Promise<void>
   /** Writes a message to standard error. */
   writeError(text: string): void
@@ -61,7 +61,7 @@ export function processStdio(): Stdio {
   }
 }
 
-/** The first read opens the file. A stream that is opened earlier ends the process if it fails before somebody reads. */
+/** The file is opened on the first read. A stream that is opened earlier would crash the process if it failed before it has a reader. */
 async function* fileChunks(path: string): AsyncGenerator<Buffer> {
   yield* createReadStream(path, { highWaterMark: FILE_CHUNK_BYTES })
 }

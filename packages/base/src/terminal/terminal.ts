@@ -1,6 +1,6 @@
 /**
- * Owns the terminal while a command fills the whole screen: keys as they are pressed, and the size. The shell gets its terminal back
- * as it was: at the end, after a crash, and while the user has stopped the process (Ctrl-Z).
+ * Owns the terminal during a full-screen command: key presses and the window size. The terminal is restored for the shell on exit, after a
+ * crash, and while the process is suspended (Ctrl-Z).
  */
 import { emitKeypressEvents, type Interface } from 'node:readline'
 
@@ -12,11 +12,11 @@ export interface TerminalSize {
 export interface TerminalListener {
   /** `up`, `pagedown`, `enter`, `escape`, `ctrl-c` …, or the character that was typed. */
   readonly onKey: (key: string) => void
-  /** What was drawn is lost: the size has changed, or the process goes on after a stop. */
+  /** Called when the screen must be redrawn: after a resize, or when the process resumes from suspension. */
   readonly onLost: () => void
 }
 
-/** Disposing of it gives the terminal back. */
+/** Disposal restores the terminal. */
 export interface Terminal extends Disposable {
   readonly size: TerminalSize
   write(text: string): void
@@ -24,10 +24,10 @@ export interface Terminal extends Disposable {
   suspend(): void
 }
 
-/** Another screen, so that the lines of the shell stay; no cursor; long lines are cut and not wrapped. */
+/** Switches to the alternate screen, which preserves the shell's output, hides the cursor, and disables line wrapping. */
 const TAKE = '\x1b[?1049h\x1b[?25l\x1b[?7l'
 const GIVE_BACK = '\x1b[0m\x1b[?7h\x1b[?25h\x1b[?1049l'
-/** Arrow keys begin with the character of Escape, too. The rest follows at once. */
+/** Arrow keys also start with the Escape character, but the rest of their sequence follows immediately. */
 const ESCAPE_MS = 50
 const SIZE_UNKNOWN: TerminalSize = { columns: 80, rows: 24 }
 
@@ -79,7 +79,7 @@ export function openTerminal({ onKey, onLost }: TerminalListener): Terminal {
       giveBack()
       // The shell waits for all processes of the job.
       process.kill(0, 'SIGTSTP')
-      // Without a shell that could continue it, the process has not stopped. With a shell, SIGCONT comes too.
+      // Without a job-control shell, the process was not stopped. With one, SIGCONT arrives too.
       setImmediate(() => isOpen && goOn())
     },
     [Symbol.dispose]: () => {
@@ -93,7 +93,7 @@ export function openTerminal({ onKey, onLost }: TerminalListener): Terminal {
   }
 }
 
-/** Null for a key that has no name and writes nothing. */
+/** Returns null for a key that has no name and produces no text. */
 function keyName(text: string | undefined, { name, ctrl }: PressedKey): string | null {
   if (ctrl) return name === undefined ? null : `ctrl-${name}`
   if (name === 'return') return 'enter'

@@ -23,7 +23,7 @@ const TAG = {
   extensions: 0xa3,
 } as const
 
-/** In their encoded form. */
+/** DER-encoded. */
 const OBJECT_IDS = {
   O: '55040a',
   CN: '550403',
@@ -56,18 +56,18 @@ export function selfSigned(name: string, hosts = 'IP:127.0.0.1,DNS:localhost'): 
   return identityWith({ subject: { O: 'Tests', CN: name }, extensions })
 }
 
-/** Its key is shorter than OpenSSL accepts. */
+/** Returns an identity whose key is too short for OpenSSL. */
 export function weakIdentity(): TlsIdentity {
   return identityWith({ subject: { CN: 'weak' }, keys: generateKeyPairSync('rsa', { modulusLength: 1024 }) })
 }
 
-/** Its certificate says what it is for: `serverAuth`, `clientAuth` or both, with a comma. */
+/** Returns an identity with this extended key usage: `serverAuth`, `clientAuth`, or both separated by a comma. */
 export function identityFor(extendedKeyUsage: string): TlsIdentity {
   const purposes = (extendedKeyUsage.split(',') as ObjectName[]).map(objectId)
   return identityWith({ subject: { CN: 'for' }, extensions: [extension('extendedKeyUsage', purposes)] })
 }
 
-/** Lasts longer than the others. */
+/** Returns an identity that expires later than the others. */
 export function longLived(): TlsIdentity {
   return identityWith({ subject: { CN: 'long-lived' }, days: 100 })
 }

@@ -126,7 +126,7 @@ function names(makeDisk: () => DiskUnderTest): void {
     assert.throws(() => disk.list(`${root}/a2`), isError('ENOTDIR'))
   })
 
-  test('creating an existing directory is no error, but an existing file is', () => {
+  test('makeDirectory accepts an existing directory, but fails on an existing file', () => {
     const { disk, root } = makeDisk()
     disk.makeDirectory(`${root}/a/b`)
     disk.makeDirectory(`${root}/a/b`)
@@ -180,7 +180,7 @@ function names(makeDisk: () => DiskUnderTest): void {
     assert.equal(disk.stat(`${root}/none`), null)
   })
 
-  test('directories sync, and space is known', () => {
+  test('syncs a directory and reports free space', () => {
     const { disk, root } = makeDisk()
     disk.syncDirectory(root)
     assert.throws(() => disk.syncDirectory(`${root}/none`), isError('ENOENT'))

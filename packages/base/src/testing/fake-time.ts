@@ -11,11 +11,11 @@ import { deferred } from '../deferred.ts'
 import type { Clock } from '../time/clock.ts'
 import { sleepWith, type Timer, type Timers } from '../time/timers.ts'
 
-/** After so many turns a test that always has more to do fails instead of hanging. */
+/** A test that is still busy after this many turns fails instead of hanging. */
 const TURNS_MAX = 100_000
-/** What has not happened after this simulated time hangs. */
+/** The default timeout of a wait, in simulated time. */
 const WAIT_MS_MAX = 120_000
-/** With `isAlone`, every 100th time waits for the real event loop, which reports unhandled rejections and signals. */
+/** With `isAlone`, every 100th drain waits for the real event loop, which reports unhandled rejections and signals. */
 const DRAINS_A_TURN = 100
 
 export class FakeTime implements Clock, Timers {
@@ -112,7 +112,7 @@ export class FakeTime implements Clock, Timers {
   async settle(): Promise<void> {
     await this.#drain()
     for (let turns = 0; this.pendingTurn; turns++) {
-      assert(turns < TURNS_MAX, `Still not quiet after ${TURNS_MAX} turns`)
+      assert(turns < TURNS_MAX, `Still not idle after ${TURNS_MAX} turns`)
       this.turn()
       await this.#drain()
     }
@@ -144,7 +144,7 @@ export class FakeTime implements Clock, Timers {
     return promise
   }
 
-  /** Lets time pass until the condition is true. Looks each simulated millisecond. */
+  /** Advances time until the condition is true, checking every simulated millisecond. */
   async untilTrue(isSo: () => boolean, withinMs = WAIT_MS_MAX): Promise<void> {
     const endMs = this.#nowMs + withinMs
     await this.settle()

@@ -1,6 +1,6 @@
 /**
- * For tests: which objects the program still holds after a collection of garbage. The memory of the process depends on when the collector and
- * its threads run, and on everything else in the process.
+ * For tests: finds the objects that are still reachable after a garbage collection. Process memory is unreliable for this purpose, because
+ * it depends on when the collector and its threads run, and on everything else in the process.
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -16,9 +16,9 @@ export class HeldObjects<T extends object> {
     this.#objects.push(new WeakRef(object))
   }
 
-  /** Those that something still refers to. */
+  /** Returns the objects that are still reachable. */
   async left(): Promise<T[]> {
-    // Until the end of the turn the engine itself holds what a WeakRef was made for.
+    // The engine keeps the target of a new WeakRef alive until the end of the turn.
     await systemTimers.sleep(0)
     collect()
     return this.#objects.flatMap((object) => object.deref() ?? [])
@@ -28,7 +28,7 @@ export class HeldObjects<T extends object> {
 /** The bytes of all buffers in the process that are in use. */
 export function usedBufferBytes(): number {
   collect()
-  // Another thread frees the memory of buffers after a collection. The next one waits for it.
+  // Another thread frees buffer memory after a collection. The second collection waits for that.
   collect()
   return process.memoryUsage().arrayBuffers
 }

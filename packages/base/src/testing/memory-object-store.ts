@@ -71,7 +71,7 @@ export class MemoryObjectStore implements ObjectStore {
       })
   }
 
-  /** An upload leaves nothing here. */
+  /** Uploads to this store leave nothing to remove. */
   async removeUploads(): Promise<void> {}
 
   async [Symbol.asyncDispose](): Promise<void> {}

@@ -4,7 +4,7 @@ import { describe, test } from 'node:test'
 import { deferred } from '../deferred.ts'
 import type { Connection, Network, NetworkError } from '../network/network.ts'
 
-/** Ends a test whose connection never opens. Far longer than any of these tests takes. */
+/** Fails a test whose connection never opens. Much longer than any of these tests takes. */
 const CONNECT_TIMEOUT_MS = 10_000
 
 /** One end of a connection. Keeps what it reads, and lets a test wait for it. */
@@ -105,7 +105,7 @@ function connecting(makeNetwork: () => Network): void {
       assert.ok(server.connection.remotePort > 0)
     }))
 
-  test('a port that is taken is refused', async () => {
+  test('listening on a port that is in use fails', async () => {
     const network = makeNetwork()
     const accept = (connection: Connection) => connection.destroy()
     const first = await network.listen({ host: '127.0.0.1', port: 0, accept })
@@ -164,7 +164,7 @@ function sending(makeNetwork: () => Network): void {
       assert.ok(server.received.equals(expected))
     }))
 
-  test('bytes come into the memory that their reader offers, or into none of it', () =>
+  test('reads go either all into the buffer that the reader offers, or not into it at all', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const big = Buffer.alloc(3_000_000, 'mnopq')
       const memory = Buffer.alloc(big.length)
@@ -174,7 +174,7 @@ function sending(makeNetwork: () => Network): void {
       let offered = 0
       handlers.readInto = () => {
         offered = have
-        // Little is expected at first.
+        // The reader expects little data at first.
         return have === 0 || have === big.length ? null : memory.subarray(have)
       }
       handlers.onData = (bytes) => {
@@ -216,9 +216,9 @@ function backPressure(makeNetwork: () => Network): void {
       const written = client.write(big)
       await roundTrips(server, client)
       assert.equal(server.receivedBytes, 0)
-      assert.ok(client.connection.bufferedBytes > 0, 'the writer sees what was not taken')
+      assert.ok(client.connection.bufferedBytes > 0, 'the writer sees the buffered bytes')
       const { takenBytes } = client.connection
-      assert.ok(takenBytes > 0 && takenBytes < big.length, 'and how much was')
+      assert.ok(takenBytes > 0 && takenBytes < big.length, 'the writer sees the accepted bytes')
       server.connection.resume()
       await Promise.all([written, server.reads(big.length)])
       assert.ok(server.received.equals(big))
@@ -293,7 +293,7 @@ function closing(makeNetwork: () => Network): void {
       assert.ok(client.received.equals(reply))
     }))
 
-  test('destroy closes both ends, gives unsent parts back and may be repeated', () =>
+  test('destroy closes both ends, releases unsent parts and is idempotent', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       server.connection.pause()
       const written = client.write(Buffer.alloc(24_000_000))
@@ -305,7 +305,7 @@ function closing(makeNetwork: () => Network): void {
       assert.deepEqual([client.closes, server.closes], [1, 1])
     }))
 
-  test('reset closes both ends and may be repeated', () =>
+  test('reset closes both ends and is idempotent', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       await client.write('request')
       client.connection.reset()
@@ -314,7 +314,7 @@ function closing(makeNetwork: () => Network): void {
       assert.deepEqual([client.closes, server.closes, client.closedWith], [1, 1, null])
     }))
 
-  test('a write after the end is dropped and given back', () =>
+  test('a write after end is dropped and its parts are released', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       client.connection.end()
       await client.write('late')
@@ -344,7 +344,7 @@ function closing(makeNetwork: () => Network): void {
     }))
 }
 
-/** Time in which the bytes of the other direction would have arrived, counted in what has passed, not in milliseconds. */
+/** Waits long enough for bytes in the other direction to arrive, measured in round trips and not in milliseconds. */
 async function roundTrips(from: Peer, to: Peer): Promise<void> {
   for (let count = 0; count < 5; count++) {
     void from.write('.')

@@ -48,7 +48,7 @@ function contents(makeStore: MakeStore): void {
     assert.equal(await textOf(store, 'a/b=1/c_d-e.log'), '0123456789')
   })
 
-  test('a part ends with the object, and is empty behind it', async (t) => {
+  test('a range is clipped at the end of the object, and is empty beyond it', async (t) => {
     const store = await makeStore(t)
     const version = await put(store, 'a', 'abc')
     const read = (position: number) => store.get('a', { position, bytesMax: 10 })
@@ -69,7 +69,7 @@ function contents(makeStore: MakeStore): void {
     const size = 11_000_003
     const byteAt = (position: number) => (position * 7 + (position >>> 16)) & 0xff
     const read = async (into: Uint8Array, position: number): Promise<number> => {
-      assert.ok(position + into.length <= size, 'nothing behind the end is read')
+      assert.ok(position + into.length <= size, 'nothing is read beyond the end')
       for (let index = 0; index < into.length; index++) into[index] = byteAt(position + index)
       return into.length
     }
@@ -112,7 +112,7 @@ function contents(makeStore: MakeStore): void {
     await assert.rejects(store.get('a', { ...WHOLE, signal: end.signal }), /the topic was deleted/)
   })
 
-  test('deleted objects are gone, and missing ones are no error', async (t) => {
+  test('deletes objects and ignores missing ones', async (t) => {
     const store = await makeStore(t)
     const keys = Array.from({ length: 5 }, (_, index) => `t/${index}/a`)
     for (const key of keys) await put(store, key, key)
@@ -135,7 +135,7 @@ function conditions(makeStore: MakeStore): void {
     assert.equal(await textOf(store, 'a'), 'other')
   })
 
-  test('of several puts that want no object there, one succeeds', async (t) => {
+  test('exactly one of several concurrent onlyIfAbsent puts succeeds', async (t) => {
     const store = await makeStore(t)
     const texts = ['a', 'b', 'c', 'd', 'e']
     const outcomes = await Promise.allSettled(texts.map((text) => put(store, 'x/y', text, { onlyIfAbsent: true })))
@@ -146,7 +146,7 @@ function conditions(makeStore: MakeStore): void {
     }
   })
 
-  test('of several puts that replace one version, one succeeds', async (t) => {
+  test('exactly one of several concurrent ifMatch puts succeeds', async (t) => {
     const store = await makeStore(t)
     let version = await put(store, 'x/y', '0', { onlyIfAbsent: true })
     const add = async (): Promise<void> => {
@@ -164,7 +164,7 @@ function conditions(makeStore: MakeStore): void {
     assert.equal((await store.get('x/y', WHOLE)).version, version)
   })
 
-  test('a version of an object that is gone does not match', async (t) => {
+  test('the version of a deleted object does not match', async (t) => {
     const store = await makeStore(t)
     const version = await put(store, 'a', 'a')
     await store.delete(['a'])
@@ -174,7 +174,7 @@ function conditions(makeStore: MakeStore): void {
 }
 
 function lists(makeStore: MakeStore): void {
-  test('a list is in the order of the keys, with sizes and times', async (t) => {
+  test('lists objects in key order, with sizes and modification times', async (t) => {
     const store = await makeStore(t)
     const keys = ['a-b/1', 'a.b', 'a/b/c', 'a/b-c', 'a/b0', 'a0', 'b']
     for (const key of keys.toReversed()) await put(store, key, key)
@@ -188,7 +188,7 @@ function lists(makeStore: MakeStore): void {
     assert.ok(first!.modifiedMs > Date.UTC(2020, 0))
   })
 
-  test('a list has only what begins with the prefix and comes after a key, which need not exist', async (t) => {
+  test('lists only keys that have the prefix and sort after a given key, which need not exist', async (t) => {
     const store = await makeStore(t)
     for (const key of ['a/1/x', 'a/1/y', 'a/10/x', 'a/2/x', 'b/1/x']) await put(store, key, '')
     const keys = async (prefix: string, after?: string) =>
@@ -205,7 +205,7 @@ function lists(makeStore: MakeStore): void {
 }
 
 function longLists(makeStore: MakeStore, { fill }: ContractOptions): void {
-  test('a long list comes in several pieces', async (t) => {
+  test('paginates a long listing', async (t) => {
     const store = await makeStore(t)
     const keys = Array.from({ length: LIST_LENGTH_MAX + 5 }, (_, index) => `many/${String(index).padStart(5, '0')}`)
     if (fill === undefined) {
@@ -229,7 +229,7 @@ function longLists(makeStore: MakeStore, { fill }: ContractOptions): void {
 }
 
 function uploads(makeStore: MakeStore): void {
-  test('objects stay when what uploads have left is removed', async (t) => {
+  test('removing incomplete uploads leaves objects intact', async (t) => {
     const store = await makeStore(t)
     await store.removeUploads({ beganBeforeMs: Number.MAX_SAFE_INTEGER })
     await put(store, 'a', 'a')
@@ -237,7 +237,7 @@ function uploads(makeStore: MakeStore): void {
     assert.equal(await textOf(store, 'a'), 'a')
   })
 
-  test('a key that a directory could not hold is a bug of the caller', async (t) => {
+  test('a key that is not a valid path fails an assertion', async (t) => {
     const store = await makeStore(t)
     for (const key of ['', '/a', 'a/', 'a//b', '../a', 'a/./b', 'a b', 'ä', 'a'.repeat(201)]) {
       await assert.rejects(put(store, key, ''), { name: 'AssertionError' }, key)

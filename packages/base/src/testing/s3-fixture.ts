@@ -5,9 +5,7 @@ import { BUCKET, type S3Server } from './s3-server.ts'
 /** A port of this machine on which nothing listens. */
 const NOWHERE = 'http://127.0.0.1:9'
 
-/**
- * Replaces all variables of AWS in the environment, so that a test finds no credentials of the machine, and asks no other host for some.
- */
+/** Replaces all AWS environment variables, so that a test neither finds the machine's credentials nor requests any from another host. */
 export function useVariables(variables: Readonly<Record<string, string>>): void {
   for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) delete process.env[name]
   Object.assign(process.env, {

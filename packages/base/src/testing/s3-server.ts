@@ -1,6 +1,6 @@
 /**
- * A small S3 server on 127.0.0.1 or a test host, for tests: one bucket in memory, with conditional writes and uploads in parts. It checks that the content
- * is what was signed, not the signature. `failNext` plans faults.
+ * A small S3 server for tests, on 127.0.0.1 or a test host: one in-memory bucket, with conditional writes and multipart uploads. It
+ * verifies the signed content hash, but not the signature. `failNext` injects faults.
  */
 import { createHash, randomUUID } from 'node:crypto'
 import { once } from 'node:events'
@@ -25,19 +25,19 @@ interface StoredUpload {
   readonly parts: Map<number, StoredObject>
 }
 
-/** What becomes of the next request that fits: `METHOD path?query`. */
+/** A fault for the next request that matches `METHOD path?query`. */
 export interface Fault {
   readonly request: RegExp
   /**
-   * - `refuse`: answers with an error, and does nothing.
-   * - `lose`: does it, and closes the connection without an answer.
-   * - `cut`: does it, and closes the connection in the middle of the answer.
-   * - `hang`: does nothing, and does not answer.
+   * - `refuse`: responds with an error, and does not apply the request.
+   * - `lose`: applies the request, and closes the connection without a response.
+   * - `cut`: applies the request, and closes the connection in the middle of the response.
+   * - `hang`: neither applies the request nor responds.
    */
   readonly kind: 'refuse' | 'lose' | 'cut' | 'hang'
   readonly status?: number
   readonly code?: string
-  /** Called before the answer. */
+  /** Called before the response is sent. */
   readonly afterwards?: () => void
 }
 
@@ -72,15 +72,15 @@ export class S3Server implements AsyncDisposable {
   readonly requests: { readonly line: string; readonly headers: IncomingMessage['headers'] }[] = []
   connections = 0
   readonly #asked = deferred<void>()
-  /** Of the server's clock. */
+  /** The skew of the server's clock. */
   skewMs = 0
-  /** How long a request of this method takes at least. */
+  /** The minimum latency of a request with this method. */
   delayMs: (method: string) => number = () => 0
-  /** As some stores do. */
+  /** Whether conditional headers are ignored, as in some stores. */
   ignoresConditions = false
   /** The form of a matching If-Match that writes accept. Ceph accepts only the unquoted one. */
   matches: 'quoted' | 'unquoted' | 'none' = 'quoted'
-  /** As a bucket policy can. */
+  /** Whether uploads without an encryption header are denied, as under some bucket policies. */
   requiresEncryption = false
   readonly #faults: Fault[] = []
   readonly #server: Server

@@ -60,7 +60,7 @@ export function seedFailed({ seed, file }: { readonly seed: number; readonly fil
   return new Error(`Seed ${seed}: ${cause.message}\n  replay: ${replay}`, { cause })
 }
 
-/** `text`: the content of the list. Default: that of the repository. */
+/** `text` is the content of the regression list. Default: the repository's list. */
 export function regressions(text = readFileSync(REGRESSIONS_PATH, 'utf8')): Regression[] {
   return text
     .split('\n')

@@ -1,4 +1,4 @@
-/** For tests: the same object with another value of a property, to plant a failure. */
+/** For tests: returns a view of the object with one property overridden, to inject a failure. */
 export function withProperty<T extends object>(original: T, property: keyof T, value: unknown): T {
   const get = (target: T, name: string | symbol): unknown => {
     if (name === property) return value

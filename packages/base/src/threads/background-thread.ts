@@ -13,18 +13,18 @@ export interface BackgroundThreadOptions {
   /** Copied to the thread, except SharedArrayBuffers, which are shared. */
   readonly data: unknown
   readonly onMessage: (message: unknown) => void
-  /** The thread has ended by itself: it has thrown this error, or has exited. Called at most once. */
+  /** Called at most once, if the thread throws or exits unexpectedly. */
   readonly onFailure: (error: Error) => void
 }
 
 export interface BackgroundThread extends AsyncDisposable {
   /** Copies the message to the thread. */
   post(message: unknown): void
-  /** From now on the process does not end by itself until the thread is disposed. */
+  /** Keeps the process alive until the thread is disposed. */
   keepProcess(): void
 }
 
-/** What the code inside the thread uses. */
+/** The API for the code inside the thread. */
 export interface BackgroundThreadHost {
   readonly data: unknown
   onMessage: (message: unknown) => void

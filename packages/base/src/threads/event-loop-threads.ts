@@ -1,4 +1,4 @@
-/** Runs jobs on the event loop instead of in a thread: each step runs at the end of a turn, or when the pace allows it. */
+/** Runs jobs on the event loop instead of in a thread. Each step runs at the end of a turn, or when the rate limit allows. */
 import { assert } from '../assert.ts'
 import { type Deferred, deferred } from '../deferred.ts'
 import type { BlockingDisk } from '../disk/disk.ts'
@@ -55,7 +55,7 @@ export class EventLoopThreads implements Threads {
       timers.endOfTurn(go)
       return
     }
-    // A stopped job ends at once and does not wait for its pace.
+    // A stopped job ends immediately, without waiting for the rate limit.
     const wake = () => {
       timer.cancel()
       timers.endOfTurn(go)
@@ -71,7 +71,7 @@ export class EventLoopThreads implements Threads {
     const { steps, done, pace, options } = running
     try {
       if (options.signal.aborted) {
-        // The finally blocks of the job may fail, for example after a crash of the disk. The job still counts as stopped.
+        // The job's finally blocks may throw, for example after a disk crash. The job is still reported as stopped.
         steps.return(undefined as Result)
         done.reject(new JobStoppedError('The job was stopped'))
         return

@@ -10,7 +10,7 @@ import type {
 
 class NodeBackgroundThreads implements BackgroundThreads {
   start(module: URL, options: BackgroundThreadOptions): BackgroundThread {
-    // Warnings of Node about its own new functions are for those who write the code, not for the log. Deno rejects the flag.
+    // Node's warnings about experimental features are for developers, not for the log. Deno rejects the flag.
     const execArgv = 'Deno' in globalThis ? [] : ['--disable-warning=ExperimentalWarning']
     const worker = new Worker(module, { workerData: options.data, execArgv })
     worker.on('message', options.onMessage)
@@ -22,7 +22,7 @@ class NodeBackgroundThreads implements BackgroundThreads {
     worker.on('error', fail)
     // `process.exit` in a thread ends only that thread, and without an error.
     worker.on('exit', (code) => fail(new Error(`The thread has exited with code ${code}`)))
-    // After the listeners, because a listener for messages keeps the process alive again.
+    // Must follow the listeners, because adding a message listener refs the worker again.
     worker.unref()
     return {
       post: (message) => worker.postMessage(message),
@@ -40,7 +40,7 @@ export const nodeBackgroundThreads: BackgroundThreads = new NodeBackgroundThread
 /** Called by the module of the thread. `run` gets the connection to the owner of the thread. */
 export function serveBackgroundThread(run: (host: BackgroundThreadHost) => void): void {
   const port = parentPort
-  assert(port !== null, 'This module runs in a thread of its own')
+  assert(port !== null, 'This module must run in a worker thread')
   const host: BackgroundThreadHost = {
     data: workerData,
     onMessage: () => {},

@@ -1,7 +1,7 @@
 /**
- * Runs jobs in one worker thread of Node. The worker starts with the first job and ends when it has been idle for a while. After
- * each step it reads a shared 32-bit integer, which tells it to stop, and waits on it to keep the pace. So the worker needs no
- * event loop between steps. If the worker dies, its job fails, and the next job gets a new worker.
+ * Runs jobs in one Node worker thread. The worker starts with the first job and exits after an idle timeout. After each step it reads a
+ * shared 32-bit stop flag, and waits on that flag to enforce the rate limit, so it needs no event loop between steps. If the worker dies,
+ * its job fails, and the next job gets a new worker.
  */
 import { Worker } from 'node:worker_threads'
 import { assert } from '../assert.ts'
@@ -152,7 +152,7 @@ export class NodeThreads implements Threads {
   #lost(worker: Worker, error: unknown): void {
     if (this.#worker !== worker) return
     this.#worker = null
-    this.#running?.done.reject(new JobError('The thread of the job has ended', { code: null, cause: error }))
+    this.#running?.done.reject(new JobError("The job's worker thread exited", { code: null, cause: error }))
   }
 
   #endWorker(): void {

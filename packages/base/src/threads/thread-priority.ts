@@ -1,18 +1,17 @@
-/** Lets the other threads of the process have the processor first, if both want it. */
+/** Lowers the CPU priority of a thread relative to the other threads of the process. */
 import { fs, os } from '../node-modules.ts'
 
 /** As `nice -n 10`. */
 const LOWER = 10
 
 /**
- * Called inside the thread that steps back. Only Linux has priorities of single threads, and tells a thread its number. Elsewhere nothing
- * happens.
+ * Lowers the priority of the calling thread. Only Linux has per-thread priorities and exposes the thread ID; elsewhere this does nothing.
  */
 export function stepBack(): void {
   try {
     const threadId = Number(fs.readlinkSync('/proc/thread-self').split('/').at(-1))
     if (threadId !== process.pid) os.setPriority(threadId, LOWER)
   } catch {
-    // The thread works as well with the usual priority.
+    // The thread also works at the default priority.
   }
 }

@@ -9,7 +9,7 @@ import { type JobFunction, Pace } from './threads.ts'
 type AnyJob = JobFunction<unknown, unknown, unknown>
 
 const port = parentPort
-assert(port !== null, 'This is a worker thread')
+assert(port !== null, 'This module must run in a worker thread')
 port.on('message', (start: StartMessage) => {
   void runJob(start).then((message) => port.postMessage(message))
 })

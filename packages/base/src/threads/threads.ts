@@ -5,7 +5,7 @@
  */
 import type { BlockingDisk } from '../disk/disk.ts'
 
-/** The result of one step: its cost, which the pace needs, and a report to the owner of the job. */
+/** The result of one step: its cost for rate limiting, and a report to the owner of the job. */
 export interface JobStep<Report> {
   /** In the unit of `costPerSecondMax`. */
   readonly cost: number
@@ -35,7 +35,7 @@ export interface RunOptions<Report> {
   readonly onReport: (report: Report) => void
   /** Stops the job between two steps; its `finally` blocks run. */
   readonly signal: AbortSignal
-  /** The pace. Infinity: no limit. */
+  /** The rate limit. Infinity for no limit. */
   readonly costPerSecondMax: number
 }
 
@@ -66,7 +66,7 @@ export class JobError extends Error {
   }
 }
 
-/** Computes the rest after each step, so that all steps together do not exceed the pace. */
+/** Computes the delay after each step that keeps the job within its rate limit. */
 export class Pace {
   readonly #costPerSecondMax: number
   readonly #startMs: number

@@ -3,7 +3,7 @@
  * durations and deadlines, and never goes back.
  */
 export interface Clock {
-  /** Milliseconds since 1970, a whole number. May jump in both directions. */
+  /** Integer milliseconds since the Unix epoch. May jump in both directions. */
   wallMs(): number
   /** Milliseconds since an arbitrary start, with fractions. Never goes back. */
   monotonicMs(): number

@@ -23,12 +23,12 @@ export function formatIsoTime(timeMs: number): string {
   return Number.isNaN(date.getTime()) ? String(timeMs) : date.toISOString()
 }
 
-/** For programs that get times as a Date. */
+/** For APIs that return times to applications as a Date. */
 export function dateOf(timeMs: number): Date {
   return new Date(timeMs)
 }
 
-/** Milliseconds since 1970 of a Date that holds a time; null for everything else. */
+/** Returns the epoch milliseconds of a valid Date, or null for any other value. */
 export function msOfDate(value: unknown): number | null {
   const timeMs = value instanceof Date ? value.getTime() : Number.NaN
   return Number.isNaN(timeMs) ? null : timeMs

@@ -41,7 +41,7 @@ class NodeTimers implements Timers {
     }
   }
 
-  /** After a callback has thrown, the callbacks behind it still run: they belong to other callers. */
+  /** If a callback throws, the remaining callbacks still run, because they belong to other callers. */
   #putBack(callbacks: (() => void)[]): void {
     if (this.#queued.length === 0) realTime.setImmediate(this.#runQueued)
     this.#queued = callbacks.concat(this.#queued)

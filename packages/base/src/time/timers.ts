@@ -57,7 +57,7 @@ export interface PauseOptions {
   readonly signal: AbortSignal
 }
 
-/** Resolves after `delayMs`, or at once when the signal aborts. Never rejects: a loop looks at its signal by itself. */
+/** Resolves after `delayMs`, or immediately when the signal aborts. Never rejects: the calling loop checks its own signal. */
 export async function pause(delayMs: number, { timers, signal }: PauseOptions): Promise<void> {
   await timers.sleep(delayMs, { signal }).catch(() => undefined)
 }

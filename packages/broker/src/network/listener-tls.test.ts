@@ -79,7 +79,7 @@ test('files that are still being written are not used yet', async () => {
   disk.replaceFile('/certificates/trusted.pem', Buffer.from(second.chain + chain.slice(0, 100)))
   await time.run(CERTIFICATE_SETTLED_MS * 3)
   assert.equal(tls.settings, before, 'Clients of the other authority would be refused')
-  assert.match(logger.lines[0]!.message, /not complete/)
+  assert.match(logger.lines[0]!.message, /incomplete/)
   disk.replaceFile('/certificates/trusted.pem', Buffer.from(second.chain + chain))
   await time.run(CERTIFICATE_CHECK_MS + CERTIFICATE_SETTLED_MS)
   assert.equal(tls.settings.trusted, second.chain + chain)
@@ -126,9 +126,9 @@ test('brokers that would not accept each other do not get so far', async () => {
   disk.replaceFile(PATH, Buffer.from(second.key + second.chain))
   await time.run(CERTIFICATE_CHECK_MS * 2)
   assert.equal(tls.settings.identity!.chain, chain)
-  assert.match(logger.lines[0]!.message, /keeps the old ones: .*ssl.truststore lacks the authority/)
-  assert.throws(open, /lacks the authority/)
-  assert.throws(fixture({ 'ssl.keystore.location': PATH }, true).open, /lacks the authority/)
+  assert.match(logger.lines[0]!.message, /keeps the old ones: .*ssl.truststore lacks the CA/)
+  assert.throws(open, /lacks the CA/)
+  assert.throws(fixture({ 'ssl.keystore.location': PATH }, true).open, /lacks the CA/)
 })
 
 test('a broker that alone has certificates of a new authority says so, and with both authorities nothing', async () => {
@@ -155,8 +155,8 @@ test('a broker that alone has certificates of a new authority says so, and with 
 for (const [purpose, clientAuth, told] of [
   ['serverAuth,clientAuth', 'required', null],
   ['serverAuth', 'none', null],
-  ['serverAuth', 'requested', /not for clients, .* lacks clientAuth/],
-  ['clientAuth', 'none', /not for servers: .* lacks serverAuth/],
+  ['serverAuth', 'requested', /not valid for clients, .* lacks clientAuth/],
+  ['clientAuth', 'none', /not valid for servers: .* lacks serverAuth/],
 ] as const) {
   test(`a certificate for ${purpose} and ssl.client.auth=${clientAuth} ${told ? 'do not' : ''} serve between brokers`, () => {
     const own = identityFor(purpose)

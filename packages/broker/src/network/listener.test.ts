@@ -144,7 +144,11 @@ test('connections that could not be accepted are logged once a second', async ()
   })
   for (let i = 0; i < 3; i++) fail?.(new NetworkError('Cannot accept: too many open files', 'EMFILE'))
   await time.run(1000)
-  const told = { level: 'warn', message: 'Cannot accept: too many open files', fields: { event: 'connection.accept-failed', connections: 3 } }
+  const told = {
+    level: 'warn',
+    message: 'Cannot accept: too many open files',
+    fields: { event: 'connection.accept-failed', connections: 3 },
+  }
   assert.deepEqual(logger.lines, [told])
 })
 

@@ -71,7 +71,9 @@ test('the log does not blame the password of a user who has one for another mech
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings, addScram, ports: { logger } })
   await using console = new TestConsole(broker.bootstrap, { mechanisms: ['SCRAM-SHA-256', 'SCRAM-SHA-512'] })
   assert.deepEqual(await console.get('/topics', as('admin:one')), [])
-  const refused = logger.lines.map(({ message }) => message).filter((message) => message.startsWith('Authentication failed'))
+  const refused = logger.lines
+    .map(({ message }) => message)
+    .filter((message) => message.startsWith('Authentication failed'))
   assert.deepEqual(refused, [
     'Authentication failed for user "admin" at 127.0.0.1: the user has a credential for SCRAM-SHA-512 only',
   ])
@@ -100,7 +102,7 @@ test('certificates that do not fit are no reason to ask for a password', async (
   await using console = new TestConsole(broker.bootstrap, { mechanisms: ['PLAIN'], tls: testClientTls(other) })
   const { status, headers, text } = await console.ask('/api/v1/cluster', as('alice:right'))
   assert.deepEqual([status, headers['www-authenticate']], [502, undefined])
-  assert.match(JSON.parse(text).message, /certificate of the other side is not trusted/)
+  assert.match(JSON.parse(text).message, /peer's certificate is not trusted/)
 })
 
 test('in read-only mode nothing changes, and a plan is still possible', async () => {

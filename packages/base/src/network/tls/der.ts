@@ -1,7 +1,7 @@
-/** Reads DER, the binary form of certificates and key stores (X.690). Knows only definite lengths and low tag numbers. */
+/** Reads DER, the binary encoding of certificates and keystores (X.690). Supports only definite lengths and low tag numbers. */
 
 export interface DerValue {
-  /** The first byte: class, form and number. 0x30 for a sequence, 0x04 for a string of bytes, 0xa0 for [0]. */
+  /** The first byte: class, form and number. 0x30 for a sequence, 0x04 for an octet string, 0xa0 for [0]. */
   readonly tag: number
   readonly content: Buffer
 }
@@ -10,7 +10,7 @@ export class DerError extends Error {
   override readonly name = 'DerError'
 }
 
-/** The values that follow each other in `bytes`. Throws DerError. */
+/** Returns the consecutive values in `bytes`. Throws DerError. */
 export function derValues(bytes: Buffer): DerValue[] {
   const values: DerValue[] = []
   for (let at = 0; at < bytes.length; ) {
@@ -25,13 +25,13 @@ function extentAt(bytes: Buffer, at: number): { start: number; end: number } {
   const first = bytes[at + 1] ?? 0x80
   const sizeBytes = first < 0x80 ? 0 : first - 0x80
   const start = at + 2 + sizeBytes
-  if (first === 0x80 || sizeBytes > 4 || start > bytes.length) throw new DerError('A length cannot be read')
+  if (first === 0x80 || sizeBytes > 4 || start > bytes.length) throw new DerError('Invalid DER length')
   const end = start + (sizeBytes === 0 ? first : bytes.readUIntBE(at + 2, sizeBytes))
-  if (end > bytes.length) throw new DerError('A value is longer than what contains it')
+  if (end > bytes.length) throw new DerError('A DER value exceeds its container')
   return { start, end }
 }
 
-/** The dotted text of an object identifier's content. */
+/** Returns the dotted notation of an object identifier. */
 export function objectIdentifier(content: Buffer): string {
   const numbers: number[] = []
   let number = 0

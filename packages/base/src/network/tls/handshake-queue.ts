@@ -1,16 +1,16 @@
 /**
- * Begins the TLS handshakes of accepted connections, a few in each turn of the event loop. The server's part takes some milliseconds, and all
- * clients of a broker may come back at the same moment.
+ * Starts the TLS handshakes of accepted connections, a few per event loop turn. The server side takes a few milliseconds, and all clients
+ * of a broker may reconnect at the same moment.
  *
- * A connection takes its turn when the whole first message of the client is there. Otherwise many clients could open connections, and then
- * send the rest at once.
+ * A connection is queued only when its ClientHello is complete. Otherwise many clients could open connections first, and then all send the
+ * rest at once.
  */
 import type { Socket } from 'node:net'
 import { realTime } from '../../time/clock.ts'
 import { systemTimers } from '../../time/node-timers.ts'
 import { PerTurnQueue } from '../../time/per-turn-queue.ts'
 
-/** The greatest have a ticket with the certificates of the client. */
+/** The largest ClientHello messages contain a session ticket with the client's certificates. */
 const HELLO_BYTES_MAX = 32_768
 
 const RECORD_HEADER_BYTES = 5
@@ -21,7 +21,7 @@ export const HANDSHAKES_PER_TURN_MAX = 4
 
 export interface AwaitedHandshake {
   readonly begin: () => void
-  /** The client has left before, or has sent nothing in time. The socket is closed. */
+  /** Called if the client disconnects or times out before the handshake starts. The socket is closed. */
   readonly failed: (error: Error) => void
 }
 
@@ -35,7 +35,7 @@ export class HandshakeQueue {
 
   /** `socket` is paused, and nothing was read from it. */
   add(socket: Socket, { begin, failed }: AwaitedHandshake): void {
-    // A client may reset the connection. Then it closes, too.
+    // A client may reset the connection, which also emits 'close'.
     socket.on('error', () => {})
     let code = 'ECONNRESET'
     const silence = realTime.setTimeout(() => {
@@ -44,13 +44,13 @@ export class HandshakeQueue {
     }, this.#silenceMsMax)
     const left = (): void => {
       realTime.clearTimeout(silence)
-      failed(Object.assign(new Error('The client has not begun the handshake'), { code }))
+      failed(Object.assign(new Error('The client did not start the TLS handshake'), { code }))
     }
     socket.once('close', left)
     readHello(socket, (hello) => {
       realTime.clearTimeout(silence)
       this.#turns.add(() => {
-        // It can end while it waits.
+        // The socket may have closed while it was queued.
         if (socket.destroyed || socket.readableEnded) return void socket.destroy()
         socket.off('close', left)
         socket.unshift(hello)
@@ -60,7 +60,7 @@ export class HandshakeQueue {
   }
 }
 
-/** Closes the connection if the message is too long, or ends too early. */
+/** Closes the connection if the ClientHello is too long or truncated. */
 function readHello(socket: Socket, complete: (hello: Buffer) => void): void {
   const hello = new ClientHello()
   const read = (): void => {
@@ -75,17 +75,17 @@ function readHello(socket: Socket, complete: (hello: Buffer) => void): void {
 }
 
 /**
- * Gathers the first message of a TLS client, and tells when it is complete. Only then does the server's part of the handshake begin, which takes
- * some milliseconds.
+ * Buffers the first message of a TLS client and detects when it is complete. Only then does the server start its part of the handshake,
+ * which takes a few milliseconds.
  */
 export class ClientHello {
   #bytes = Buffer.alloc(0)
-  /** Where the next record begins. The message may be in several. */
+  /** The start of the next TLS record. The message may span several records. */
   #next = 0
   #messageBytes = 0
   #messageHeader = Buffer.alloc(0)
 
-  /** All bytes until now. */
+  /** All bytes received so far. */
   get bytes(): Buffer {
     return this.#bytes
   }
@@ -94,7 +94,7 @@ export class ClientHello {
     this.#bytes = Buffer.concat([this.#bytes, bytes])
   }
 
-  /** Whether the server can answer, be it with an error, because this is not TLS. */
+  /** Whether the server can respond, if only with an error because the data is not TLS. */
   isComplete(): boolean {
     for (;;) {
       const begin = this.#next + RECORD_HEADER_BYTES

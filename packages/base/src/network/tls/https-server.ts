@@ -1,4 +1,4 @@
-/** An HTTP server behind TLS. Changed certificates count for the next connection. */
+/** An HTTPS server. Reloaded certificates apply to new connections. */
 import type { RequestListener, Server, ServerOptions } from 'node:http'
 import { createServer } from 'node:https'
 import { contextOptions } from './secure-context.ts'
@@ -16,7 +16,7 @@ export function createHttpsServer(
 ): Server {
   let current = tls()
   const server = createServer({ ...options, ...tlsOptions(current), handshakeTimeout: handshakeMsMax }, serve)
-  // Before the listener that begins the handshake.
+  // Runs before the listener that starts the handshake.
   server.prependListener('connection', () => {
     const newest = tls()
     if (newest === current) return

@@ -1,8 +1,8 @@
 /**
- * Makes TLS settings from Kafka's `ssl.*` settings, which brokers and clients share: key stores and trusted certificates as PEM
- * (a file or the text itself) or PKCS#12, versions and ciphers.
+ * Builds TLS settings from Kafka's `ssl.*` settings, which brokers and clients share: keystores and truststores as PEM (a file or inline
+ * text) or PKCS#12, protocol versions and cipher suites.
  *
- * Reads the files. No error names a password, a key or the text of a file.
+ * Reads the files. Error messages never contain a password, a key or file contents.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { getCACertificates, getCiphers } from 'node:tls'
@@ -17,15 +17,15 @@ export interface TlsSources {
   readonly readFile: (path: string) => Buffer
 }
 
-/** The settings cannot be used. The message names the setting and says what to do. */
+/** The TLS settings are invalid. The message names the setting and says what to do. */
 export class TlsSettingsError extends Error {
   override readonly name = 'TlsSettingsError'
 }
 
 const VERSIONS: readonly string[] = ['TLSv1.2', 'TLSv1.3'] satisfies TlsVersion[]
-/** Java knows these names, and does not speak the versions any more. Kafka's files of earlier years still list them beside newer ones. */
+/** Java recognizes these names but no longer supports the versions. Older Kafka configurations still list them alongside newer ones. */
 const OLD_VERSIONS: readonly string[] = ['TLSv1.1', 'TLSv1', 'SSLv3', 'SSLv2Hello']
-/** In lists of Java's ciphers. It only says that the other side knows RFC 5746, which OpenSSL always does. */
+/** A pseudo cipher suite in Java's lists. It only signals support for RFC 5746, which OpenSSL always has. */
 const NO_CIPHER = 'TLS_EMPTY_RENEGOTIATION_INFO_SCSV'
 const CLIENT_AUTH: readonly string[] = ['none', 'requested', 'required']
 const SERVER_PURPOSE = '1.3.6.1.5.5.7.3.1'
@@ -49,31 +49,34 @@ export function serverTls(sources: TlsSources): ServerTls {
 export function clientTls(sources: TlsSources): ClientTls {
   const algorithm = sources.setting('ssl.endpoint.identification.algorithm') ?? 'https'
   if (!['', 'https'].includes(algorithm.trim().toLowerCase())) {
-    throw unusable('ssl.endpoint.identification.algorithm', 'expected https, or nothing to accept every host name')
+    throw unusable(
+      'ssl.endpoint.identification.algorithm',
+      'expected https, or an empty value to disable hostname verification',
+    )
   }
   return { ...tlsSettings(sources), checksHostName: algorithm.trim() !== '' }
 }
 
-/** Why two servers with these settings could not connect to each other. Null if they can. */
+/** Returns the reason why two servers with these settings could not connect to each other, or null if they can. */
 export function refusalOfItself({ identity, trusted, clientCertificate }: ServerTls): string | null {
   const authorities = pemCertificates(trusted ?? getCACertificates().join('\n'), 'ssl.truststore.certificates')
   const signs = (authority: X509Certificate, own: X509Certificate): boolean =>
     own.fingerprint256 === authority.fingerprint256 || (own.checkIssued(authority) && own.verify(authority.publicKey))
   const chain = pemCertificates(identity?.chain ?? '', 'ssl.keystore.certificate.chain')
   if (!chain.some((own) => authorities.some((authority) => signs(authority, own)))) {
-    return 'ssl.truststore lacks the authority that has signed the certificate'
+    return 'ssl.truststore lacks the CA that signed the certificate'
   }
-  // Node's name for the extended key usage. Without one the certificate is for everything.
+  // Node's name for the extended key usage. A certificate without one is valid for all purposes.
   const purposes = chain[0]!.keyUsage
   const isFor = (purpose: string): boolean => purposes === undefined || purposes.includes(purpose)
-  if (!isFor(SERVER_PURPOSE)) return 'the certificate is not for servers: its extendedKeyUsage lacks serverAuth'
+  if (!isFor(SERVER_PURPOSE)) return 'the certificate is not valid for servers: its extendedKeyUsage lacks serverAuth'
   if (clientCertificate === 'none' || isFor(CLIENT_PURPOSE)) return null
-  return `the certificate is not for clients, which ssl.client.auth=${clientCertificate} needs: its extendedKeyUsage lacks clientAuth`
+  return `the certificate is not valid for clients, as ssl.client.auth=${clientCertificate} requires: its extendedKeyUsage lacks clientAuth`
 }
 
-/** Without a trust store every public authority counts. Somebody who has forgotten half of it, or lost its value, has not meant that. */
+/** Without a truststore, every public CA is trusted. An incomplete or empty truststore configuration shows that this was not intended. */
 function checkNoneMeant(sources: TlsSources): void {
-  const why = 'so clients would get in with a certificate of any public authority'
+  const why = 'so client certificates from any public CA would be accepted'
   for (const name of ['ssl.truststore.location', 'ssl.truststore.certificates']) {
     if (sources.setting(name) !== null) throw unusable(name, `it is empty, ${why}`)
   }
@@ -86,11 +89,11 @@ function tlsSettings(sources: TlsSources): TlsSettings {
   const ciphers = ciphersOf(sources)
   const settings = { identity, trusted, ciphers: ciphers?.join(':') ?? null, ...versionsWith(ciphers, sources) }
   const refusal = refusalOf(settings)
-  if (refusal !== null) throw new TlsSettingsError(`OpenSSL refuses the ssl.* settings or their files: ${refusal}`)
+  if (refusal !== null) throw new TlsSettingsError(`OpenSSL rejected the ssl.* settings or their files: ${refusal}`)
   return settings
 }
 
-/** If neither can be used, the error names both: files from Kafka are often in the same wrong form. */
+/** If both stores are invalid, the error names both, because stores from Kafka are often in the same unsupported format. */
 function bothStores(sources: TlsSources): [TlsIdentity | null, string | null] {
   const problems: TlsSettingsError[] = []
   const attempted = <T>(read: (sources: TlsSources) => T): T | null => {
@@ -107,7 +110,7 @@ function bothStores(sources: TlsSources): [TlsIdentity | null, string | null] {
   throw new TlsSettingsError(problems.map(({ message }) => message).join('; '), { cause: problems[0] })
 }
 
-/** The value without blanks around it. Null if nothing is left. */
+/** Returns the trimmed value, or null if it is empty. */
 function textOf({ setting }: TlsSources, name: string): string | null {
   return setting(name)?.trim() || null
 }
@@ -128,14 +131,14 @@ function versions(sources: TlsSources): { versionMin: TlsVersion; versionMax: Tl
   const newer = all.filter((version) => !OLD_VERSIONS.includes(version))
   const named = newer.length === 0 ? all : newer
   const unknown = named.find((version) => !VERSIONS.includes(version))
-  if (unknown !== undefined) throw unusable('ssl.enabled.protocols', `${unknown} is none of ${VERSIONS.join(', ')}`)
+  if (unknown !== undefined) throw unusable('ssl.enabled.protocols', `${unknown} is not one of ${VERSIONS.join(', ')}`)
   const [versionMin = 'TLSv1.2', versionMax = versionMin] = named.toSorted() as TlsVersion[]
   return named.length === 0 ? { versionMin: 'TLSv1.2', versionMax: 'TLSv1.3' } : { versionMin, versionMax }
 }
 
 /**
- * OpenSSL takes its own ciphers for a version of which none is named, and clients would get ciphers that the operator has left out. In Java
- * nobody can use such a version.
+ * OpenSSL falls back to its default ciphers for a version that has none listed, so clients could get ciphers that the operator has
+ * excluded. In Java such a version is unusable.
  */
 function versionsWith(ciphers: readonly string[] | null, sources: TlsSources): ReturnType<typeof versions> {
   const enabled = versions(sources)
@@ -144,7 +147,7 @@ function versionsWith(ciphers: readonly string[] | null, sources: TlsSources): R
   const used = [enabled.versionMin, enabled.versionMax].filter((version) => ciphers.some(isOf(version)))
   const [versionMin, versionMax = versionMin] = used
   if (versionMin !== undefined) return { versionMin, versionMax: versionMax! }
-  throw unusable('ssl.cipher.suites', 'it has no cipher for the versions in ssl.enabled.protocols')
+  throw unusable('ssl.cipher.suites', 'it contains no cipher suite for the versions in ssl.enabled.protocols')
 }
 
 function ciphersOf(sources: TlsSources): string[] | null {
@@ -153,12 +156,12 @@ function ciphersOf(sources: TlsSources): string[] | null {
   const known = new Set(getCiphers().map((name) => name.toUpperCase()))
   return named.map((name) => {
     const found = [name, openSslCipher(name)].find((one) => known.has(one.toUpperCase()))
-    if (found === undefined) throw unusable('ssl.cipher.suites', `${name} is not known here`)
+    if (found === undefined) throw unusable('ssl.cipher.suites', `${name} is not supported`)
     return found.toUpperCase()
   })
 }
 
-/** Java's names of ciphers for TLS 1.2, as OpenSSL writes them: TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 is ECDHE-RSA-AES128-GCM-SHA256. */
+/** Converts a Java name of a TLS 1.2 cipher suite to OpenSSL's: TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 is ECDHE-RSA-AES128-GCM-SHA256. */
 function openSslCipher(name: string): string {
   return name
     .replace(/^TLS_(RSA_WITH_)?/, '')
@@ -177,7 +180,8 @@ function identityOf(sources: TlsSources): TlsIdentity | null {
   const password = textOf(sources, 'ssl.keystore.password')
   if (location == null && key == null && chain == null) return null
   if (type !== 'PEM') {
-    if (key != null || chain != null) throw unusable('ssl.keystore.key', 'texts need ssl.keystore.type=PEM')
+    if (key != null || chain != null)
+      throw unusable('ssl.keystore.key', 'inline keys and certificates require ssl.keystore.type=PEM')
     const { keys, certificates } = storeFile(sources, 'ssl.keystore', { location: location!, password })
     if (keys.length === 0) throw unusable('ssl.keystore.location', 'the file has no private key')
     return matched(keys[0]!, certificates, 'ssl.keystore.location')
@@ -185,7 +189,7 @@ function identityOf(sources: TlsSources): TlsIdentity | null {
   const passphrase = textOf(sources, 'ssl.key.password')
   if (location != null) {
     if (key != null || chain != null) throw unusable('ssl.keystore.location', 'ssl.keystore.key is set too')
-    if (password !== null) throw unusable('ssl.keystore.password', 'a PEM file has only ssl.key.password')
+    if (password !== null) throw unusable('ssl.keystore.password', 'a PEM keystore uses only ssl.key.password')
     const text = fileOf(sources, 'ssl.keystore.location', location).toString('latin1')
     const certificates = pemCertificates(text, 'ssl.keystore.location')
     return matched(pemKey(text, { name: 'ssl.keystore.location', passphrase }), certificates, 'ssl.keystore.location')
@@ -209,7 +213,7 @@ function trustedOf(sources: TlsSources): string | null {
     if (trusted.length === 0) throw unusable('ssl.truststore.location', 'the file has no certificate')
     return trusted.map(String).join('')
   }
-  if (password !== null) throw unusable('ssl.truststore.password', 'trusted certificates in PEM form have none')
+  if (password !== null) throw unusable('ssl.truststore.password', 'a PEM truststore has no password')
   if (location == null) return pemCertificates(texts!, 'ssl.truststore.certificates').map(String).join('')
   if (texts != null) throw unusable('ssl.truststore.location', 'ssl.truststore.certificates is set too')
   const text = fileOf(sources, 'ssl.truststore.location', location).toString('latin1')
@@ -221,7 +225,7 @@ function storeType(sources: TlsSources, name: string): 'PEM' | 'PKCS12' {
   const type = (textOf(sources, name) ?? 'JKS').toUpperCase()
   if (type === 'PEM') return 'PEM'
   if (type === 'PKCS12' || type === 'JKS') return 'PKCS12'
-  throw unusable(name, `${type} is none of PEM, PKCS12`)
+  throw unusable(name, `${type} is not one of PEM, PKCS12`)
 }
 
 function storeFile(
@@ -233,13 +237,13 @@ function storeFile(
   const file = fileOf(sources, name, location)
   if (file.length >= 4 && file.readUInt32BE(0) === JKS_MAGIC) {
     const command = `keytool -importkeystore -srckeystore ${location} -destkeystore ${location}.p12 -deststoretype PKCS12`
-    throw unusable(name, `${location} is a JKS file, which cannot be read here. Convert it: ${command}`)
+    throw unusable(name, `${location} is a JKS file, which is not supported. Convert it: ${command}`)
   }
   if (file.includes('-----BEGIN ')) throw unusable(name, `${location} is a PEM file: set ${store}.type=PEM`)
   const isMissing = password === null
   if (isMissing && store === 'ssl.keystore') throw unusable(name, `${store}.password is missing`)
   try {
-    // Java writes the authorities that it trusts itself without a password.
+    // Java writes its own CA truststore without a password.
     return readPkcs12(file, password ?? '')
   } catch (error) {
     if (!(error instanceof Pkcs12Error)) throw error
@@ -256,7 +260,7 @@ function fileOf({ readFile }: TlsSources, name: string, path: string): Buffer {
   }
 }
 
-/** In a properties file the lines of a PEM text may be joined by blanks, so they are made anew. */
+/** In a properties file the lines of a PEM block may be joined by spaces, so the line breaks are restored. */
 function pemBlocks(text: string, kind: RegExp): string[] {
   const blocks = text.matchAll(/-----BEGIN ([A-Z0-9 ]+)-----([A-Za-z0-9+/=\s]+)-----END \1-----/g)
   return Array.from(blocks, ([, label, body]) => ({ label: label!, body: body!.replace(/\s+/g, '') }))
@@ -269,32 +273,32 @@ function pemBlocks(text: string, kind: RegExp): string[] {
 
 function pemCertificates(text: string, name: string): X509Certificate[] {
   const blocks = pemBlocks(text, /^(TRUSTED |X509 )?CERTIFICATE$/)
-  if (blocks.length === 0) throw unusable(name, 'it has no certificate in PEM form')
+  if (blocks.length === 0) throw unusable(name, 'it contains no PEM certificate')
   const begun = text.match(/-----BEGIN (TRUSTED |X509 )?CERTIFICATE/g)
-  if (begun?.length !== blocks.length) throw unusable(name, 'a certificate in it is damaged or not complete')
+  if (begun?.length !== blocks.length) throw unusable(name, 'it contains a malformed or incomplete certificate')
   try {
     return blocks.map((block) => new X509Certificate(block))
   } catch (error) {
-    throw unusable(name, 'a certificate in it is damaged', { cause: error })
+    throw unusable(name, 'it contains a malformed certificate', { cause: error })
   }
 }
 
 function pemKey(text: string, { name, passphrase }: { name: string; passphrase: string | null }): string {
   const [block] = pemBlocks(text, /PRIVATE KEY$/)
   if (block === undefined) {
-    throw unusable(name, 'it has no private key in PKCS#8 form; openssl pkcs8 -topk8 writes this form')
+    throw unusable(name, 'it contains no PKCS#8 private key; convert the key with openssl pkcs8 -topk8')
   }
   try {
     const key = createPrivateKey({ key: block, ...(passphrase === null ? {} : { passphrase }) })
     return key.export({ type: 'pkcs8', format: 'pem' }).toString()
   } catch (error) {
     const isEncrypted = block.includes('ENCRYPTED')
-    const why = isEncrypted ? 'ssl.key.password does not decrypt its private key' : 'its private key is damaged'
+    const why = isEncrypted ? 'ssl.key.password does not decrypt its private key' : 'its private key is malformed'
     throw unusable(name, why, { cause: error })
   }
 }
 
-/** The certificate of the key first, and each one that signed the one before. */
+/** Builds the chain: the key's certificate first, followed by each issuer. */
 function matched(key: string, certificates: readonly X509Certificate[], name: string): TlsIdentity {
   const own = certificates.find((certificate) => certificate.checkPrivateKey(createPrivateKey(key)))
   if (own === undefined) throw unusable(name, 'it has no certificate for the private key')

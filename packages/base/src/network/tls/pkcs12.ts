@@ -9,23 +9,23 @@ import { createDecipheriv, createPrivateKey, pbkdf2Sync, X509Certificate } from 
 import { DerError, derValues, objectIdentifier } from './der.ts'
 
 export interface Pkcs12Content {
-  /** PEM texts, not encrypted. */
+  /** Unencrypted PEM keys. */
   readonly keys: readonly string[]
   readonly certificates: readonly X509Certificate[]
   /**
-   * What a trust store is for. As in Java, beside a key that is its own certificate, but not the authorities that came with it: they only
-   * prove an identity, and a public one would let in everybody.
+   * The certificates to trust if the file is a truststore. As in Java, these include a key's own certificate but not the CAs in its chain,
+   * which only prove an identity: trusting a public CA would admit any client.
    */
   readonly trusted: readonly X509Certificate[]
 }
 
 interface Entry {
   readonly certificate: X509Certificate
-  /** Whether it belongs to a key, or Java has marked it as trusted. */
+  /** Whether the certificate belongs to a key, or Java has marked it as trusted. */
   readonly isNamed: boolean
 }
 
-/** The file cannot be read. The message is the end of a sentence, and has no secrets. */
+/** The file cannot be parsed. The message is a sentence fragment and contains no secrets. */
 export class Pkcs12Error extends Error {
   override readonly name = 'Pkcs12Error'
 }
@@ -52,11 +52,11 @@ const HASHES: Readonly<Record<string, string>> = {
   '1.2.840.113549.2.11': 'sha512',
 }
 
-/** A file of an operator has some thousands; more would only hold the process up. */
+/** Real files use a few thousand iterations. Many more would only block the process. */
 const ITERATIONS_MAX = 10_000_000
 
 const OLD_CIPHER =
-  'it is encrypted by an old method; write it anew with keytool -importkeystore -srckeystore OLD -destkeystore NEW -deststoretype PKCS12'
+  'it uses a legacy encryption algorithm; convert it with keytool -importkeystore -srckeystore OLD -destkeystore NEW -deststoretype PKCS12'
 
 /** Throws Pkcs12Error. */
 export function readPkcs12(file: Buffer, password: string): Pkcs12Content {
@@ -64,7 +64,7 @@ export function readPkcs12(file: Buffer, password: string): Pkcs12Content {
     return contentOf(file, password)
   } catch (error) {
     if (error instanceof Pkcs12Error) throw error
-    throw new Pkcs12Error('it is damaged or no PKCS#12 file', { cause: error })
+    throw new Pkcs12Error('it is corrupt or not a PKCS#12 file', { cause: error })
   }
 }
 
@@ -91,7 +91,7 @@ function inside(bytes: Buffer | undefined): Buffer[] {
   return derValues(outer.content).map(({ content }) => content)
 }
 
-/** Of a ContentInfo: the content after the type. */
+/** Returns the content of a ContentInfo, which follows its type. */
 function explicit(info: Buffer | undefined): Buffer[] {
   const [, content] = derValues(info ?? Buffer.alloc(0))
   return derValues(content?.content ?? Buffer.alloc(0)).map((value) => value.content)
@@ -147,7 +147,7 @@ function decrypted(data: Buffer, password: string): Buffer {
 function derivedKey(derivation: Buffer, { password, keyBytes }: { password: string; keyBytes: number }): Buffer {
   const [, parameters] = derValues(derivation)
   const [salt, iterations, ...more] = derValues(parameters!.content)
-  // The length of the key may stand before the hash; both may be left out.
+  // The key length may precede the hash. Both are optional.
   const hash = more.find(({ tag }) => tag === 0x30)
   const name = hash === undefined ? 'sha1' : HASHES[objectIdentifier(derValues(hash.content)[0]!.content)]
   const count = iterations!.content.readUIntBE(0, iterations!.content.length)

@@ -1,4 +1,4 @@
-/** What OpenSSL gets from the settings that both ends of TLS have. */
+/** The OpenSSL options for the settings that TLS clients and servers share. */
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import type { TlsSettings } from './tls-settings.ts'
 
@@ -6,7 +6,7 @@ export function contextOptions(settings: TlsSettings): SecureContextOptions {
   const { identity, trusted, ciphers, versionMin, versionMax } = settings
   return {
     ...(identity === null ? {} : { key: identity.key, cert: identity.chain }),
-    // As in Java, every trusted certificate ends a chain, also if another one has signed it.
+    // As in Java, any trusted certificate is a trust anchor, even if it is not self-signed.
     ...(trusted === null ? {} : { ca: trusted, allowPartialTrustChain: true }),
     ...(ciphers === null ? {} : { ciphers }),
     minVersion: versionMin,
@@ -15,8 +15,8 @@ export function contextOptions(settings: TlsSettings): SecureContextOptions {
 }
 
 /**
- * Why OpenSSL refuses the settings, for example because a key is too short. Null if it accepts them. Otherwise the first
- * connection would fail.
+ * Returns the reason why OpenSSL rejects the settings, such as a short key, or null if it accepts them. Without this check, the first
+ * connection would fail instead.
  */
 export function refusalOf(settings: TlsSettings): string | null {
   try {

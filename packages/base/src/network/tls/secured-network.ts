@@ -1,4 +1,4 @@
-/** A network on which every connection that is opened uses TLS, with the same settings. */
+/** A network whose outgoing connections all use TLS with the same settings. */
 import type { Network } from '../network.ts'
 import type { ClientTls } from './tls-settings.ts'
 

@@ -1,4 +1,4 @@
-/** The client's end of TLS: the handshake on a connected socket. */
+/** The client side of TLS: the handshake on a connected socket. */
 
 import { isIP, type Socket } from 'node:net'
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls'
@@ -55,9 +55,9 @@ export function tlsOptions(tls: ClientTls, host: string): ConnectionOptions {
   return {
     ...contextOptions(tls),
     host,
-    // Names only: addresses are not allowed there (RFC 6066).
+    // SNI allows host names only, not IP addresses (RFC 6066).
     ...(isIP(host) === 0 ? { servername: host } : {}),
-    // Node's default depends on the variable NODE_TLS_REJECT_UNAUTHORIZED, which may be there for another program.
+    // Node's default depends on NODE_TLS_REJECT_UNAUTHORIZED, which may be set for another application.
     rejectUnauthorized: true,
     ...(tls.checksHostName ? {} : { checkServerIdentity: () => undefined }),
   }
@@ -66,12 +66,12 @@ export function tlsOptions(tls: ClientTls, host: string): ConnectionOptions {
 function handshakeError(what: string, error: Error, socket: TLSSocket): NetworkError {
   const { code } = error as NodeJS.ErrnoException
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
-    return new HandshakeError(`${what}: the certificate is for another host: ${error.message}`, code, { cause: error })
+    return new HandshakeError(`${what}: hostname verification failed: ${error.message}`, code, { cause: error })
   }
   const refused = socket.authorizationError ? socket.authorizationError : undefined
   const [problem, problemCode] = handshakeProblem(error, refused)
   if (problemCode === 'ECONNRESET') {
-    return new NetworkError(`${what}: ${problem}; does it listen with TLS there?`, problemCode, { cause: error })
+    return new NetworkError(`${what}: ${problem}; check that the listener uses TLS`, problemCode, { cause: error })
   }
   return new HandshakeError(`${what}: ${problem}`, problemCode, { cause: error })
 }

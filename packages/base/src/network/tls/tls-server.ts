@@ -1,8 +1,8 @@
 /**
- * The server's end of TLS. Owns the handshakes of one listener: a connection is handed to its owner as soon as it is accepted, so
- * that it counts in all limits, and passes bytes when the client has shown that it speaks TLS and, if asked, who it is.
+ * The server side of TLS. Owns the handshakes of one listener. A connection is passed to its owner as soon as it is accepted, so that all
+ * limits apply to it, and delivers data once the handshake and any client authentication have succeeded.
  *
- * Changed certificates count for the next connection. Open connections keep theirs.
+ * Reloaded certificates apply to new connections only.
  */
 
 import type { Socket } from 'node:net'
@@ -37,7 +37,7 @@ export class TlsAcceptor {
    */
   accept(socket: Socket): TlsConnection {
     socket.on('error', () => {})
-    // The TLS socket takes this over. Otherwise a client that leaves during the handshake would be noticed only by its time limit.
+    // The TLS socket inherits this. Otherwise a disconnect during the handshake would be detected only by the timeout.
     socket.allowHalfOpen = false
     const connection = new TlsConnection(socket, () =>
       this.#handshakes.add(socket, {
@@ -57,12 +57,12 @@ export class TlsAcceptor {
     return this.#current.server
   }
 
-  /** It never listens: it only gets the connections that a server for TCP has accepted. */
+  /** The server never listens. It only receives connections that a TCP server has accepted. */
   #newServer(settings: ServerTls): Server {
     const server = createServer({ ...tlsOptions(settings), handshakeTimeout: this.#handshakeMsMax })
     server.on('secureConnection', (socket) => {
       const connection = this.#take(socket)
-      // Without a certificate of the client, `authorized` is false too.
+      // `authorized` is also false if the client has no certificate.
       const isUnknown = !socket.authorized && socket.getPeerX509Certificate() !== undefined
       if (settings.clientCertificate !== 'none' && isUnknown) this.#fail(connection, { socket, error: null })
       else connection?.secured(socket)
@@ -78,7 +78,7 @@ export class TlsAcceptor {
 
   #take(socket: TLSSocket): TlsConnection | null {
     const accepted = carrierOf(socket)
-    assert(accepted !== socket, 'This Node does not show which connection a TLS socket belongs to')
+    assert(accepted !== socket, 'This Node version does not expose the underlying connection of a TLS socket')
     const connection = this.#waiting.get(accepted) ?? null
     this.#waiting.delete(accepted)
     return connection
@@ -106,7 +106,7 @@ interface EarlyWrite {
   readonly written: (() => void) | undefined
 }
 
-/** A connection during its handshake and, with the socket behind it, after. */
+/** A TLS connection. It exists from before the handshake, and delegates to the secured socket afterwards. */
 export class TlsConnection implements Connection {
   readonly remoteAddress: string
   readonly remotePort: number
@@ -153,7 +153,7 @@ export class TlsConnection implements Connection {
     begin?.()
   }
 
-  /** After the begin of the handshake its end is reported in any case. */
+  /** Once the handshake has started, its outcome is always reported. */
   #closedEarly(): void {
     if (this.#begin === null) return
     this.#isClosed = true

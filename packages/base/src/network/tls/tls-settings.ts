@@ -1,15 +1,15 @@
-/** What the two ends of a TLS connection need. All certificates and keys are PEM texts, read and checked by the one who sets them. */
+/** The settings of both ends of a TLS connection. All certificates and keys are PEM strings, which the caller has read and validated. */
 
 export interface TlsIdentity {
   /** The private key, not encrypted. */
   readonly key: string
-  /** Its own certificate first, then those that signed it. */
+  /** The key's certificate first, followed by its issuers. */
   readonly chain: string
 }
 
 export interface TlsSettings {
   readonly identity: TlsIdentity | null
-  /** The certificates that are trusted. Null for the public authorities that Node knows. */
+  /** The trusted certificates. Null for Node's public CAs. */
   readonly trusted: string | null
   readonly versionMin: TlsVersion
   readonly versionMax: TlsVersion
@@ -20,7 +20,7 @@ export interface TlsSettings {
 export type TlsVersion = 'TLSv1.2' | 'TLSv1.3'
 
 export interface ServerTls extends TlsSettings {
-  /** Whether clients need a certificate. A certificate that is not trusted ends the connection, also if it is not needed. */
+  /** Whether clients need a certificate. An untrusted certificate closes the connection even if certificates are optional. */
   readonly clientCertificate: 'none' | 'requested' | 'required'
 }
 

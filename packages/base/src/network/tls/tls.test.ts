@@ -96,7 +96,7 @@ test('a client refuses a server whose certificate it does not trust, or that is 
   await withServer(
     () => testServerTls(elsewhere),
     async ({ connect }) => {
-      await assert.rejects(connect(testClientTls(elsewhere)), fails(/ALTNAME/, /for another host/))
+      await assert.rejects(connect(testClientTls(elsewhere)), fails(/ALTNAME/, /hostname verification failed/))
       assert.equal(await talk(await connect(testClientTls(elsewhere, { checksHostName: false }))), 'heard')
     },
   )
@@ -202,7 +202,7 @@ test('a client without TLS is closed at once, with an error that says so', async
         const client = net.connect(port, '127.0.0.1').on('error', () => {})
         client.write(text)
         await once(client.resume(), 'close')
-        assert.match((await closed)!.message, /does not speak TLS/)
+        assert.match((await closed)!.message, /does not use TLS/)
       },
     )
   }
@@ -220,7 +220,7 @@ test('a client that meets a server without TLS gets an error that says so', asyn
     }
     const listening = await network.listen({ host: '127.0.0.1', port: 0, accept })
     const address = { host: '127.0.0.1', port: listening.port, timeoutMs: 10_000 }
-    const expected = answer === null ? /closed the connection during the handshake/ : /does not speak TLS/
+    const expected = answer === null ? /closed the connection during the handshake/ : /does not use TLS/
     const connecting = network.connect({ ...address, tls: testClientTls(server) })
     await assert.rejects(connecting, (error) => error instanceof NetworkError && expected.test(error.message))
     await listening.stop()
@@ -246,7 +246,7 @@ for (const [what, everyMs] of [
         client.resume().on('close', () => left.resolve())
         await left.promise
         clearInterval(timer)
-        assert.match((await closed)!.message, /too long/)
+        assert.match((await closed)!.message, /timed out/)
       },
       new NodeNetwork({ handshakeMsMax: 100 }),
     ))

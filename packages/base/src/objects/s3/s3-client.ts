@@ -1,6 +1,6 @@
 /**
- * The client of AWS, set up for a bucket of S3 or of a store that speaks its protocol. It signs and repeats requests, and finds
- * credentials as all tools of AWS do: environment, files, web identity, the role of a container or an instance.
+ * The AWS SDK client, configured for a bucket in S3 or a compatible store. It signs and retries requests, and uses the default AWS
+ * credential chain: environment, files, web identity, and the container or instance role.
  */
 import { createHash, getFips } from 'node:crypto'
 import type { S3Client } from '@aws-sdk/client-s3'
@@ -9,27 +9,27 @@ export type S3Library = typeof import('@aws-sdk/client-s3')
 
 export interface S3Place {
   readonly bucket: string
-  /** In front of all keys: empty, or ends with a `/`. */
+  /** The prefix of all keys: empty, or ending with `/`. */
   readonly prefix: string
-  /** Null to find it as AWS's tools do. */
+  /** Null to resolve the region as the AWS tools do. */
   readonly region: string | null
-  /** The URL of a store that is not AWS's. */
+  /** The URL of an S3-compatible store. */
   readonly endpoint: string | null
-  /** Whether the bucket is in the path of the URL, not in the name of the host. */
+  /** Whether the bucket is in the URL's path instead of the host name. */
   readonly pathStyle: boolean
-  /** Null leaves it to the bucket. The key is one of AWS's key management. */
+  /** Null uses the bucket's default. `key` is an AWS KMS key. */
   readonly encryption: { readonly algorithm: 'AES256' | 'aws:kms'; readonly key: string | null } | null
   /** Trusted certificates as a PEM text. Null for those that Node trusts. */
   readonly authorities: string | null
-  /** A request fails, and is repeated, after this time without a byte. */
+  /** A request fails and is retried after this much time without any data. */
   readonly silenceMsMax: number
 }
 
-/** The waits between them grow from 50 ms, or from 500 ms after `503 Slow Down`, up to 20 s. */
+/** The backoff grows from 50 ms, or from 500 ms after `503 Slow Down`, up to 20 s. */
 const ATTEMPTS_MAX = 5
 const CONNECT_MS_MAX = 5_000
 const CONNECTIONS_MAX = 64
-/** For another store if nothing names a region. Most accept any. */
+/** The default region for S3-compatible stores. Most accept any region. */
 const OTHER_REGION = 'us-east-1'
 
 export function makeClient(library: S3Library, place: S3Place): S3Client {
@@ -42,10 +42,10 @@ export function makeClient(library: S3Library, place: S3Place): S3Client {
     forcePathStyle: pathStyle,
     maxAttempts: ATTEMPTS_MAX,
     retryMode: 'standard',
-    // The signature covers the content. Several other stores refuse the newer checksums.
+    // The signature covers the content. Several S3-compatible stores reject the newer checksums.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
-    // It would need a new connection for each large request.
+    // `Expect: 100-continue` would need a new connection for each large request.
     expectContinueHeader: false,
     requestHandler: {
       connectionTimeout: Math.min(CONNECT_MS_MAX, silenceMsMax),
@@ -69,10 +69,7 @@ interface HttpRequest {
   readonly body: string | Uint8Array
 }
 
-/**
- * For a list of deletions AWS takes any checksum. Older versions of other stores know only this one, which a machine with FIPS does not
- * have.
- */
+/** For DeleteObjects, AWS accepts any checksum. Older versions of other stores support only MD5, which is unavailable in FIPS mode. */
 function useMd5({ headers, body }: HttpRequest): void {
   if (getFips() === 1) return
   for (const name of Object.keys(headers)) if (/^x-amz-(sdk-)?checksum-/i.test(name)) delete headers[name]

@@ -1,4 +1,4 @@
-/** Reads a part of one object of a bucket. If a connection ends within the answer, it asks for the rest of the same version. */
+/** Reads a range of one object. If the connection closes during the response, requests the rest of the same version. */
 import type { GetObjectCommandOutput, S3Client } from '@aws-sdk/client-s3'
 import { freeBuffer } from '../../free-buffer.ts'
 import { systemRandom } from '../../random.ts'
@@ -8,7 +8,7 @@ import type { S3Library } from './s3-client.ts'
 import { failureOf, isNamed } from './s3-failure.ts'
 import { versionOf } from './s3-upload.ts'
 
-/** Of answers that were cut off. The client itself repeats requests that have failed. */
+/** Attempts after truncated responses. The SDK client itself retries failed requests. */
 const ATTEMPTS_MAX = 5
 const PAUSE_MS_MAX = 200
 
@@ -20,7 +20,7 @@ export interface DownloadOptions {
   readonly signal: AbortSignal
 }
 
-/** What is known since the first answer. */
+/** The state of the download since the first response. */
 interface Progress extends ObjectPart {
   readBytes: number
 }
@@ -41,7 +41,7 @@ export class S3Download {
       } catch (error) {
         const isBehindEnd = isNamed(error, 'InvalidRange')
         if (isBehindEnd && this.#progress === null) return await this.#behindEnd()
-        // The next answer begins again, with the new version.
+        // The next request starts over with the new version.
         const isReplaced = this.#progress !== null && (isBehindEnd || failureOf(error) === 'precondition-failed')
         if (isReplaced) this.#progress = null
         const isCut = isReplaced || error instanceof CutAnswer
@@ -85,7 +85,7 @@ function sizeOf({ ContentRange, ContentLength }: GetObjectCommandOutput, positio
   const [, start, size] = /^bytes (\d+)-\d+\/(\d+)$/.exec(ContentRange ?? '') ?? []
   if (ContentRange === undefined && ContentLength === 0) return 0
   if (Number(start) === position) return Number(size)
-  throw new ObjectStoreError('The store does not answer with the part of the object that was asked for', 'denied')
+  throw new ObjectStoreError('The object store did not return the requested range', 'denied')
 }
 
 class CutAnswer extends Error {}
@@ -96,11 +96,11 @@ async function fill(progress: Progress, { Body }: GetObjectCommandOutput): Promi
     for await (const chunk of Body as AsyncIterable<Buffer>) {
       content.set(chunk.subarray(0, content.length - progress.readBytes), progress.readBytes)
       progress.readBytes = Math.min(content.length, progress.readBytes + chunk.length)
-      // Nothing else has a view of it then.
+      // In that case nothing else has a view of the memory.
       if (chunk.length === chunk.buffer.byteLength) freeBuffer(chunk)
     }
   } catch (error) {
-    throw new CutAnswer(`the answer was cut off: ${(error as Error).message}`, { cause: error })
+    throw new CutAnswer(`the response was truncated: ${(error as Error).message}`, { cause: error })
   }
-  if (progress.readBytes < content.length) throw new CutAnswer('the answer was cut off')
+  if (progress.readBytes < content.length) throw new CutAnswer('the response was truncated')
 }

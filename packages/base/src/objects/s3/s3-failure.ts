@@ -1,4 +1,4 @@
-/** Tells by an error of AWS's client what has become of a request. */
+/** Classifies the outcome of a request by the error of the AWS SDK. */
 import type { ObjectFailure } from '../object-store.ts'
 
 interface S3Error {
@@ -8,13 +8,13 @@ interface S3Error {
   readonly $metadata?: { readonly httpStatusCode?: number; readonly attempts?: number }
 }
 
-/** Not the fault of an operator, although their status is one of those. */
+/** Transient errors, although their HTTP status suggests a configuration problem. */
 const PASSING = new Set([
   ...['RequestTimeout', 'RequestTimeTooSkewed', 'ExpiredToken', 'TokenRefreshRequired', 'OperationAborted'],
   ...['ConditionalRequestConflict', 'NoSuchUpload', 'InvalidPart'],
 ])
 
-/** Of Ceph, MinIO and others. S3 itself is never full. */
+/** Error codes of Ceph, MinIO and others. S3 itself is never full. */
 const FULL = /(?:QuotaExceeded|StorageFull)$/
 const INSUFFICIENT_STORAGE = 507
 
@@ -29,7 +29,7 @@ export function failureOf(error: unknown): ObjectFailure {
   return status >= 300 && status < 500 ? 'denied' : 'unavailable'
 }
 
-/** Whether an earlier attempt may have been carried out, although its answer did not come. */
+/** Whether an earlier attempt may have been applied although its response was lost. */
 export function wasRepeated(error: unknown): boolean {
   return ((error as S3Error).$metadata?.attempts ?? 1) > 1
 }
@@ -38,7 +38,7 @@ export function isNamed(error: unknown, ...names: readonly string[]): boolean {
   return names.includes((error as S3Error).name)
 }
 
-/** What a person can read: `AccessDenied: Access Denied (status 403)`. */
+/** Returns a readable reason: `AccessDenied: Access Denied (status 403)`. */
 export function reasonOf(error: unknown): string {
   const { name, message, code, $metadata } = error as S3Error
   const status = $metadata?.httpStatusCode

@@ -1,8 +1,11 @@
-/** The memory for the parts of all uploads. A buffer is taken for one part, first come first served, so no upload waits for a whole other one. */
+/**
+ * The part buffers that all uploads share. A buffer is acquired for one part at a time, in FIFO order, so no upload waits for another to
+ * finish.
+ */
 import { allocateForReads } from '../../read-memory.ts'
 import { Semaphore } from '../../semaphore.ts'
 
-/** The least that S3 allows. */
+/** The minimum part size in S3. */
 export const PART_BYTES = 5 * 1_048_576
 const BUFFERS_MAX = 6
 

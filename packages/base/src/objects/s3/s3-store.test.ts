@@ -77,7 +77,7 @@ describe('S3ObjectStore', () => {
     server.failNext({ request: /^PUT.*\/a\?/, kind: 'lose', afterwards: replaced })
     await assert.rejects(store.put('a', SMALL, { onlyIfAbsent: true }), {
       failure: 'unavailable',
-      message: /Cannot tell whether object "cluster-1\/a" was stored/,
+      message: /Cannot determine whether object "cluster-1\/a" was stored/,
     })
   })
 

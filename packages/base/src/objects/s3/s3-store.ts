@@ -1,4 +1,4 @@
-/** An ObjectStore in a bucket of S3, or of a store that speaks its protocol. Its client is loaded with the first one. */
+/** An ObjectStore in a bucket of S3 or a compatible store. The AWS SDK is loaded when the first such store is opened. */
 import type { S3Client } from '@aws-sdk/client-s3'
 import { deferred } from '../../deferred.ts'
 import { randomUuid, systemRandom } from '../../random.ts'
@@ -25,13 +25,13 @@ import { failureOf, reasonOf } from './s3-failure.ts'
 import { PartBuffers } from './s3-part-buffers.ts'
 import { Upload, type UploadOptions } from './s3-upload.ts'
 
-/** How long the end waits for uploads to remove their parts. */
+/** How long disposal waits for uploads to remove their parts. */
 const END_MS_MAX = 3_000
 
-/** No key of the port contains it. Earlier releases have left the object `~conditions`. */
+/** No valid key contains this character. Earlier releases left an object named `~conditions`. */
 const PROBE_PREFIX = '~'
 const NO_VERSION = '"00000000000000000000000000000000"'
-/** Of S3 Express One Zone, and of its access points. */
+/** Bucket names of S3 Express One Zone and its access points. */
 const DIRECTORY_BUCKET = /--xa?-s3$/
 
 const AS_RETURNED: MatchFormat = (version) => version
@@ -156,7 +156,7 @@ export class S3ObjectStore implements ObjectStore {
         const found = objects.map(({ Key = '', Size = 0, LastModified }) => {
           return { key: Key.slice(own.length), size: Size, modifiedMs: LastModified?.getTime() ?? 0 }
         })
-        // A store may have looked at many deleted objects without finding another one.
+        // A page may be empty because the store scanned only deleted objects.
         if (found.length > 0 || page.IsTruncated !== true || page.NextContinuationToken === undefined) return found
         continued = page.NextContinuationToken
       }
@@ -219,7 +219,7 @@ export class S3ObjectStore implements ObjectStore {
     }
   }
 
-  /** Ends all calls. Uploads in parts still remove these, if the store answers soon. */
+  /** Aborts all calls. Multipart uploads still remove their parts if the store responds quickly. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#ending.abort()
     for (const call of this.#calls.keys()) call.abort()
@@ -231,7 +231,7 @@ export class S3ObjectStore implements ObjectStore {
   }
 }
 
-/** Another process, or the upload itself, has ended it meanwhile. */
+/** Ignores an upload that another process, or the uploader itself, has ended meanwhile. */
 function unlessOver(error: Error): void {
   if (error.name !== 'NoSuchUpload') throw error
 }

@@ -1,8 +1,8 @@
 /**
- * Stores one object in a bucket: a small or urgent one with one request, a large one in parts.
+ * Stores one object in a bucket: with a single request if it is small or urgent, otherwise as a multipart upload.
  *
- * A repeated request can fail because the first one has succeeded: its condition does not hold any more, or the upload is over. So each
- * object has an id in its metadata, by which an upload that has failed looks for itself.
+ * A retried request can fail because the first attempt succeeded: its condition no longer holds, or the upload is already complete. So each
+ * object has an ID in its metadata, with which a failed upload checks whether it stored the object.
  */
 
 import { createHash } from 'node:crypto'
@@ -17,9 +17,9 @@ import { PART_BYTES, type PartBuffers } from './s3-part-buffers.ts'
 
 const PARTS_AT_ONCE_MAX = 3
 const ID_NAME = 'ottla-upload'
-/** S3 refuses a condition for a moment while another request changes the object. */
+/** S3 briefly rejects conditional writes while another request modifies the object. */
 const CONFLICTS_MAX = 5
-/** For what ends a failed upload. */
+/** Timeout for cleaning up after a failed upload. */
 const END_MS_MAX = 10_000
 
 const HASH_SLICE_BYTES = 1_048_576
@@ -48,7 +48,7 @@ export class Upload {
   readonly #options: UploadOptions
   readonly #place: Pick<Target, 'Bucket' | 'Key'>
   readonly #conditions: Pick<PutObjectCommandInput, 'IfNoneMatch' | 'IfMatch'>
-  /** An attempt may have succeeded without an answer. */
+  /** Whether an attempt may have succeeded without a response. */
   #wasRepeated = false
 
   constructor(options: UploadOptions) {
@@ -107,7 +107,7 @@ export class Upload {
     }
   }
 
-  /** Rejects when no part is under way any more. */
+  /** On failure, rejects only when no part is in flight. */
   async #sendParts(upload: UploadInProgress): Promise<Part[]> {
     const { source, signal, buffers } = this.#options
     const failed = new AbortController()
@@ -142,7 +142,10 @@ export class Upload {
     return { part: { PartNumber: place.PartNumber, ETag }, wasRepeated: ($metadata.attempts ?? 1) > 1 }
   }
 
-  /** The version of the object if this upload has made it. Null if another one has, there is none, or nobody knows. */
+  /**
+   * Returns the object's version if this upload stored it. Returns null if another upload did, if there is no object, or if the outcome is
+   * unknown.
+   */
   async #storedVersion(): Promise<string | null> {
     const { library, client, id, signal } = this.#options
     try {
@@ -154,8 +157,8 @@ export class Upload {
   }
 
   /**
-   * Of several attempts, the first may have stored the object, and another client may have replaced it since. Then nobody can say that the
-   * store has not changed.
+   * After a retry, the first attempt may have stored the object and another client may have replaced it since. In that case the store
+   * cannot be assumed to be unchanged.
    */
   #meant(error: unknown): unknown {
     const { IfMatch } = this.#conditions
@@ -164,8 +167,8 @@ export class Upload {
     if (!isUnfit) return error
     const key = this.#options.target.Key
     if (this.#wasRepeated) {
-      const reason = 'an answer was lost, and the object has changed since'
-      return new ObjectStoreError(`Cannot tell whether object "${key}" was stored: ${reason}`, 'unavailable')
+      const reason = 'a response was lost, and the object has changed since'
+      return new ObjectStoreError(`Cannot determine whether object "${key}" was stored: ${reason}`, 'unavailable')
     }
     const why = IfMatch === undefined ? 'it exists' : 'it has changed'
     return new ObjectStoreError(`Cannot store object "${key}": ${why}`, 'precondition-failed')
@@ -179,14 +182,13 @@ interface UploadInProgress {
 }
 
 export function versionOf(tag: string | undefined): string {
-  if (tag === undefined) throw new ObjectStoreError('The store gives no ETag', 'denied')
+  if (tag === undefined) throw new ObjectStoreError('The object store returned no ETag', 'denied')
   return tag
 }
 
 /**
- * Signs the content of large requests. The client would hash it in one go, several parts one after the other, and stop the event loop for
- * tens of milliseconds.
- * The client takes the hash from this header if it is there.
+ * Signs the content of large requests. The SDK would hash several parts synchronously in a row, and block the event loop for tens of
+ * milliseconds. It uses the hash from the header instead if the header is set.
  */
 async function signContent(command: PutObjectCommand | UploadPartCommand, content: Uint8Array): Promise<void> {
   const hash = createHash('sha256')
@@ -195,7 +197,7 @@ async function signContent(command: PutObjectCommand | UploadPartCommand, conten
     hash.update(content.subarray(at, at + HASH_SLICE_BYTES))
   }
   const text = hash.digest('hex')
-  // The type of the other one differs in its input only.
+  // The type of UploadPartCommand differs only in its input.
   const { middlewareStack } = command as PutObjectCommand
   middlewareStack.add(
     (next) => (args) => {

@@ -82,7 +82,7 @@ for (const [settings, told] of [
       'sasl.enabled.mechanisms': 'OAUTHBEARER',
       'sasl.oauthbearer.jwks.endpoint.url': 'http://ann:secret@provider/keys?key=secret',
     },
-    /jwks\.endpoint\.url cannot be used: http is not safe on the way to provider/,
+    /jwks\.endpoint\.url cannot be used: plaintext http to provider is insecure/,
   ],
 ] as const) {
   test(`a listener with ${JSON.stringify(settings)} does not open`, async () => {
