@@ -4,7 +4,7 @@ import { BoundedQueue } from './bounded-queue.ts'
 import { seededRandom } from './random.ts'
 
 describe('BoundedQueue', () => {
-  test('refuses an item when it is full, and accepts it when there is space', () => {
+  test('rejects an item when it is full, and accepts it when there is space', () => {
     const queue = new BoundedQueue<number>({ lengthMax: 20 })
     for (let item = 0; item < 20; item++) assert.equal(queue.push(item), true)
     assert.equal(queue.isFull, true)
@@ -18,7 +18,7 @@ describe('BoundedQueue', () => {
     )
   })
 
-  test('returns items in their order, also after it has grown or wrapped', () => {
+  test('returns items in FIFO order, even after it has grown or wrapped', () => {
     const queue = new BoundedQueue<number>({ lengthMax: 1_000 })
     const model: number[] = []
     const random = seededRandom(1)
@@ -41,7 +41,7 @@ describe('BoundedQueue', () => {
     assert.deepEqual([queue.length, queue.peek(), queue.shift()], [0, undefined, undefined])
   })
 
-  test('a bound below one is refused', () => {
+  test('rejects a maximum length below one', () => {
     assert.throws(() => new BoundedQueue({ lengthMax: 0 }), /must be at least 1/)
   })
 })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ByteBudget } from './byte-budget.ts'
 
-test('a budget gives its maximum and no byte more', () => {
+test('a budget grants exactly its maximum', () => {
   const budget = new ByteBudget('requests', 100)
   assert.equal(budget.tryTake(60), true)
   assert.equal(budget.tryTake(40), true)
@@ -51,7 +51,7 @@ test('a request that is larger than the whole budget succeeds alone', () => {
   assert.equal(budget.peakBytes, 500)
 })
 
-test('added bytes count, but waiting requests still succeed one by one if they fill the budget', () => {
+test('added bytes are charged, but waiting requests still succeed one at a time if added bytes fill the budget', () => {
   const budget = new ByteBudget('requests', 100)
   const admitted: string[] = []
   budget.tryTake(60)
@@ -66,5 +66,5 @@ test('added bytes count, but waiting requests still succeed one by one if they f
   assert.equal(budget.usedBytes, 30)
   assert.throws(() => budget.remove(1), /only 0 were added/)
   budget.add(1)
-  assert.throws(() => budget.give(31), /only 30 are taken/)
+  assert.throws(() => budget.give(31), /only 30 are reserved/)
 })

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { AsyncValue, CallScope } from './call-scope.ts'
 import { deferred } from './deferred.ts'
 
-test('code of a call is inside after its awaits, and other code is not', async () => {
+test('isInside stays true across the awaits of a call, and is false for other code', async () => {
   const scope = new CallScope()
   const gate = deferred<void>()
   const call = scope.run(async () => {
@@ -18,7 +18,7 @@ test('code of a call is inside after its awaits, and other code is not', async (
   assert.equal(scope.isInside, false)
 })
 
-test('code that a call did not await is outside after the call has ended or failed', async () => {
+test('isInside is false for unawaited code after the call has returned or failed', async () => {
   const scope = new CallScope()
   const gate = deferred<void>()
   const left: Promise<boolean>[] = []
@@ -35,12 +35,12 @@ test('code that a call did not await is outside after the call has ended or fail
   assert.deepEqual(await Promise.all(left), [false, false])
 })
 
-test('each scope knows its own calls', async () => {
+test('each scope tracks only its own calls', async () => {
   const [one, other] = [new CallScope(), new CallScope()]
   await one.run(() => assert.deepEqual([one.isInside, other.isInside], [true, false]))
 })
 
-test('a value follows the code that has entered it, and no other', async () => {
+test('a value propagates only to the code that entered it', async () => {
   const current = new AsyncValue<string>()
   const enter = async (name: string): Promise<string | undefined> => {
     await Promise.resolve()
@@ -51,7 +51,7 @@ test('a value follows the code that has entered it, and no other', async () => {
   assert.deepEqual([...(await Promise.all([enter('a'), enter('b')])), current.value], ['a', 'b', undefined])
 })
 
-test('a call stays inside when another one ends, and a later call is inside again', async () => {
+test('isInside stays true when another call ends, and is true for a later call', async () => {
   const scope = new CallScope()
   const gate = deferred<void>()
   const call = (): Promise<boolean> => scope.run(() => gate.promise.then(() => scope.isInside))

@@ -3,7 +3,7 @@ import { describe, test } from 'node:test'
 import { Counter, Gauge, Histogram } from './counters.ts'
 
 describe('Counter and Gauge', () => {
-  test('a counter adds, a gauge is set and moves', () => {
+  test('a counter increments, and a gauge can be set and adjusted', () => {
     const counter = new Counter()
     counter.add()
     counter.add(4)
@@ -49,13 +49,13 @@ describe('Histogram', () => {
     assert.deepEqual(buckets.at(-1), { end: Infinity, count: 2 })
   })
 
-  test('a value that is the end of a bucket belongs to it', () => {
+  test('the upper bound of a bucket is inclusive', () => {
     const histogram = new Histogram()
     histogram.record(8)
     assert.deepEqual([...histogram.buckets()], [{ end: 8, count: 1 }])
   })
 
-  test('reset forgets everything', () => {
+  test('reset clears all values', () => {
     const histogram = new Histogram()
     histogram.record(1)
     histogram.reset()

@@ -4,7 +4,7 @@ import { forEachAtOnce } from './each.ts'
 
 const { signal } = new AbortController()
 
-test('each thing is done once, some at a time, and failures hide no result', async () => {
+test('processes each item once with bounded concurrency, and returns the results despite failures', async () => {
   let [running, most] = [0, 0]
   const halve = async (number: number): Promise<number> => {
     most = Math.max(most, ++running)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { firstIndex } from './first-index.ts'
 
-test('the first index is found in every range, also before its begin and behind its end', () => {
+test('finds the first index in every range, even if the boundary lies outside it', () => {
   for (let from = 0; from < 4; from++) {
     for (let to = from; to < 20; to++) {
       for (let first = 0; first < 22; first++) {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { freeBuffer } from './free-buffer.ts'
 
-test('the memory of a buffer of any size is free at once, if it is its own', () => {
+test('immediately frees a buffer of any size that owns its memory', () => {
   for (const bytes of [1, 4096, 100_000]) {
     const own = Buffer.allocUnsafeSlow(bytes)
     freeBuffer(own)
@@ -12,7 +12,7 @@ test('the memory of a buffer of any size is free at once, if it is its own', () 
   freeBuffer(Buffer.alloc(0))
 })
 
-test('a buffer that shares the memory of others takes nothing from them', () => {
+test('does not free memory that is shared with other buffers', () => {
   const sizes = [1, 10_000, 20_000, Buffer.poolSize / 2 - 1]
   const others = sizes.map((bytes) => Buffer.allocUnsafe(bytes).fill('x'))
   for (const bytes of sizes) {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FreeList } from './free-list.ts'
 
-test('only what was not needed between two calls counts as idle', () => {
+test('only objects that were unused between two calls are idle', () => {
   const list = new FreeList<number>()
   for (const one of [1, 2, 3, 4, 5]) list.give(one)
   assert.deepEqual(list.takeIdle(), [], 'they were in use before')

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseJaas } from './jaas.ts'
 
-test('a login has a module and options, with or without quotes', () => {
+test('parses the module and options of an entry, with or without quotes', () => {
   const entry = parseJaas(' org.a.PlainLoginModule  required\n username=ann password="a;b \\"c\\" \\\\";')
   assert.equal(entry?.module, 'PlainLoginModule')
   assert.deepEqual(
@@ -42,9 +42,9 @@ for (const text of [
   'M required "a="b";',
   'M required a b="c";',
 ]) {
-  test(`${JSON.stringify(text)} is no login`, () => assert.equal(parseJaas(text), null))
+  test(`rejects the malformed entry ${JSON.stringify(text)}`, () => assert.equal(parseJaas(text), null))
 }
 
-test('a second module is no part of a login, as in Kafka', () => {
+test('rejects a second login module, as Kafka does', () => {
   assert.equal(parseJaas('PlainLoginModule required user_a="b"; ScramLoginModule required username=c;'), null)
 })

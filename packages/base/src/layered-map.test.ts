@@ -7,7 +7,7 @@ interface Entry {
   readonly version: number
 }
 
-test('copies that were changed hold what plain maps hold, and older maps stay as they were', () => {
+test('modified copies match plain maps, and older versions stay unchanged', () => {
   const random = seededRandom('layered map')
   const history: { map: ReadonlyMap<number, Entry>; plain: ReadonlyMap<number, Entry> }[] = [
     { map: new Map(), plain: new Map() },
@@ -40,7 +40,7 @@ test('copies that were changed hold what plain maps hold, and older maps stay as
   }
 })
 
-test('the changed keys are those whose values differ, whatever lies between the two maps', () => {
+test('changedKeys returns the keys whose values differ, for any two versions', () => {
   const random = seededRandom('changed keys')
   const maps: ReadonlyMap<number, Entry>[] = [new Map(Array.from({ length: 50 }, (_, key) => [key, { version: 0 }]))]
   for (let version = 1; version <= 100; version++) {

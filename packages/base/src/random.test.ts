@@ -17,7 +17,7 @@ for (const [name, random] of [
       assert.equal(counts.length, 10)
     })
 
-    test('whole numbers reach both ends and nothing else', () => {
+    test('integers cover both ends of the range and stay within it', () => {
       const seen = new Set<number>()
       for (let draw = 0; draw < 1_000; draw++) seen.add(random.below(3))
       assert.deepEqual([...seen].sort(), [0, 1, 2])
@@ -25,7 +25,7 @@ for (const [name, random] of [
       assert.throws(() => random.below(0), /out of range/)
     })
 
-    test('bytes have the size that was asked for and take all values', () => {
+    test('bytes have the requested size and take all values', () => {
       const bytes = random.bytes(10_000)
       assert.equal(bytes.length, 10_000)
       assert.equal(new Set(bytes).size, 256)

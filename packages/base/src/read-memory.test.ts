@@ -3,11 +3,11 @@ import { test } from 'node:test'
 import { freeBuffer } from './free-buffer.ts'
 import { allocateForReads, readMemoryIn } from './read-memory.ts'
 
-test('memory for reads has the size that was asked for, is found again, and can be freed', () => {
+test('a read buffer has the requested size, can be recovered from its memory, and can be freed', () => {
   for (const bytes of [100_000, 4_000_000]) {
     const buffer = allocateForReads(bytes)
     assert.equal(buffer.length, bytes)
-    assert.ok(buffer.byteOffset > 0, 'it does not begin where a large Buffer of Node does')
+    assert.ok(buffer.byteOffset > 0, 'its offset differs from that of a large Node Buffer')
     const found = readMemoryIn(buffer.buffer)
     assert.deepEqual([found.buffer, found.byteOffset, found.length], [buffer.buffer, buffer.byteOffset, bytes])
     freeBuffer(buffer)

@@ -28,7 +28,7 @@ test('an empty file and a single byte are text', () => {
   assert.equal(decodeText(Buffer.from('a')).text, 'a')
 })
 
-test('markedEncoding looks only at the byte order mark', () => {
+test('markedEncoding checks only the byte order mark', () => {
   assert.equal(markedEncoding(Buffer.from('a\0b\0')), null)
   assert.equal(markedEncoding(utf16('ab')), 'utf-16le')
 })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { matchesWildcards } from './wildcards.ts'
 
-test('a pattern matches whole names, with any text for each star', () => {
+test('a pattern matches whole names, and * matches any text', () => {
   for (const [pattern, name, matches] of [
     ['orders', 'orders', true],
     ['orders', 'orders-eu', false],

@@ -66,7 +66,7 @@ test('a variable that cannot be resolved fails startup', () => {
     ['config.providers.env.param.allowlist.pattern=KAFKA_.*\nconsole.token=@{env:TOKEN}', /Cannot find/],
     [
       'config.providers.env.param.allowlist.pattern=(\nconsole.token=@{env:TOKEN}',
-      /allowlist.pattern: the pattern \( cannot/,
+      /allowlist.pattern: the pattern \( is invalid/,
     ],
     [
       'config.providers.directory.param.allowed.paths=/etc\nconsole.token=@{directory:/etc/../secrets:token}',

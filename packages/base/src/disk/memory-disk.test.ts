@@ -19,7 +19,7 @@ function withRoot(options?: MemoryDiskOptions): MemoryDisk {
 diskContract('MemoryDisk that cannot crash', () => ({ disk: withRoot(), root: '/data' }))
 diskContract('MemoryDisk that can crash', () => ({ disk: withRoot({ random: seededRandom(1) }), root: '/data' }))
 
-/** What is in the file after a crash, one text for each seed. */
+/** The file's content after a crash, for each seed. */
 function outcomes(prepare: (disk: MemoryDisk) => void): string[] {
   return SEEDS.map((seed) => {
     const disk = withRoot({ random: seededRandom(seed) })
@@ -42,7 +42,7 @@ function letters(content: string): string {
     .replaceAll('\0', '-')
 }
 
-describe('MemoryDisk at a crash', () => {
+describe('MemoryDisk after a crash', () => {
   test('keeps everything that was synced', () => {
     const contents = outcomes((disk) => {
       const file = disk.open('/data/a', { create: true })
@@ -66,7 +66,7 @@ describe('MemoryDisk at a crash', () => {
     for (const outcome of seen) assert.match(outcome, /^[a-]?[b-]?[c-]?$/)
   })
 
-  test('brings an old sector back or keeps the new one, whole', () => {
+  test('restores or keeps each overwritten sector atomically', () => {
     const contents = outcomes((disk) => {
       const file = disk.open('/data/a', { create: true })
       file.write(sectors('abc'), 0)
@@ -128,7 +128,7 @@ describe('MemoryDisk at a crash', () => {
     }
   })
 
-  test('a new name may be lost until its directory is synced', () => {
+  test('a new directory entry may be lost until its directory is synced', () => {
     const create = (disk: MemoryDisk) => disk.open('/data/a', { create: true }).syncNow()
     assert.deepEqual(new Set(outcomes(create)), new Set(['none', '']))
     const durable = (disk: MemoryDisk) => {

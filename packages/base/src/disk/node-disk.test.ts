@@ -18,7 +18,7 @@ function newRoot(): string {
 
 diskContract('NodeDisk', () => ({ disk: new NodeDisk(), root: newRoot() }))
 
-/** Holds the directory's lock until it is killed; says when it has it. */
+/** Holds the directory lock until it is killed, and reports when it has acquired the lock. */
 const HOLDER = `
 const [modulePath, root] = process.argv.slice(-2)
 const { NodeDisk } = await import(modulePath)
@@ -28,7 +28,7 @@ process.stdin.resume()
 `
 
 describe('NodeDisk', () => {
-  test('on Windows, which refuses to sync a directory, its names are left to the file system', async (t) => {
+  test('skips the directory fsync on Windows, which does not support it', async (t) => {
     const platform = Object.getOwnPropertyDescriptor(process, 'platform')!
     t.after(() => Object.defineProperty(process, 'platform', platform))
     const missing = `${newRoot()}/missing`
@@ -38,7 +38,7 @@ describe('NodeDisk', () => {
     await new NodeDisk().syncNames(missing)
   })
 
-  test('other users cannot read a directory that it makes; one that exists stays as it is', () => {
+  test('a new directory is private to its owner, and an existing one is unchanged', () => {
     const root = newRoot()
     const modeOf = (path: string): number => statSync(path).mode & 0o777
     new NodeDisk().makeDirectory(`${root}/a/b`)
@@ -48,7 +48,7 @@ describe('NodeDisk', () => {
     assert.equal(modeOf(`${root}/a`), 0o755)
   })
 
-  test('the error of a directory that cannot be locked asks for the usual reason', () => {
+  test('the error for a directory that cannot be locked suggests the usual cause', () => {
     const { path } = new NodeDisk().open(join(newRoot(), 'file'), { create: true })
     assert.throws(() => new NodeDisk().lockDirectory(path), /Check that it is a directory and that this user can write/)
   })

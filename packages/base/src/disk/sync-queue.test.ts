@@ -7,7 +7,7 @@ import { DiskError, type DiskFile } from './disk.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import { SyncQueue } from './sync-queue.ts'
 
-/** Files whose syncs begin in a known order and end when the test says so. */
+/** Files whose fsyncs start in a known order and complete when the test releases them. */
 function manualFiles(names: Iterable<string>) {
   const started: string[] = []
   const running = new Map<string, Deferred<void>>()
@@ -56,7 +56,7 @@ describe('SyncQueue', () => {
     assert.deepEqual([queue.requests.value, queue.syncs.value], [3, 2])
   })
 
-  test('syncs in the background come one after the other, and only while nothing else waits', async () => {
+  test('background syncs run one at a time, and only while no other sync is waiting', async () => {
     const { disk, started, file, take } = manualFiles('ab')
     const names: string[] = []
     const syncing: Deferred<void>[] = []
@@ -93,7 +93,11 @@ describe('SyncQueue', () => {
     assert.deepEqual([queue.runningSyncs, queue.waitingFiles], [3, 1])
     take('two/a').resolve()
     await time.settle()
-    assert.deepEqual(started, ['one/a', 'one/b', 'two/a'], 'what one leaves free is not the other’s')
+    assert.deepEqual(
+      started,
+      ['one/a', 'one/b', 'two/a'],
+      'unused slots of one directory are not available to the other',
+    )
     take('one/b').resolve()
     await time.settle()
     assert.equal(started.at(-1), 'one/c')
@@ -176,7 +180,7 @@ describe('SyncQueue', () => {
     await assert.rejects(queue.sync(file), { code: 'EBADF' })
   })
 
-  test('slow syncs of names and replacements in one directory do not delay another directory', async () => {
+  test('slow directory syncs and replacements in one directory do not delay another directory', async () => {
     const disk = new MemoryDisk()
     for (const path of ['/one', '/two']) disk.makeDirectory(path)
     const queue = new SyncQueue(disk, { concurrency: 2, directories: ['/one', '/two'] })
@@ -190,7 +194,7 @@ describe('SyncQueue', () => {
     assert.equal(disk.readFile('/one/a').toString(), 'new')
   })
 
-  test('requests for the names of a directory share the next sync', async () => {
+  test('requests to sync a directory share the next sync', async () => {
     const disk = new MemoryDisk()
     const queue = new SyncQueue(disk)
     disk.holdSyncs()

@@ -9,7 +9,7 @@ import type { HttpAnswer, NodeHttpOptions } from './http-server.ts'
 
 const text = (body: HttpAnswer['body']): HttpAnswer => ({ status: 200, contentType: 'text/plain', body })
 
-/** A listener that reads the first bytes of each connection, and then gives it away. */
+/** A listener that reads the first bytes of each connection, and then hands the connection over. */
 async function open(options: NodeHttpOptions) {
   const http = await HttpConnections.open(options)
   const closed = deferred<void>()
@@ -38,7 +38,7 @@ async function open(options: NodeHttpOptions) {
   }
 }
 
-test('requests with bodies are answered, several on one connection, and the caller is known', async () => {
+test('serves several requests with bodies on one connection, with the caller’s identity', async () => {
   await using opened = await open({
     answer: async ({ method, isLocal, remoteAddress, principal, body }) => {
       return text(`${method} ${isLocal} ${remoteAddress} ${principal} ${(await body(3_000_000))?.length}`)
@@ -50,7 +50,7 @@ test('requests with bodies are answered, several on one connection, and the call
   }
 })
 
-test('a stream is not read faster than the client takes it, and ends when the client leaves', async () => {
+test('a streamed response applies backpressure, and ends when the client disconnects', async () => {
   const ended = deferred<number>()
   async function* endless() {
     let parts = 0
@@ -72,7 +72,7 @@ test('a stream is not read faster than the client takes it, and ends when the cl
   await opened.closed
 })
 
-test('a client that does not send its headers is cut off', { timeout: 10_000 }, async () => {
+test('disconnects a client that does not send its headers', { timeout: 10_000 }, async () => {
   await using opened = await open({ answer: () => text('never'), headersMsMax: 100 })
   const client = connect(opened.port, '127.0.0.1')
   client.write('GET / HTTP/1.1\r\nHost: a\r\n')
@@ -81,7 +81,7 @@ test('a client that does not send its headers is cut off', { timeout: 10_000 }, 
   await opened.closed
 })
 
-test('the end closes connections in the middle of an answer', { timeout: 10_000 }, async () => {
+test('disposal closes connections in the middle of a response', { timeout: 10_000 }, async () => {
   async function* waiting() {
     yield 'begun'
     await deferred<void>().promise
@@ -95,7 +95,7 @@ test('the end closes connections in the middle of an answer', { timeout: 10_000 
   await opened.closed
 })
 
-test('only a connection that waits for no answer makes room for others', { timeout: 10_000 }, async () => {
+test('evicts only idle connections', { timeout: 10_000 }, async () => {
   const [asked, held] = [deferred<void>(), deferred<void>()]
   await using opened = await open({
     answer: async ({ url }) => {

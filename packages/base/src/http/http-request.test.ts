@@ -12,7 +12,7 @@ import { ProviderUrlError, providerUrl } from './provider-url.ts'
 const serve = (answer: HttpAnswer) => HttpServer.listen({ host: '127.0.0.1', port: 0, answer: () => answer })
 const plain = (status: number, body: string): HttpAnswer => ({ status, contentType: 'text/plain', body })
 
-test('the status and the text of an answer are returned, also those of a refusal', async () => {
+test('returns the status and body of a response, including an error response', async () => {
   for (const expected of [plain(200, 'käse'), plain(503, 'later')]) {
     await using server = await serve(expected)
     const { status, body } = await httpRequest({ url: new URL(`http://127.0.0.1:${server.port}/keys`) })
@@ -20,7 +20,7 @@ test('the status and the text of an answer are returned, also those of a refusal
   }
 })
 
-test('a failure names the address, without what may be secret in it', async () => {
+test('an error names the URL without its secret parts', async () => {
   await using server = await serve(plain(200, 'x'.repeat(1_048_577)))
   const url = new URL(`http://user:hush@127.0.0.1:${server.port}/keys?token=hush`)
   await assert.rejects(httpRequest({ url }), (error: Error) => {
@@ -30,7 +30,7 @@ test('a failure names the address, without what may be secret in it', async () =
   })
 })
 
-test('an address with a password that cannot be decoded is a failure like others', async () => {
+test('a URL with an undecodable password fails like any other request', async () => {
   const url = new URL('http://user:100%hush@127.0.0.1:1/keys')
   await assert.rejects(httpRequest({ url }), (error: Error) => {
     return (
@@ -39,7 +39,7 @@ test('an address with a password that cannot be decoded is a failure like others
   })
 })
 
-test('a server with TLS is found by its IPv6 address too, and another certificate is refused', async () => {
+test('connects to a TLS server by its IPv6 address, and rejects an untrusted certificate', async () => {
   const identity = selfSigned('provider', 'IP:::1')
   const server = createServer({ key: identity.key, cert: identity.chain }, (_, response) => response.end('keys'))
   const { promise, resolve } = deferred<void>()
@@ -55,7 +55,7 @@ test('a server with TLS is found by its IPv6 address too, and another certificat
   }
 })
 
-test('an identity provider is reached by https, or on this machine', () => {
+test('an identity provider URL must use https or be local', () => {
   for (const text of [
     'https://a/keys',
     'file:///etc/keys.json',

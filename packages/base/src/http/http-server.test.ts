@@ -17,11 +17,11 @@ async function open(answer: HttpHandler) {
   return { server, ask, [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() }
 }
 
-test('a server that nobody has asked ends', async () => {
+test('a server that has received no request shuts down', async () => {
   await using _ = await open(() => text('never'))
 })
 
-test('an answer has status, headers and the whole body; the request has its parts', async () => {
+test('passes the request’s fields to the handler, and sends status, headers and body', async () => {
   await using opened = await open(async ({ method, url, headers, isLocal, body }) => {
     const sent = await body(5)
     const what = JSON.stringify([method, url, headers['x-a'], isLocal, sent && Buffer.from(sent).toString()])
@@ -34,7 +34,7 @@ test('an answer has status, headers and the whole body; the request has its part
   assert.deepEqual(await long.json(), ['POST', '/', null, true, null])
 })
 
-test('an answer that can have no content has no length either', async () => {
+test('a response that cannot have a body has no Content-Length', async () => {
   await using opened = await open(({ url }) => text('', Number(url.slice(1))))
   for (const [status, length] of [
     [200, '0'],
@@ -46,7 +46,7 @@ test('an answer that can have no content has no length either', async () => {
   }
 })
 
-/** Sends texts on one connection, and takes what comes back. */
+/** Sends raw text on one connection, and collects the responses. */
 async function talk(port: number) {
   const socket = connect(port, '127.0.0.1')
   await once(socket, 'connect')
@@ -61,7 +61,7 @@ async function talk(port: number) {
   return { socket, hear, [Symbol.dispose]: () => void socket.destroy() }
 }
 
-test('a body that is too long is taken to its end, and the next request on the connection is answered', async () => {
+test('drains an oversized body, and serves the next request on the connection', async () => {
   await using opened = await open(async ({ url, body }) =>
     text(`${url} ${(await body(10)) === null ? 'too long' : 'ok'};`),
   )
@@ -73,7 +73,7 @@ test('a body that is too long is taken to its end, and the next request on the c
   await client.hear('/2 ok;')
 })
 
-test('a body that stands still is refused', async () => {
+test('rejects a request whose body stalls', async () => {
   const time = new FakeTime()
   const answer: HttpHandler = async ({ body }) => text(`${(await body(1_000_000))?.length}`)
   const clocks = { clock: time, timers: time }
@@ -87,7 +87,7 @@ test('a body that stands still is refused', async () => {
   await closed
 })
 
-test('a body may take as long as a slow line needs', () => {
+test('allows a body the time that a slow link needs', () => {
   const rows = [
     [9_000, 0, false],
     [30_000, 900_000, false],
@@ -107,7 +107,7 @@ test('a connection that would take one of the last file descriptors is closed', 
   assert.equal(await ask(), 'hello')
 })
 
-test('many idle connections take few of the files, and keep nobody out', async () => {
+test('idle connections use few file descriptors, and do not lock out new clients', async () => {
   const filesMax = 800
   const asked = deferred<void>()
   const held = deferred<void>()
@@ -130,7 +130,7 @@ test('many idle connections take few of the files, and keep nobody out', async (
   for (const { socket } of idle) socket.destroy()
 })
 
-test('a client that has closed its side after the request gets the answer', async () => {
+test('responds to a client that half-closes after its request', async () => {
   await using opened = await open(async ({ url }) => {
     await new Promise((resolve) => setImmediate(resolve))
     return text(`late ${url}`)
@@ -142,13 +142,13 @@ test('a client that has closed its side after the request gets the answer', asyn
   }
 })
 
-test('several first connections at the same time are all answered', async () => {
+test('serves several concurrent first connections', async () => {
   await using opened = await open(({ url }) => text(url))
   const replies = await Promise.all(['/1', '/2', '/3'].map(async (path) => await (await opened.ask(path)).text()))
   assert.deepEqual(replies, ['/1', '/2', '/3'])
 })
 
-test('of the requests that a client sends at once, one is at work at a time', async () => {
+test('handles pipelined requests one at a time', async () => {
   let [atWork, most] = [0, 0]
   await using opened = await open(async ({ url, body }) => {
     most = Math.max(most, ++atWork)
@@ -168,7 +168,7 @@ test('of the requests that a client sends at once, one is at work at a time', as
   await closed
 })
 
-test('a stream is not read faster than the client takes it, and ends when the client leaves', async () => {
+test('a streamed response applies backpressure, and ends when the client disconnects', async () => {
   const ended = deferred<number>()
   async function* endless() {
     let parts = 0
@@ -189,7 +189,7 @@ test('a stream is not read faster than the client takes it, and ends when the cl
   assert.ok((await ended.promise) < 50)
 })
 
-test('a client that stands still in the middle of an answer is closed, and one that reads is not', async () => {
+test('disconnects a client that stalls during a response, but not one that reads', async () => {
   const time = new FakeTime()
   const asked = deferred<AbortSignal>()
   const answer: HttpHandler = ({ gone }) => {
@@ -222,7 +222,7 @@ test('a client that stands still in the middle of an answer is closed, and one t
   client.destroy()
 })
 
-test('a handler that waits learns that the client has left', async () => {
+test('notifies a waiting handler that the client has disconnected', async () => {
   const left = deferred<void>()
   const asked = deferred<void>()
   await using opened = await open(async ({ gone }) => {
@@ -238,7 +238,7 @@ test('a handler that waits learns that the client has left', async () => {
   await Promise.all([left.promise, reply])
 })
 
-test('a handler that throws gives status 500, and a stream that throws a broken answer', async () => {
+test('a throwing handler causes status 500, and a throwing stream a truncated response', async () => {
   async function* broken() {
     yield 'begin'
     throw new Error('planted')
@@ -251,7 +251,7 @@ test('a handler that throws gives status 500, and a stream that throws a broken 
   await assert.rejects(async () => await (await opened.ask('/stream')).text())
 })
 
-test('with TLS the next connection gets a changed certificate, and a request without TLS gets no answer', async () => {
+test('with TLS, new connections use a reloaded certificate, and plaintext requests get no response', async () => {
   const [first, second] = [selfSigned('first'), selfSigned('second')]
   let tls = testServerTls(first)
   const answer: HttpHandler = async ({ isLocal, body }) => text(`${isLocal} ${await body(9)}`)
@@ -265,7 +265,7 @@ test('with TLS the next connection gets a changed certificate, and a request wit
   await assert.rejects(fetch(`http://127.0.0.1:${server.port}/`))
 })
 
-test('a connection that says nothing does not hold up the end of a server with TLS', { timeout: 5_000 }, async () => {
+test('an idle connection does not block the shutdown of a TLS server', { timeout: 5_000 }, async () => {
   const identity = selfSigned('silent')
   const tls = testServerTls(identity)
   const server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer: () => text('hello'), tls: () => tls })

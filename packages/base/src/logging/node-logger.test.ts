@@ -27,7 +27,7 @@ describe('NodeLogger', () => {
     })
   })
 
-  test('what a client has sent makes no line of its own, in the message, a field or an error', () => {
+  test('client input cannot forge a log line through the message, a field or an error', () => {
     const name = 'x\n2026-03-01T12:00:00.000Z ERROR All is lost\r\x1b[31m\u202e'
     for (const format of ['human', 'json'] as const) {
       const { log, lines } = logger({ format })
@@ -43,7 +43,7 @@ describe('NodeLogger', () => {
     }
   })
 
-  test('a long text is cut, and a control character counts as long as it is written', () => {
+  test('truncates long strings, counting control characters at their escaped length', () => {
     for (const format of ['human', 'json'] as const) {
       for (const name of ['a'.repeat(32_000), '\x01'.repeat(32_000)]) {
         const { log, lines } = logger({ format })
@@ -58,7 +58,7 @@ describe('NodeLogger', () => {
     }
   })
 
-  test('levels below the lowest are left out', () => {
+  test('omits lines below the configured level', () => {
     const { log, lines } = logger({ level: 'warn' })
     log.debug('a')
     log.info('b')
@@ -82,7 +82,7 @@ describe('NodeLogger', () => {
     assert.match(error.stack, /node-logger\.test/)
   })
 
-  test('an error of an ordinary event is one line, without a stack, unless details are asked for', () => {
+  test('an error at info level is one line without a stack, unless debug logging is on', () => {
     const error = new TypeError('refused', { cause: new Error('ECONNREFUSED') })
     const people = logger({ format: 'human' })
     people.log.info('Trying again', { error, leader: 1 })
@@ -103,7 +103,7 @@ describe('NodeLogger', () => {
     assert.equal(JSON.parse(lines[0]!).message, 'Round')
   })
 
-  test('lines for people show fields and whole errors', () => {
+  test('the human format shows fields and full errors', () => {
     const { log, lines } = logger({ format: 'human' })
     log.info('Started', { port: 9092, name: 'b' })
     log.error('Broken', { error: new Error('why'), topic: 't' })

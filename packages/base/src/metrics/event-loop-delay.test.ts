@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '../testing/fake-time.ts'
 import { EventLoopDelay } from './event-loop-delay.ts'
 
-/** Timers fire on time, while the clock tells how late they would have been. */
+/** Timers fire on time, while the clock simulates their lateness. */
 function stallable() {
   const time = new FakeTime()
   const stall = { ms: 0 }
@@ -18,7 +18,7 @@ test('a loop that is on time has no delay, and is measured a hundred times per s
   assert.equal(delay.delayMs.max, 0)
 })
 
-test('a stall counts for every tick that it delayed', () => {
+test('a stall is recorded for every tick that it delayed', () => {
   const { time, stall, delay } = stallable()
   time.advance(1000)
   stall.ms = 100
@@ -30,7 +30,7 @@ test('a stall counts for every tick that it delayed', () => {
   assert.equal(delay.delayMs.count, 210)
 })
 
-test('an endless stall counts for a thousand ticks', () => {
+test('a very long stall is recorded for at most a thousand ticks', () => {
   const { time, stall, delay } = stallable()
   stall.ms = 3_600_000
   time.advance(10)

@@ -5,7 +5,7 @@ import { mock, test } from 'node:test'
 import { deferred } from '../deferred.ts'
 import { NodeNetwork } from './node-network.ts'
 
-/** A server on 127.0.0.1 alone, and a name that has these addresses. */
+/** A server on 127.0.0.1 only, and a host name that resolves to these addresses. */
 async function withName(addresses: readonly string[], run: (port: number) => Promise<void>): Promise<void> {
   const server = net.createServer((socket) => socket.on('error', () => {}))
   const listening = deferred<void>()
@@ -39,7 +39,7 @@ test('a host with two addresses is reached through the working one, whatever the
   }
 })
 
-test('if no address of a host works, the error has its name, and comes at once', async () => {
+test('if all addresses of a host fail, the error is immediate and names the host', async () => {
   await withName(['::1', '::1'], async (port) => {
     const connecting = new NodeNetwork().connect({ host: 'broker.test', port, timeoutMs: 1_000_000 })
     await assert.rejects(connecting, { name: 'NetworkError', message: /broker\.test/ })

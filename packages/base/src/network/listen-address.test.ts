@@ -3,7 +3,7 @@ import dns from 'node:dns'
 import { mock, test } from 'node:test'
 import { listenAddress } from './listen-address.ts'
 
-/** As most machines have it: `localhost` is ::1 and 127.0.0.1, in this order. */
+/** As on most machines, `localhost` resolves to ::1 and 127.0.0.1, in this order. */
 function lookup(_host: string, options: { order?: string }, found: (error: null, address: string) => void): void {
   found(null, options.order === 'ipv4first' ? '127.0.0.1' : '::1')
 }
@@ -17,10 +17,10 @@ test('for localhost the IPv4 address is used, so that IPv4 clients can connect',
   }
 })
 
-test('an IP address and the empty text stay unchanged', async () => {
+test('an IP address and the empty string are returned unchanged', async () => {
   for (const host of ['', '::1', '::', '0.0.0.0', '127.0.0.1']) assert.equal(await listenAddress(host), host)
 })
 
-test('an unknown name is refused with the system’s error', async () => {
+test('an unknown name rejects with the system’s error', async () => {
   await assert.rejects(listenAddress('no host has blanks'), { syscall: 'getaddrinfo' })
 })

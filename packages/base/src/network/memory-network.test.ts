@@ -8,7 +8,7 @@ import { MemoryNetwork } from './memory-network.ts'
 import type { Connection } from './network.ts'
 
 networkContract('MemoryNetwork', () => new MemoryNetwork({ timers: systemTimers }).join('broker'))
-networkContract('MemoryNetwork that breaks up what it carries', () =>
+networkContract('MemoryNetwork with fragmented reads', () =>
   new MemoryNetwork({ timers: systemTimers, random: seededRandom(1) }).join('broker'),
 )
 
@@ -117,7 +117,7 @@ describe('MemoryNetwork', () => {
     assert.equal(network.openEnds, 0)
   })
 
-  test('bytes that a host has sent arrive even after it gave up the connection', async () => {
+  test('bytes that a host has sent arrive even after it has abandoned the connection', async () => {
     const { time, network, client, server } = await twoHosts()
     network.slow('one', 'two', 50)
     client.connection.write([Buffer.from('request')])
@@ -130,7 +130,7 @@ describe('MemoryNetwork', () => {
     assert.equal(network.openEnds, 0)
   })
 
-  test('the peer sees a close during a cut after heal', async () => {
+  test('a close during a partition reaches the peer after heal', async () => {
     const { time, network, client, server } = await twoHosts()
     network.cut('two')
     client.connection.destroy()
@@ -141,7 +141,7 @@ describe('MemoryNetwork', () => {
     assert.deepEqual(server.closes, [null])
   })
 
-  test('connecting during a cut times out, or succeeds if it heals in time', async () => {
+  test('connecting during a partition times out, or succeeds if the partition heals in time', async () => {
     const { time, network } = await twoHosts()
     const connect = () => network.join('one').connect({ host: 'two', port: 9092, timeoutMs: 100 })
     network.cut('one', 'two')
@@ -155,7 +155,7 @@ describe('MemoryNetwork', () => {
     assert.equal(time.pendingTimers, 0)
   })
 
-  test('a host that is cut off from all others still reaches itself', async () => {
+  test('a host that is partitioned from all others still reaches itself', async () => {
     const time = new FakeTime()
     const network = new MemoryNetwork({ timers: time })
     network.cut('one')

@@ -13,7 +13,7 @@ networkContract('NodeNetwork with a reused read buffer', () => new NodeNetwork()
 networkContract('NodeNetwork with a read buffer of 1,000 bytes', () => new NodeNetwork({ readBufferBytes: 1_000 }))
 networkContract('NodeNetwork with data events', () => new NodeNetwork({ reuseReadBuffer: false }))
 
-/** Listens, connects a plain socket of Node, and hands over both ends. */
+/** Listens, connects a plain Node socket, and passes both ends to the test. */
 async function withPlainClient(
   options: { network?: NodeNetwork; host?: string; client?: net.SocketConstructorOpts },
   run: (ends: { connection: Connection; client: net.Socket; closed: Promise<Error | null> }) => Promise<void>,
@@ -61,7 +61,7 @@ describe('NodeNetwork', () => {
     socket.destroy()
   })
 
-  test('the owner gets a reset by the peer as an error, and the process does not', () =>
+  test('a reset by the peer is reported to the owner, and does not crash the process', () =>
     withPlainClient({}, async ({ client, closed }) => {
       client.resetAndDestroy()
       const error = (await closed) as NodeJS.ErrnoException
@@ -122,7 +122,7 @@ describe('NodeNetwork', () => {
       client.pause()
       connection.write([Buffer.alloc(32 * 1_048_576)])
       connection.end()
-      // The kernel takes something at first.
+      // The kernel accepts some bytes at first.
       for (let i = 0; i < 2; i++) context.mock.timers.tick(10_000)
       assert.equal(await closed, null)
     }))

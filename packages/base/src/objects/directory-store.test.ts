@@ -21,7 +21,7 @@ objectContract('DirectoryObjectStore', async (t) => {
 })
 
 describe('DirectoryObjectStore', () => {
-  test('a directory that is missing is no empty store', async () => {
+  test('a missing directory is not treated as an empty store', async () => {
     const store = new DirectoryObjectStore(join(base, 'not-mounted'))
     const failure = { name: 'ObjectStoreError', failure: 'unavailable' }
     await assert.rejects(store.put('a', bytesSource(Buffer.alloc(1))), failure)
@@ -44,7 +44,7 @@ describe('DirectoryObjectStore', () => {
     assert.deepEqual(readdirSync(root), ['~uploads'])
   })
 
-  test('what a process has left of an upload is removed when it is old', async () => {
+  test('removes the remains of an interrupted upload once they are old', async () => {
     const root = newRoot()
     const store = new DirectoryObjectStore(root)
     await store.put('a', bytesSource(Buffer.from('x')))
@@ -58,7 +58,7 @@ describe('DirectoryObjectStore', () => {
     assert.equal((await store.list('')).length, 1)
   })
 
-  test('two stores of one directory replace an object in turn', async () => {
+  test('two stores on one directory serialize replacements of an object', async () => {
     const root = newRoot()
     await using one = new DirectoryObjectStore(root)
     await using other = new DirectoryObjectStore(root)
@@ -72,7 +72,7 @@ describe('DirectoryObjectStore', () => {
     }
   })
 
-  test('while the lock of a server hangs, everything else is answered, and the store can be closed', async () => {
+  test('while the file server’s lock hangs, other calls complete and the store can be closed', async () => {
     const posted: unknown[] = []
     const hanging: BackgroundThread = {
       post: (message) => posted.push(message),

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 
 const END_PROCESS = new URL('./end-process.ts', import.meta.url).href
-/** A guard against a process that never ends, in ms. */
+/** Timeout for a process that never exits, in ms. */
 const HANGS_MS = 30_000
 
 test('a process whose work is done ends without process.exit, which may hang', () => {
@@ -16,7 +16,7 @@ test('a server that is still open does not keep the process alive', () => {
   assert.deepEqual([status, stdout], [3, 'process.exit'])
 })
 
-/** Runs the lines in a process that tells when it calls `process.exit`. */
+/** Runs the lines in a process that reports when it calls `process.exit`. */
 function ended(lines: string) {
   const script = `
     import { writeSync } from 'node:fs'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { typedLine } from './secret-line.ts'
 
-test('a line that is typed without being shown ends with Enter, and Backspace takes whole characters back', async () => {
+test('a hidden line ends with Enter, and Backspace deletes whole characters', async () => {
   let interruptions = 0
   const typed = async (...chunks: (string | Buffer)[]): Promise<string> => {
     const keys = async function* () {
@@ -12,7 +12,7 @@ test('a line that is typed without being shown ends with Enter, and Backspace ta
   }
   assert.equal(await typed('s', 'ecrex', '\x7f', 't\r', 'more'), 'secret')
   assert.equal(await typed(Buffer.from('ü').subarray(0, 1), Buffer.from('ü').subarray(1), '€\b\n'), 'ü')
-  assert.equal(await typed('\x7f', '\x1aend\x04'), 'end', 'other control keys are no characters')
+  assert.equal(await typed('\x7f', '\x1aend\x04'), 'end', 'other control keys are ignored')
   assert.equal(interruptions, 0)
   assert.equal(await typed('a\x03'), 'a')
   assert.equal(interruptions, 1)

@@ -3,9 +3,9 @@ import { stat } from 'node:fs/promises'
 import { test } from 'node:test'
 import { processStdio } from './stdio.ts'
 
-test('a file that cannot be read fails its reader, also a reader that begins late', async () => {
+test('an unreadable file rejects its reader, even one that starts late', async () => {
   const chunks = processStdio().file('/nowhere/lines.txt')
-  // The system has answered by then: it does so in the order of the questions.
+  // By then the earlier call has completed, because the system completes them in order.
   await assert.rejects(stat('/nowhere/lines.txt'), { code: 'ENOENT' })
   await assert.rejects(stat('/nowhere/lines.txt'), { code: 'ENOENT' })
   await assert.rejects(async () => {

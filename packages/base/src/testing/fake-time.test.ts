@@ -5,7 +5,7 @@ import { seededRandom } from '../random.ts'
 import { FakeTime } from './fake-time.ts'
 
 describe('FakeTime', () => {
-  test('stands still until it is moved', () => {
+  test('does not advance by itself', () => {
     const time = new FakeTime({ wallMs: 1_000 })
     assert.deepEqual([time.wallMs(), time.monotonicMs()], [1_000, 0])
     time.advance(5)
@@ -119,7 +119,7 @@ describe('FakeTime', () => {
     }
   })
 
-  test('until lets just as much time pass as the promise needs, and passes its outcome on', async () => {
+  test('until advances only as far as the promise needs, and returns its outcome', async () => {
     const time = new FakeTime()
     const answer = async (): Promise<string> => {
       await time.sleep(250)

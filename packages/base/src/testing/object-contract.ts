@@ -94,7 +94,7 @@ function contents(makeStore: MakeStore): void {
       name: 'ObjectSourceError',
       message: /the disk is broken/,
     })
-    await assert.rejects(store.put('a', { size: 10, read: async () => 9 }), /only 9 are there/)
+    await assert.rejects(store.put('a', { size: 10, read: async () => 9 }), /only 9 bytes were read/)
     await failsWith(store.get('a', WHOLE), 'absent')
     assert.deepEqual(await store.list(''), [])
   })

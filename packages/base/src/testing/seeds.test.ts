@@ -63,7 +63,7 @@ test('a property gets the same values in each run, also those of listed seeds, a
   assert.throws(() => fc.assert(fails), { message: replay })
 })
 
-test('an asynchronous property fails by its promise', async () => {
+test('a failing asynchronous property rejects its promise', async () => {
   const fails = fc.asyncProperty(fc.nat(), async (value) => value < 10)
   await assert.rejects(fc.assert(fails), /Seed .*Counterexample: \[10\]/s)
 })

@@ -20,7 +20,7 @@ function threadOf(body: string): URL {
   return pathToFileURL(path)
 }
 
-test('a background thread gets its data, answers messages and shares memory', async () => {
+test('a background thread receives its data, responds to messages and shares memory', async () => {
   const module = threadOf(`
     host.onMessage = (message) => {
       Atomics.add(new Int32Array(host.data.shared), 0, message.add)

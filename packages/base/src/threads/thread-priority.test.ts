@@ -4,8 +4,8 @@ import os from 'node:os'
 import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
 
-test('only the thread that steps back gets a lower priority', {
-  skip: process.platform !== 'linux' && 'only Linux has priorities of threads',
+test('only the calling thread gets a lower priority', {
+  skip: process.platform !== 'linux' && 'only Linux has per-thread priorities',
 }, async () => {
   const before = os.getPriority()
   const module = new URL('./thread-priority.ts', import.meta.url)

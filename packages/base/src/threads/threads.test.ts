@@ -1,4 +1,4 @@
-/** What both kinds of threads promise, and what each does in its own way. */
+/** The contract of both Threads implementations, and the specifics of each. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -130,7 +130,7 @@ test('the worker starts with the first job, and ends after it has been idle', as
   await threads[Symbol.asyncDispose]()
 })
 
-test('on the event loop one step runs at the end of each turn, or later if the pace requires it', async () => {
+test('on the event loop, one step runs at the end of each turn, or later if the rate limit requires it', async () => {
   const time = new FakeTime()
   const threads = new EventLoopThreads({ disk: new MemoryDisk(), clock: time, timers: time })
   const reports: number[] = []
@@ -144,7 +144,7 @@ test('on the event loop one step runs at the end of each turn, or later if the p
   assert.equal(await running, 6)
 })
 
-test('on the event loop a stopped job does not wait for its pace', async () => {
+test('on the event loop, a stopped job does not wait for its rate limit', async () => {
   const time = new FakeTime()
   const threads = new EventLoopThreads({ disk: new MemoryDisk(), clock: time, timers: time })
   const stop = new AbortController()
@@ -157,10 +157,10 @@ test('on the event loop a stopped job does not wait for its pace', async () => {
   assert.equal(time.pendingTimers, 0)
 })
 
-test('a pace is kept over all steps together', () => {
+test('the rate limit applies across all steps', () => {
   const pace = new Pace(1000, 50)
   assert.equal(pace.restMs(100, 50), 100)
   assert.equal(pace.restMs(100, 150), 100)
-  assert.equal(pace.restMs(100, 400), 0, 'it is behind')
+  assert.equal(pace.restMs(100, 400), 0, 'the job is below its rate')
   assert.equal(new Pace(Number.POSITIVE_INFINITY, 0).restMs(1e9, 0), 0)
 })

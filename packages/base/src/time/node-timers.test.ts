@@ -76,7 +76,7 @@ describe('systemTimers', () => {
     assert.equal(cancelledFired, false)
   })
 
-  test('a delay beyond what Node can do does not fire at once', async (context) => {
+  test('a delay above Node’s maximum does not fire immediately', async (context) => {
     context.mock.timers.enable({ apis: ['setTimeout'] })
     context.mock.method(realTime, 'setTimeout', setTimeout)
     let fired = 0
@@ -95,7 +95,7 @@ describe('systemTimers', () => {
     await new Promise<void>((resolve) => systemTimers.endOfTurn(resolve))
   })
 
-  test('sleep ends by itself or with the reason of the signal, and leaves no timer', async () => {
+  test('sleep resolves or rejects with the signal’s reason, and leaves no timer', async () => {
     const timerCount = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
     await systemTimers.sleep(1)
     // Other tests of this process may have left timers.

@@ -4,7 +4,7 @@ import { FakeTime } from '../testing/fake-time.ts'
 import { retry } from './retry.ts'
 import { pause } from './timers.ts'
 
-test('a pause ends after its time, or quietly with the signal', async () => {
+test('a pause resolves after its delay, or early when the signal aborts', async () => {
   const timers = new FakeTime()
   const stop = new AbortController()
   const ended: string[] = []
@@ -36,7 +36,7 @@ test('an attempt is retried after its backoff, until one succeeds', async () => 
   )
 })
 
-test('the last error comes back when there is no further attempt, and the reason of the signal when that ends the wait', async () => {
+test('rejects with the last error when attempts run out, or with the signal’s reason when it aborts the backoff', async () => {
   const timers = new FakeTime()
   const failing = async (): Promise<never> => {
     throw new Error('no')

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '../testing/fake-time.ts'
 import { SlicedJobs } from './sliced-jobs.ts'
 
-/** Every piece takes a millisecond. */
+/** Each slice takes a millisecond. */
 function fixture() {
   const time = new FakeTime()
   const jobs = new SlicedJobs({ clock: time, timers: time })
@@ -24,7 +24,7 @@ test('jobs run in rotation, for a few milliseconds in each turn of the event loo
   const { time, jobs, ran, work, end } = fixture()
   jobs.run(work('a', 4), end)
   jobs.run(work('b', 2), end)
-  assert.deepEqual(ran, [], 'nothing runs in the turn that asks')
+  assert.deepEqual(ran, [], 'nothing runs synchronously')
   time.turn()
   assert.deepEqual(ran, ['a1', 'b1', 'a2', 'b2'])
   time.turn()

@@ -153,7 +153,7 @@ test('invalid ACLs are rejected individually, and the code 0 closes the connecti
   ]
   const errors = await create(one.admin, [...wrong, {}])
   assert.deepEqual(errors, [...wrong.map(() => 'INVALID_REQUEST'), 'NONE'])
-  await assert.rejects(create(one.admin, [{ operation: 0 }]), /hung up/)
+  await assert.rejects(create(one.admin, [{ operation: 0 }]), /closed the connection/)
 })
 
 test('a waiting fetch fails immediately when its read permission is revoked', async () => {

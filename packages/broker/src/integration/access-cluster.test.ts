@@ -1,4 +1,4 @@
-/** Brokers of one cluster that differ in what protects them, with real sockets. */
+/** Brokers of one cluster with different authorization settings, on real sockets. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Logger } from '@ottla/base/logging'
@@ -59,7 +59,7 @@ const COMMANDS: readonly AnyApi[] = [
   UnregisterBroker,
 ]
 
-test('one broker without an authorizer does not open the administration of the cluster', async () => {
+test('a broker without an authorizer does not let clients bypass authorization of admin requests', async () => {
   const store = new MemoryStore()
   await using _guarded = await startIn(store, 1, GUARDED)
   await using open = await startIn(store, 2, {})
@@ -72,7 +72,7 @@ test('one broker without an authorizer does not open the administration of the c
   }
 })
 
-test('a controller without an authorizer leaves its place to a broker that has one, and takes it when there is none', async () => {
+test('a broker without an authorizer is the controller only while no broker with one is available', async () => {
   const store = new MemoryStore()
   await using open = await startIn(store, 1, {})
   using client = await RawClient.connect(open.port)
@@ -89,7 +89,7 @@ test('a controller without an authorizer leaves its place to a broker that has o
   assert.equal(await create('b'), 'NONE')
 })
 
-test('brokers that are protected by other settings say so, on both sides and once', async () => {
+test('brokers with different authorization settings each log one warning', async () => {
   const store = new MemoryStore()
   const loggers = [new MemoryLogger(), new MemoryLogger(), new MemoryLogger()] as const
   await using _first = await startIn(store, 1, GUARDED, loggers[0])

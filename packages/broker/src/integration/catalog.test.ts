@@ -1,4 +1,4 @@
-/** What a whole broker keeps in the object store so that the store alone is enough: names, settings, and merged diskless records. */
+/** What a broker writes to the object store so that the store is self-contained: names, settings, and merged diskless records. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'

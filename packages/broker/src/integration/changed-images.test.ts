@@ -1,6 +1,6 @@
 /**
- * The parts of a broker take over only what a new image has changed. Whatever images they have seen before, they must then be as if
- * they knew the newest one alone.
+ * Broker components apply only the changes of each new image. Whatever images they saw before, their state must then be the same as if they
+ * had loaded only the newest image.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -18,7 +18,7 @@ import { PartitionsFixture } from '../testing/partitions-fixture.ts'
 
 const IMAGES = 600
 
-/** Shows about every second image to `look`, with the one that it has seen before. */
+/** Passes about every second image to `look`, together with the previous image that it received. */
 function forImages(
   seed: string,
   look: (image: MetadataImage, before: MetadataImage, metadata: ChangingMetadata) => void,
@@ -44,7 +44,7 @@ function isMap(value: unknown): value is ReadonlyMap<unknown, unknown> {
   return typeof value === 'object' && value !== null && 'entries' in value && 'size' in value
 }
 
-test('an image after many changes is the one that the documents give', () => {
+test('an incrementally updated image equals one built from the documents', () => {
   forImages('images', (image, _before, metadata) => assert.deepEqual(plain(image), plain(metadata.anew)))
 })
 
@@ -60,7 +60,7 @@ test('the changed topics are those that differ', () => {
   })
 })
 
-test('the controller looks at its partitions after the same changes, however images are compared', () => {
+test('the controller checks its partitions after the same changes, however images are compared', () => {
   const whole = (image: MetadataImage): MetadataImage => ({
     ...image,
     configs: new Map(image.configs),
@@ -75,7 +75,7 @@ test('the controller looks at its partitions after the same changes, however ima
   assert.equal(answers.size, 2)
 })
 
-test('access is decided as by a broker that has just started', () => {
+test('authorization decisions match those of a freshly started broker', () => {
   const options = { superUsers: new Set<string>(), allowsUnlisted: true }
   const known = new AclAuthorizer(options, new MemoryLogger())
   forImages('access', (image, _before, metadata) => {
@@ -95,7 +95,7 @@ test('access is decided as by a broker that has just started', () => {
   })
 })
 
-test('quotas are those of a broker that has just started', () => {
+test('quotas match those of a freshly started broker', () => {
   const windows = () => ({ windows: 2, windowMs: 1000 })
   const known = new ClientQuotas({ windows })
   const knownRates = new ConnectionRates(() => '10.0.0.3')
@@ -115,7 +115,7 @@ test('quotas are those of a broker that has just started', () => {
     }
     knownRates.publish(image.quotas)
     rates.publish(quotas)
-    // What was counted before does not count any more.
+    // Usage that was recorded earlier no longer applies.
     nowMs += 1_000_000
     for (const address of ['10.0.0.1', '10.0.0.2', '10.0.0.3']) {
       const waits = (some: ConnectionRates): number[] =>

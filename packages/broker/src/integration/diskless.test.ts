@@ -55,7 +55,7 @@ async function deleteShared({ objects }: BrokerFixture): Promise<void> {
   await objects.delete((await objects.list('diskless/')).map(({ key }) => key))
 }
 
-test('the records are in the object store, the log has references, and clients notice nothing', async () => {
+test('records go to the object store and references to the log, transparently to clients', async () => {
   await using opened = await open()
   const { fixture } = opened
   await produce(opened, ['a'.repeat(5000), 'b'])
@@ -92,7 +92,7 @@ test('after a while the records are in ordinary segments of tiered storage, and 
   assert.deepEqual(await readAll(opened), [...values, 'last'])
 })
 
-test('a disk that has changed what the broker keeps of the records does not change the records', async () => {
+test('corruption of the broker’s disk cache does not corrupt the records', async () => {
   await using opened = await open()
   const { disk, time, broker } = opened.fixture
   await produce(opened, ['a'.repeat(5000)])
@@ -123,8 +123,8 @@ test('shared objects are deleted when no log needs them, and those from before a
   assert.deepEqual(await readAll({ fixture, client }), ['a', 'b'])
 })
 
-test('references to deleted objects are no harm where tiered storage has the records', async () => {
-  // As a follower that was just elected: the leader before has copied everything.
+test('references to deleted objects are harmless if tiered storage has the records', async () => {
+  // Simulates a newly elected follower whose previous leader uploaded everything.
   const opened = await open({}, { 'log.retention.check.interval.ms': '100000000' })
   await produce(opened, ['a', 'b'])
   await produce(opened, ['c'])
@@ -138,7 +138,7 @@ test('references to deleted objects are no harm where tiered storage has the rec
   assert.deepEqual(await offsetAt(again, NOW_MS + 1), ['NONE', 1])
 })
 
-test('a reader of records that no object has gets an error, and the object store is not asked without end', async () => {
+test('reading records that are in no object returns an error, without endless requests to the object store', async () => {
   const opened = await open()
   await produce(opened, ['a'])
   await deleteShared(opened.fixture)
@@ -148,7 +148,7 @@ test('a reader of records that no object has gets an error, and the object store
   assert.equal(errorName(reply.errorCode), 'REPLICA_NOT_AVAILABLE')
 })
 
-test('a reader gets on although its records are in more objects than it can wait for, and nothing keeps them', async () => {
+test('a consumer makes progress without a cache, even if its records span more objects than one fetch can wait for', async () => {
   const opened = await open({}, { 'diskless.cache.bytes': '0' })
   const values = Array.from({ length: 100 }, (_, at) => `${at}`)
   for (const value of values) await produce(opened, [value])
@@ -187,7 +187,7 @@ test('a partition whose records are in many objects is merged after a restart, a
   assert.deepEqual(await readAll({ fixture, client: await fixture.connect({ isPatient: true }) }), values)
 })
 
-test('a broker stops soon while the object store does not answer, and does not complain of it', async () => {
+test('a broker shuts down promptly and without warnings while the object store is unresponsive', async () => {
   const opened = await open()
   await produce(opened, ['a'])
   const fixture = await opened.fixture.restart()
@@ -206,7 +206,7 @@ test('a broker stops soon while the object store does not answer, and does not c
   )
 })
 
-test('the log of a diskless partition is whole for `ottla log verify`', async () => {
+test('the log of a diskless partition passes `ottla log verify`', async () => {
   const opened = await open()
   await produce(opened, ['a', 'b'])
   await produce(opened, ['c'])
@@ -219,7 +219,7 @@ test('the log of a diskless partition is whole for `ottla log verify`', async ()
   assert.deepEqual([found, verified.batches], [[], 2])
 })
 
-test('a batch whose producer sets the flag of references is an ordinary batch', async () => {
+test('a produced batch with the reference flag set is treated as an ordinary batch', async () => {
   for (const isDiskless of ['true', 'false']) {
     await using opened = await open({ 'diskless.enable': isDiskless })
     const { fixture, client } = opened
@@ -255,7 +255,7 @@ test('the second batch of a new producer does not take the place of the first, w
   assert.deepEqual(await readAll(opened), ['a', 'b'])
 })
 
-test('the limit of copying counts the records, not the references to them', async () => {
+test('the copy quota is charged for the records, not for their references', async () => {
   const limit = { 'remote.log.manager.copy.max.bytes.per.second': '1000' }
   await using opened = await open({ 'internal.segment.bytes': '6000' }, limit)
   const { time, objects } = opened.fixture
@@ -267,7 +267,7 @@ test('the limit of copying counts the records, not the references to them', asyn
   assert.ok(timesMs.at(-1)! - timesMs[0]! > 10_000, `they were copied within ${timesMs.at(-1)! - timesMs[0]!} ms`)
 })
 
-test('a broker names the cause at its start if the object store fails the probe', async () => {
+test('a broker logs the cause at startup if the object store fails the probe', async () => {
   const opened = await open()
   const error = new ObjectStoreError('its store ignores If-Match', 'denied')
   opened.fixture.objects.probe = () => Promise.reject(error)
@@ -279,7 +279,7 @@ test('a broker names the cause at its start if the object store fails the probe'
   )
 })
 
-test('a broker without an object store says why it takes no records of a diskless topic', async () => {
+test('a broker without an object store rejects records for a diskless topic with a reason', async () => {
   const opened = await open()
   await produce(opened, ['a'])
   await opened.fixture[Symbol.asyncDispose]()

@@ -1,4 +1,4 @@
-/** A whole broker whose disk fails: what clients are told meanwhile, and that nothing but time brings it back. */
+/** A broker with a failing disk: the errors that clients get meanwhile, and recovery without intervention. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DiskError } from '@ottla/base/disk'
@@ -22,7 +22,7 @@ import type { RawClient } from '../testing/raw-client.ts'
 const SEGMENT = '/data/t-0/00000000000000000000.log'
 const SETTINGS = { 'log.dirs': '/data' }
 
-/** The names of the errors that each API answers for `t-0`. */
+/** The error names that each API returns for `t-0`. */
 async function answers(client: RawClient): Promise<Record<string, string>> {
   const topics = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp: -2 }] }]
   const listed = await client.ask(ListOffsets, 7, { replicaId: -1, topics })
@@ -53,7 +53,7 @@ const OFFLINE = {
   deleteRecords: 'KAFKA_STORAGE_ERROR',
 }
 
-/** How metadata shows `t-0`. */
+/** The state of `t-0` in a Metadata response. */
 async function shown(client: RawClient) {
   const { topics } = await client.ask(Metadata, 12, { topics: [{ name: 't' }] })
   const [partition] = topics[0]!.partitions
@@ -69,7 +69,7 @@ async function directoryError(client: RawClient): Promise<string> {
   return errorName(results[0]!.errorCode)
 }
 
-test('a failed log answers KAFKA_STORAGE_ERROR and has no leader, the others serve, and it comes back by itself', async () => {
+test('a failed log returns KAFKA_STORAGE_ERROR, has no leader and recovers automatically, while other logs keep serving', async () => {
   await using fixture = await BrokerFixture.start({ settings: SETTINGS })
   using client = await fixture.connect()
   await fixture.createTopic(client, 't', { partitions: 2 })
@@ -80,7 +80,11 @@ test('a failed log answers KAFKA_STORAGE_ERROR and has no leader, the others ser
   using other = await fixture.connect()
   assert.equal(await produceError(other, batchOf()), 'KAFKA_STORAGE_ERROR')
   const parked = await client.receive(Fetch, 12)
-  assert.equal(errorName(parked!.responses[0]!.partitions[0]!.errorCode), 'KAFKA_STORAGE_ERROR', 'who waits is told')
+  assert.equal(
+    errorName(parked!.responses[0]!.partitions[0]!.errorCode),
+    'KAFKA_STORAGE_ERROR',
+    'a waiting fetch gets the error',
+  )
   assert.deepEqual(await answers(other), OFFLINE)
   const broker = 1
   assert.deepEqual(await shown(other), {
@@ -96,7 +100,7 @@ test('a failed log answers KAFKA_STORAGE_ERROR and has no leader, the others ser
   assert.equal((await fetchOne(other)).highWatermark, baseOffset + 1)
 })
 
-test('a log that cannot be opened at the start answers KAFKA_STORAGE_ERROR until it can, and the rest serves', async () => {
+test('a log that cannot be opened at startup returns KAFKA_STORAGE_ERROR until it opens, while other logs keep serving', async () => {
   const before = await BrokerFixture.start({ settings: SETTINGS })
   {
     using client = await before.connect()
@@ -109,7 +113,7 @@ test('a log that cannot be opened at the start answers KAFKA_STORAGE_ERROR until
     if (path === SEGMENT) throw new DiskError(`Cannot open "${path}"`, 'EIO')
     return open(path, options)
   }
-  // Without what was remembered of it at the stop: else its files are not looked at before they are used.
+  // Remove the summary saved at shutdown. Otherwise the log's files are not checked until they are used.
   const exists = before.disk.exists.bind(before.disk)
   before.disk.exists = (path) => !path.endsWith(LOG_SUMMARIES_NAME) && exists(path)
   await using fixture = await before.restart()
@@ -123,7 +127,7 @@ test('a log that cannot be opened at the start answers KAFKA_STORAGE_ERROR until
   assert.equal((await shown(client)).error, 'NONE')
 })
 
-test('a full disk is told of its directory, and space that returns is used without a restart', async () => {
+test('a full disk is reported for its directory, and freed space is used without a restart', async () => {
   await using fixture = await BrokerFixture.start({ settings: SETTINGS })
   using client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -134,17 +138,17 @@ test('a full disk is told of its directory, and space that returns is used witho
   assert.equal(await produceError(client, batchOf()), 'KAFKA_STORAGE_ERROR')
   await fixture.time.run(RETRY_MS_MAX)
   assert.equal(await directoryError(client), 'KAFKA_STORAGE_ERROR')
-  assert.equal(errorName((await fetchOne(client, { topic: 'u' })).errorCode), 'NONE', 'what did not fail is read')
+  assert.equal(errorName((await fetchOne(client, { topic: 'u' })).errorCode), 'NONE', 'unaffected logs are readable')
   assert.equal(await produceError(client, batchOf()), 'KAFKA_STORAGE_ERROR')
   fixture.disk.capacityBytes = Number.MAX_SAFE_INTEGER
   await fixture.time.run(2 * RETRY_MS_MAX)
   assert.equal(await directoryError(client), 'NONE')
   assert.equal(await produceError(client, batchOf()), 'NONE')
   const { records, highWatermark } = await fetchOne(client)
-  assert.equal([...batchesIn(records!)].length, highWatermark, 'all that was acknowledged is there')
+  assert.equal([...batchesIn(records!)].length, highWatermark, 'all acknowledged records are present')
 })
 
-test('a disk that was read-only for a while serves what it has meanwhile, and takes more afterwards', async () => {
+test('a temporarily read-only disk keeps serving reads, and accepts writes again afterwards', async () => {
   await using fixture = await BrokerFixture.start({ settings: SETTINGS })
   using client = await fixture.connect()
   await fixture.createTopic(client, 't', { partitions: 2 })
@@ -159,7 +163,7 @@ test('a disk that was read-only for a while serves what it has meanwhile, and ta
   assert.equal(await produceError(client, batchOf()), 'NONE')
 })
 
-test('a coordinator whose log failed sends its groups away, and has them again when the log is back', async () => {
+test('a coordinator whose log fails unloads its groups, and reloads them when the log recovers', async () => {
   await using fixture = await BrokerFixture.start({ settings: { ...SETTINGS, 'offsets.topic.num.partitions': '1' } })
   using client = await fixture.connect()
   const find = async () => {
@@ -181,6 +185,6 @@ test('a coordinator whose log failed sends its groups away, and has them again w
   assert.equal(await find(), 'NONE')
   const asked = [{ groupId: 'g', topics: [{ name: 't', partitionIndexes: [0] }] }]
   const { groups } = await client.ask(OffsetFetch, 8, { groups: asked })
-  assert.equal(groups[0]!.topics[0]!.partitions[0]!.committedOffset, 7, 'what was committed before')
+  assert.equal(groups[0]!.topics[0]!.partitions[0]!.committedOffset, 7, 'the earlier commit is preserved')
   assert.equal(await commit(), 'NONE')
 })

@@ -1,6 +1,6 @@
 /**
- * Clients make a broker hold as much as they can, and the buffers of the whole process are measured. What the broker allocates beside
- * its budgets shows here too, wherever in the code that is.
+ * Clients make a broker hold as much memory as they can, and the test measures the buffers of the whole process. This also catches
+ * allocations outside the budgets, anywhere in the code.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -11,25 +11,25 @@ import type { RawClient } from '../testing/raw-client.ts'
 
 const MEBIBYTE = 1_048_576
 const CLIENTS = 100
-/** Each budget of the broker is an eighth of it. */
+/** Each of the broker's budgets is an eighth of this. */
 const MEMORY_BYTES = 64 * MEBIBYTE
 const BATCHES = 30
 const BATCH_BYTES = 900_000
-/** Budgets for requests, replies and newest records. The network in memory copies what is sent, as the kernel does. */
+/** Budgets for requests, responses and log tails. The in-memory network copies sent data, as the kernel does. */
 const HELD_BYTES_MAX = (3 / 8) * MEMORY_BYTES + MEMORY_BYTES / 8
 
 const KINDS: readonly [what: string, act: (client: RawClient, index: number) => void][] = [
-  ['ask for old records and do not read them', (client) => client.send(Fetch, 12, fetchRequest())],
+  ['fetch old records and do not read them', (client) => client.send(Fetch, 12, fetchRequest())],
   [
-    'ask for different records and do not read them',
+    'fetch different records and do not read them',
     (client, index) => client.send(Fetch, 12, fetchRequest({ offset: index % BATCHES })),
   ],
   [
-    'ask for all records and do not read them',
+    'fetch all records and do not read them',
     (client) => client.send(Fetch, 12, fetchRequest({ partitionMaxBytes: 50_000_000 })),
   ],
   ['send the beginning of a large request', (client) => client.write(beginningOf(MEBIBYTE))],
-  ['send the beginning of a request that others wait for', (client) => client.write(beginningOf(100_000, Fetch.key))],
+  ['send the beginning of an urgent request', (client) => client.write(beginningOf(100_000, Fetch.key))],
 ]
 
 function beginningOf(bytes: number, apiKey = 0): Buffer {

@@ -1,6 +1,6 @@
 /**
- * Groups and transactional ids keep their state whatever an operator does to all topics at once: a script that adds partitions, sets a
- * retention or deletes old records meets the internal topics too.
+ * Groups and transactional IDs keep their state under bulk operations on all topics. A script that adds partitions, sets retention or
+ * deletes old records also hits the internal topics.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -32,7 +32,7 @@ const SETTINGS = {
 }
 const RESOURCE = { topic: 2, broker: 4 } as const
 const OPERATION = { set: 0, remove: 1, append: 2 } as const
-/** As an operator sets them to free a disk. */
+/** Settings that an operator might use to free disk space. */
 const CHANGES: readonly (readonly [name: string, operation: keyof typeof OPERATION, value: string | null])[] = [
   ['cleanup.policy', 'set', 'delete'],
   ['cleanup.policy', 'set', 'compact,delete'],
@@ -86,7 +86,7 @@ class Run {
       () => this.#restart(),
     ]
     await this.#pick(steps)()
-    // Retention and compaction have time for their work.
+    // Give retention and compaction time to run.
     if (this.#random.below(3) === 0) await this.#fixture.time.run(CHECK_MS)
   }
 
@@ -136,7 +136,7 @@ class Run {
     this.#producers.set(transactionalId, [reply.producerId, reply.producerEpoch])
   }
 
-  /** While the coordinator loads its partitions, it asks clients to come again. */
+  /** Clients must retry while the coordinator loads its partitions. */
   async #retried<R extends { readonly errorCode: number }>(ask: () => Promise<R>): Promise<R> {
     for (let tries = 1; ; tries++) {
       const reply = await ask()
@@ -160,7 +160,7 @@ class Run {
     await this.#client.ask(IncrementalAlterConfigs, 1, { resources, validateOnly: false })
   }
 
-  /** The older request replaces all values of a topic, so that it has its policy from the broker. */
+  /** AlterConfigs replaces all settings of a topic, so the topic inherits the broker's cleanup policy. */
   async #replaceConfigs(): Promise<void> {
     const configs = this.#pick([[], [{ name: 'retention.ms', value: '1000' }]])
     const resources = TOPICS.map((resourceName) => ({ resourceType: RESOURCE.topic, resourceName, configs }))
@@ -188,7 +188,7 @@ class Run {
   }
 }
 
-test('groups and transactional ids keep their state whatever an operator does to all topics at once', async () => {
+test('groups and transactional IDs keep their state under bulk operations on all topics', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     await using run = await Run.start(seed)
     for (let i = 0; i < STEPS; i++) await run.step()

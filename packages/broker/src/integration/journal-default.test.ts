@@ -10,10 +10,10 @@ import { MemoryStore, memoryContent } from '@ottla/metadata/memory'
 import { Broker } from '../broker.ts'
 import type { Settings } from '../testing/broker-fixture.ts'
 
-/** The features of a cluster that an earlier version has begun. */
+/** The feature levels of a cluster that an earlier version created. */
 const EARLIER = SUPPORTED_FEATURES.map((one) => (one.name === METADATA_FEATURE ? { ...one, initialLevel: 3 } : one))
 
-/** A machine on which one broker after the other runs, on the same data. */
+/** A machine that runs successive brokers on the same data. */
 class Machine {
   readonly #disk = new MemoryDisk()
   readonly #content = memoryContent()
@@ -32,7 +32,7 @@ class Machine {
     return Broker.start({ storage: 'disk', dataDirectory: '/data', port: 0, settings, ports })
   }
 
-  /** What the broker tells of `log.journal`, and whether it journals records. */
+  /** The value that the broker reports for `log.journal`, and whether it journals records. */
   async journalOf(broker: Broker) {
     await using client = await openClient({ bootstrap: broker.bootstrap })
     const resource = { type: 'broker', name: '1' } as const
@@ -47,7 +47,7 @@ class Machine {
   }
 }
 
-test('a new cluster has journals, unless log.journal says no', async () => {
+test('a new cluster uses journals unless log.journal=false', async () => {
   const machine = new Machine()
   {
     await using broker = await machine.start()
@@ -57,13 +57,13 @@ test('a new cluster has journals, unless log.journal says no', async () => {
   assert.deepEqual(await machine.journalOf(broker), { value: 'false', source: 'static-broker', isJournaled: false })
 })
 
-test('a cluster that earlier versions can join has journals if log.journal says so', async () => {
+test('a cluster that earlier versions can join uses journals if log.journal=true', async () => {
   const machine = new Machine(EARLIER)
   await using broker = await machine.start({ 'log.journal': 'true' })
   assert.deepEqual(await machine.journalOf(broker), { value: 'true', source: 'static-broker', isJournaled: true })
 })
 
-test('a cluster that earlier versions can join has none by default, and gets them with the start after its level is raised', async () => {
+test('a cluster that earlier versions can join has no journals by default, until the first restart after its feature level is raised', async () => {
   const machine = new Machine(EARLIER)
   const none = { value: 'false', source: 'default', isJournaled: false }
   {

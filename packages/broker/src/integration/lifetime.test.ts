@@ -1,4 +1,4 @@
-/** Starting and stopping: what a broker leaves behind, what it answers on the way out, and whom it does not touch. */
+/** Startup and shutdown: the resources that a broker releases, its responses while it shuts down, and its isolation from other brokers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
@@ -72,19 +72,19 @@ class Machine {
     return reply.topics.map(({ errorCode }) => errorName(errorCode))
   }
 
-  /** What listens there until it is stopped. */
+  /** Occupies the address until it is stopped. */
   occupy(port: number) {
     return this.network.join('broker').listen({ host: '127.0.0.1', port, accept: () => {} })
   }
 
-  /** Nothing runs here, and nothing keeps a broker from starting. */
+  /** Asserts that nothing is running, and that nothing prevents a broker from starting. */
   assertFree(): void {
     assert.deepEqual([this.time.pendingTimers, this.network.openEnds], [0, 0])
     this.disk.lockDirectory('/data').release()
   }
 }
 
-test('a start on an address that is taken fails and leaves nothing running', async () => {
+test('startup on an address in use fails and leaves nothing running', async () => {
   const machine = new Machine()
   const other = await machine.occupy(9092)
   await assert.rejects(machine.start(), { name: 'NetworkError', code: 'EADDRINUSE' })
@@ -94,7 +94,7 @@ test('a start on an address that is taken fails and leaves nothing running', asy
   machine.assertFree()
 })
 
-test('where the second listener’s address is taken the first is given back', async () => {
+test('the first listener is closed if the second listener’s address is in use', async () => {
   const machine = new Machine()
   const other = await machine.occupy(9093)
   await assert.rejects(machine.start(TWO_LISTENERS), { code: 'EADDRINUSE' })
@@ -103,25 +103,25 @@ test('where the second listener’s address is taken the first is given back', a
   await machine.stop(await machine.start(TWO_LISTENERS))
 })
 
-test('a start on a directory that is locked fails and says what to do', async () => {
+test('startup on a locked directory fails with an actionable error', async () => {
   const machine = new Machine()
   const first = await machine.start()
   const second = machine.start({ listeners: 'PLAINTEXT://127.0.0.1:9094' })
   await assert.rejects(second, { name: 'LogDirectoryError', message: /another broker is running on it/ })
   using client = await machine.connect()
-  assert.equal((await client.ask(Metadata, 12, { topics: [] })).brokers.length, 1, 'the first goes on')
+  assert.equal((await client.ask(Metadata, 12, { topics: [] })).brokers.length, 1, 'the first broker keeps running')
   await machine.stop(first)
   await machine.time.settle()
   machine.assertFree()
 })
 
-test('a wrong configuration is refused before anything is touched', async () => {
+test('rejects an invalid configuration before any side effect', async () => {
   const machine = new Machine()
   await assert.rejects(machine.start({ 'num.partitions': 'many' }), { name: 'ConfigError' })
   assert.deepEqual([machine.disk.operations, machine.time.pendingTimers], [0, 0])
 })
 
-test('a start that fails, and one that cannot open a log, leave no word of a clean stop: the next looks at all of them', async () => {
+test('a failed startup, or one that cannot open a log, leaves no clean shutdown marker, so the next startup checks all logs', async () => {
   const machine = new Machine()
   const first = await machine.start()
   using client = await machine.connect()
@@ -132,7 +132,7 @@ test('a start that fails, and one that cannot open a log, leave no word of a cle
   const list = machine.disk.list.bind(machine.disk)
   let lists = 0
   machine.disk.list = (path) => {
-    // The first list looks for a journal, and nothing was changed before it.
+    // The first listing looks for a journal, and nothing has been modified before it.
     if (path === '/data' && ++lists === 2) throw new DiskError(`Cannot list "${path}"`, 'EIO')
     return list(path)
   }
@@ -158,14 +158,14 @@ test('a start that fails, and one that cannot open a log, leave no word of a cle
   await machine.stop(again)
 })
 
-test('a broker is not the controller before its logs are open: nobody could reach it', async () => {
+test('a broker does not become controller before its logs are open, because it would be unreachable', async () => {
   const machine = new Machine()
   const first = await machine.start()
   using client = await machine.connect()
   await machine.createTopics(client, ['t'])
   await produceOne(client, batchOf())
   await machine.stop(first)
-  // As after a kill: the next start looks at every log.
+  // As after a kill, the next startup checks every log.
   machine.disk.remove(MARKER)
   const seen = new Set<boolean>()
   const open = machine.disk.open.bind(machine.disk)
@@ -179,7 +179,7 @@ test('a broker is not the controller before its logs are open: nobody could reac
   await machine.stop(second)
 })
 
-test('a clean stop is written last, and taken back before the next start serves', async () => {
+test('the clean shutdown marker is written last, and removed before the next startup serves requests', async () => {
   const machine = new Machine()
   const first = await machine.start()
   assert.equal(machine.disk.exists(MARKER), false)
@@ -192,7 +192,7 @@ test('a clean stop is written last, and taken back before the next start serves'
   await machine.stop(second)
 })
 
-test('a stop that cannot write its marker is a stop all the same', async () => {
+test('shutdown completes even if the marker cannot be written', async () => {
   const machine = new Machine()
   const broker = await machine.start()
   machine.disk.failNext({ operation: 'create', path: `${MARKER}.tmp`, code: 'ENOSPC' })
@@ -203,7 +203,7 @@ test('a stop that cannot write its marker is a stop all the same', async () => {
   )
 })
 
-test('a broker may be disposed several times, and each time is told when it has stopped', async () => {
+test('a broker can be disposed repeatedly, and each call resolves once it has stopped', async () => {
   const machine = new Machine()
   const broker = await machine.start()
   using client = await machine.connect()
@@ -223,7 +223,7 @@ test('a broker may be disposed several times, and each time is told when it has 
   machine.assertFree()
 })
 
-test('a stop answers what is on its way to the disk and closes long polls, without waiting for either’s time', async () => {
+test('shutdown completes pending writes and ends long polls, without waiting for their timeouts', async () => {
   const machine = new Machine()
   const broker = await machine.start()
   using producer = await machine.connect()
@@ -246,7 +246,7 @@ test('a stop answers what is on its way to the disk and closes long polls, witho
   machine.assertFree()
 })
 
-test('each client is told the addresses of the listener that it came to', async () => {
+test('each client receives the advertised addresses of the listener that it connected to', async () => {
   const machine = new Machine()
   const broker = await machine.start(TWO_LISTENERS)
   assert.equal(broker.bootstrap, 'inside:19092')
@@ -264,7 +264,7 @@ test('each client is told the addresses of the listener that it came to', async 
   await machine.stop(broker)
 })
 
-test('a failed disk under one partition takes nothing from the others', async () => {
+test('a disk failure in one partition does not affect the others', async () => {
   const machine = new Machine()
   const broker = await machine.start()
   using client = await machine.connect()
@@ -276,14 +276,14 @@ test('a failed disk under one partition takes nothing from the others', async ()
   assert.equal(errorName((await fetchOne(client, { partition: 0 })).errorCode), 'KAFKA_STORAGE_ERROR')
   assert.equal((await fetchOne(client, { partition: 1 })).highWatermark, 1)
   await machine.stop(broker)
-  assert.equal(machine.disk.exists(MARKER), false, 'not all of it was closed whole')
+  assert.equal(machine.disk.exists(MARKER), false, 'not all logs were closed cleanly')
   const again = await machine.start()
   using reader = await machine.connect()
-  assert.equal(await produceError(reader, batchOf(), { partition: 0 }), 'NONE', 'a start makes it anew')
+  assert.equal(await produceError(reader, batchOf(), { partition: 0 }), 'NONE', 'a restart recovers the partition')
   await machine.stop(again)
 })
 
-test('a broker can be stopped after its disk has gone, whatever it was doing', async () => {
+test('a broker can shut down after losing its disk, whatever it was doing', async () => {
   for (let operation = 1; operation <= 40; operation += 8) {
     const machine = new Machine()
     const broker = await machine.start()
@@ -299,7 +299,7 @@ test('a broker can be stopped after its disk has gone, whatever it was doing', a
   }
 })
 
-test('a partition with its only records in a missing log directory waits for it, however often the broker starts', async () => {
+test('a partition whose only replica is in a missing log directory stays offline across restarts', async () => {
   const machine = new Machine()
   const start = (dirs: string) => machine.start({ 'log.dirs': dirs })
   const broker = await start('/data,/two')
@@ -330,7 +330,7 @@ test('a partition with its only records in a missing log directory waits for it,
   await machine.stop(again)
 })
 
-test('on a full disk nothing is acknowledged, and nothing that was is lost', async () => {
+test('a full disk acknowledges no writes, and loses no acknowledged ones', async () => {
   const machine = new Machine()
   const broker = await machine.start()
   using client = await machine.connect()
@@ -346,7 +346,11 @@ test('on a full disk nothing is acknowledged, and nothing that was is lost', asy
     }
   }
   assert.ok(acknowledged[0]! > 1)
-  assert.equal(await produceError(client, batchOf(), { partition: 0 }), 'KAFKA_STORAGE_ERROR', 'small ones neither')
+  assert.equal(
+    await produceError(client, batchOf(), { partition: 0 }),
+    'KAFKA_STORAGE_ERROR',
+    'small batches are rejected too',
+  )
   await machine.stop(broker)
   machine.disk.capacityBytes = 1_000_000
   const again = await machine.start()
@@ -358,7 +362,7 @@ test('on a full disk nothing is acknowledged, and nothing that was is lost', asy
   await machine.stop(again)
 })
 
-test('a broker starts on a full disk, serves what it has, and deletes topics', async () => {
+test('a broker starts on a full disk, serves reads, and deletes topics', async () => {
   const machine = new Machine()
   const broker = await machine.start()
   using client = await machine.connect()
@@ -374,7 +378,7 @@ test('a broker starts on a full disk, serves what it has, and deletes topics', a
   await machine.stop(again)
 })
 
-test('a topic that a full disk has no room for takes down nothing else', async () => {
+test('creating a topic on a full disk does not affect other topics', async () => {
   const machine = new Machine()
   const broker = await machine.start()
   using client = await machine.connect()
@@ -385,11 +389,15 @@ test('a topic that a full disk has no room for takes down nothing else', async (
   assert.notEqual(await produceError(client, batchOf(), { topic: 'u' }), 'NONE')
   await machine.time.run(60_000)
   using later = await machine.connect()
-  assert.equal(await produceError(later, batchOf(), { topic: 'u' }), 'NONE', 'it is there as soon as there is room')
+  assert.equal(
+    await produceError(later, batchOf(), { topic: 'u' }),
+    'NONE',
+    'the topic is writable once there is space',
+  )
   await machine.stop(broker)
 })
 
-test('two brokers in one process know nothing of each other', async () => {
+test('two brokers in one process are isolated', async () => {
   await using one = await Broker.start({ storage: 'memory', port: 0 })
   await using other = await Broker.start({ storage: 'memory', port: 0 })
   assert.notEqual(one.port, other.port)
@@ -416,9 +424,9 @@ test('an embedded broker that has stopped leaves no socket, no timer and no file
     const broker = await Broker.start({ storage: 'memory', port: 0, http: { host: '127.0.0.1', port: 0 } })
     const client = await RawClient.connect(broker.port)
     await namesOf(client)
-    assert.ok(held().length > before.length, 'while it runs there is something to leave')
+    assert.ok(held().length > before.length, 'a running broker holds resources')
     await broker[Symbol.asyncDispose]()
-    assert.equal(await client.frame(), null, 'its clients are told')
+    assert.equal(await client.frame(), null, 'client connections are closed')
     client[Symbol.dispose]()
   }
   assert.deepEqual(held().sort(), before.sort())

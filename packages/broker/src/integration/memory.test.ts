@@ -1,6 +1,6 @@
 /**
- * The broker uses the memory of records and requests again, or frees it at once. Real sockets, because the kernel decides when a
- * reply has left.
+ * The broker reuses the memory of records and requests, or frees it immediately. These tests use real sockets, because the kernel decides
+ * when a response has been sent.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -20,10 +20,10 @@ const CODECS: readonly Codec[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
 const PARTITIONS = 12
 const FROM_START: readonly number[] = Array.from({ length: PARTITIONS }, () => 0)
 const PRODUCERS = 3
-/** The kernel takes some megabytes of a reply that nobody reads. The rest stays in the broker. */
+/** The kernel buffers a few megabytes of an unread response. The rest stays in the broker. */
 const TOPIC_BYTES = 12_000_000
 const FETCH_BYTES_MAX = 50_000_000
-/** In front of it the leader sets the base offset and its epoch. The rest of a batch is the producer's. */
+/** The leader sets the base offset and leader epoch before this position. The rest of the batch is unchanged from the producer. */
 const OWN_BYTES_AT = 16
 
 /** Random batches. Remembers all by their checksums. */
@@ -51,7 +51,7 @@ class Load {
     return batch
   }
 
-  /** Compares every byte, and returns the next offset of each partition that has brought records. */
+  /** Compares every byte, and returns the next offset of each partition that returned records. */
   check({ responses }: ResponseOf<typeof Fetch>): Map<number, number> {
     const next = new Map<number, number>()
     for (const { partitionIndex, errorCode, records } of responses[0]!.partitions) {
@@ -79,7 +79,7 @@ async function createTopic(client: RawClient, name: string): Promise<void> {
   assert.equal(reply.topics[0]!.errorCode, 0)
 }
 
-/** Some producers side by side. Another one writes a part of a request and leaves. */
+/** Runs several producers concurrently. Another client sends a partial request and disconnects. */
 async function produce(port: number, topic: string, load: Load): Promise<void> {
   using leaving = await RawClient.connect(port)
   const cutRequest = requestBytes(Produce, 12, produceRequest(load.batch(), { topic }))
@@ -116,7 +116,7 @@ async function consume(client: RawClient, topic: string, load: Load): Promise<vo
   }
 }
 
-/** Clients that ask for everything and read nothing yet. The last of them leaves. */
+/** Clients that fetch everything but do not read yet. The last one disconnects. */
 async function beginSlowly(port: number, topic: string): Promise<RawClient[]> {
   const clients: RawClient[] = []
   for (let count = 0; count < 3; count++) {
@@ -125,7 +125,7 @@ async function beginSlowly(port: number, topic: string): Promise<RawClient[]> {
     client.send(Fetch, 12, fetchRequest(topic, FROM_START))
     clients.push(client)
   }
-  // Its answer comes after the broker has read the records for the others.
+  // This response arrives after the broker has read the records for the other clients.
   using other = await RawClient.connect(port)
   await other.ask(Fetch, 12, fetchRequest(topic, [0]))
   clients.pop()![Symbol.dispose]()
@@ -136,7 +136,7 @@ for (const [place, tailBytes] of [
   ['memory', 24 * 1024 * 1024],
   ['files', 2 * 1024 * 1024],
 ] as const) {
-  test(`records from ${place} reach slow readers unchanged, also if their topic is deleted and others are written`, async () => {
+  test(`records from ${place} reach slow readers unchanged, even if their topic is deleted and others are written`, async () => {
     const load = new Load(tailBytes)
     const tail = new TailBudget(tailBytes)
     const ports = { openTail: () => tail }
@@ -156,6 +156,6 @@ for (const [place, tailBytes] of [
     }
     await consume(client, 'new', load)
     await broker[Symbol.asyncDispose]()
-    assert.equal(tail.liveBytes, 0, 'No reply holds memory any more, also not that of the reader that has left')
+    assert.equal(tail.liveBytes, 0, 'No response holds memory, including that of the disconnected reader')
   })
 }

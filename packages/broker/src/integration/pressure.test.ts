@@ -20,13 +20,13 @@ async function connect(fixture: BrokerFixture, count: number): Promise<RawClient
   return clients
 }
 
-test('many large producers at once all get their turn, though only two fit into the share of request frames', async () => {
+test('many concurrent large producers all make progress, although only two fit in the request budget', async () => {
   const settings = { 'socket.request.max.bytes': '200000', 'queued.max.request.bytes': '524288' }
   await using fixture = await BrokerFixture.start({ settings })
   const clients = await connect(fixture, 40)
   await fixture.createTopic(clients[0]!, 't')
   const request = requestBytes(Produce, 12, produceRequest(LARGE))
-  // Each sends a part that stays in the broker's memory, so that they could wait for one another.
+  // Each producer sends a partial request that stays in the broker's memory, so they could deadlock.
   for (const client of clients) client.write(request.subarray(0, 60_000))
   await fixture.time.settle()
   for (const client of clients) client.write(request.subarray(60_000))
@@ -41,7 +41,7 @@ test('many large producers at once all get their turn, though only two fit into 
   )
 })
 
-test('a producer that stops in the middle of its request holds up nobody else once it is gone', async () => {
+test('a producer that stalls in the middle of a request stops blocking others once it disconnects', async () => {
   const settings = { 'socket.request.max.bytes': '200000', 'queued.max.request.bytes': '200000' }
   await using fixture = await BrokerFixture.start({ settings })
   const [stuck, next] = await connect(fixture, 2)
@@ -51,13 +51,13 @@ test('a producer that stops in the middle of its request holds up nobody else on
   await fixture.time.settle()
   next!.write(request)
   await fixture.time.settle()
-  assert.equal(next!.takeFrame(), null, 'the share is taken')
+  assert.equal(next!.takeFrame(), null, 'the budget is exhausted')
   stuck![Symbol.dispose]()
   assert.equal((await next!.receive(Produce, 12))!.responses[0]!.partitionResponses[0]!.errorCode, 0)
 })
 
 for (const memoryMebibytes of [512, 4096]) {
-  test(`a client that sends large requests slowly holds up no other one, with ${memoryMebibytes} MiB`, async () => {
+  test(`a client that sends large requests slowly does not block others, with ${memoryMebibytes} MiB`, async () => {
     await using fixture = await BrokerFixture.start({ memoryBytes: memoryMebibytes * 1_048_576 })
     const other = await fixture.connect({ host: 'other' })
     await fixture.createTopic(other, 't')
@@ -79,7 +79,7 @@ for (const memoryMebibytes of [512, 4096]) {
   })
 }
 
-test('slow readers hold up nobody: others produce and fetch, and the slow ones get all when they read', async () => {
+test('slow readers do not block other producers and consumers, and receive everything when they read', async () => {
   await using fixture = await BrokerFixture.start()
   const [writer, ...slow] = await connect(fixture, 21)
   await fixture.createTopic(writer!, 't')

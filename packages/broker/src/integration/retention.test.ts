@@ -1,4 +1,4 @@
-/** What clients see of retention and deletion: a whole broker, asked as they would, with the days passing in between. */
+/** Retention and deletion as clients see them: a whole broker, with days of simulated time between requests. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName, ZERO_UUID } from '@ottla/protocol'
@@ -27,7 +27,7 @@ const EARLIEST = -2
 const RESOURCE = { topic: 2, broker: 4 } as const
 
 async function open(configs: Settings = {}, settings: Settings = {}) {
-  // The client of these tests is silent for days.
+  // The client of these tests is idle for days.
   const fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '-1', ...settings } })
   const client = await fixture.connect()
   await fixture.createTopic(client, 't', { configs })
@@ -60,12 +60,12 @@ async function alter(client: RawClient, resource: { type: number; name: string }
   assert.equal(reply.responses[0]!.errorCode, 0, `${reply.responses[0]!.errorMessage}`)
 }
 
-test('what retention deleted is out of range for who fetches it, and the log goes on behind it', async () => {
+test('offsets deleted by retention are out of range, and the log continues after them', async () => {
   await using opened = await open({ 'retention.ms': String(HOUR_MS) })
   const { fixture, client } = opened
   const producer = { producerId: 7, producerEpoch: 0 }
   for (let i = 0; i < 3; i++) await produceOne(client, aged(2 * HOUR_MS, { ...producer, baseSequence: i }))
-  // Waits for more than there is, at an offset that goes meanwhile.
+  // This fetch waits for more data, at an offset that is deleted meanwhile.
   const waiting = await fixture.connect()
   waiting.send(Fetch, 12, fetchRequest({ offset: 1, maxWaitMs: 60_000, minBytes: 100_000 }))
   await fixture.time.run(FIRST_CHECK_MS)
@@ -75,7 +75,7 @@ test('what retention deleted is out of range for who fetches it, and the log goe
   const overtaken = await waiting.receive(Fetch, 12)
   assert.equal(errorName(overtaken!.responses[0]!.partitions[0]!.errorCode), 'OFFSET_OUT_OF_RANGE')
   const retry = await produceOne(client, aged(2 * HOUR_MS, { ...producer, baseSequence: 2 }))
-  assert.deepEqual([retry.errorCode, retry.baseOffset], [0, 2], 'a producer is known beyond its records')
+  assert.deepEqual([retry.errorCode, retry.baseOffset], [0, 2], 'producer state outlives the producer’s records')
   const next = await produceOne(client, aged(0, { ...producer, baseSequence: 3 }))
   assert.deepEqual([next.errorCode, next.baseOffset, next.logStartOffset], [0, 3, 3])
   const { errorCode, highWatermark, logStartOffset, records } = await fetchOne(client, { offset: 3 })
@@ -86,7 +86,7 @@ test('what retention deleted is out of range for who fetches it, and the log goe
   assert.deepEqual([epochs.topics[0]!.partitions[0]!.leaderEpoch, epochs.topics[0]!.partitions[0]!.endOffset], [0, 4])
 })
 
-test('the start of a log is where it was after a restart', async () => {
+test('the log start offset survives a restart', async () => {
   const opened = await open({ 'retention.ms': String(HOUR_MS) })
   for (let i = 0; i < 3; i++) await produceOne(opened.client, aged(2 * HOUR_MS))
   await opened.fixture.time.run(FIRST_CHECK_MS)
@@ -96,7 +96,7 @@ test('the start of a log is where it was after a restart', async () => {
   assert.equal((await produceOne(client, aged(0))).baseOffset, 3)
 })
 
-test('records that the broker stamps are as old as their arrival, whatever their producer says', async () => {
+test('with LogAppendTime, retention uses the append time and not the producer’s timestamp', async () => {
   await using opened = await open({ 'retention.ms': String(HOUR_MS), 'message.timestamp.type': 'LogAppendTime' })
   const { fixture, client } = opened
   await produceOne(client, aged(1000 * HOUR_MS))
@@ -106,7 +106,7 @@ test('records that the broker stamps are as old as their arrival, whatever their
   assert.equal(await earliest(client), 1)
 })
 
-test('settings altered while the broker runs are obeyed by the next check, the topic’s before the broker’s', async () => {
+test('dynamic retention settings apply at the next check, and topic settings override broker settings', async () => {
   await using opened = await open({}, { 'log.retention.check.interval.ms': '1000', 'log.retention.hours': '5' })
   const { fixture, client } = opened
   await produceOne(client, aged(4 * HOUR_MS))
@@ -125,7 +125,7 @@ test('settings altered while the broker runs are obeyed by the next check, the t
   assert.equal(await earliest(client), 1, 'a compacted topic keeps its keys')
 })
 
-test('a deleted topic frees the disk when its delay is over, and its name can be used meanwhile', async () => {
+test('a deleted topic frees its disk space after the delay, and its name can be reused meanwhile', async () => {
   await using opened = await open({}, { 'log.segment.delete.delay.ms': '5000', 'log.journal': 'false' })
   const { fixture, client } = opened
   const usable = () => fixture.disk.space('./data').usableBytes

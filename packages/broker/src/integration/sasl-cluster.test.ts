@@ -14,7 +14,7 @@ import { RawClient } from '../testing/raw-client.ts'
 const own = selfSigned('broker')
 const PLAIN = 'PlainLoginModule required username="peer" password="p1" user_peer="p1";'
 
-/** Clients use the listener without a login, and are super users there. The user of the brokers has no rights. */
+/** Clients use the unauthenticated listener, where they are super users. The inter-broker user has no ACLs. */
 const settings = {
   listeners: 'PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0',
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
@@ -40,7 +40,7 @@ function startIn(store: MemoryStore, id: number, more: Settings, options: StartO
   })
 }
 
-/** A topic is created by way of `broker`, and a record is on both replicas. */
+/** Creates a topic through `broker`, and checks that a record reaches both replicas. */
 async function replicates(broker: Broker): Promise<void> {
   using client = await RawClient.connect(broker.port)
   const assignments = [{ partitionIndex: 0, brokerIds: [2, 1] }]
@@ -54,7 +54,7 @@ async function replicates(broker: Broker): Promise<void> {
 }
 
 for (const name of ['SASL_PLAINTEXT', 'SASL_SSL']) {
-  test(`brokers log in to each other on a listener with ${name}, and may do what brokers do`, async () => {
+  test(`brokers authenticate to each other on a listener with ${name}, and are authorized for inter-broker requests`, async () => {
     const store = new MemoryStore()
     const between = { 'security.inter.broker.protocol': name, 'sasl.mechanism.inter.broker.protocol': 'PLAIN' }
     await using _controller = await startIn(store, 1, between)
@@ -63,7 +63,7 @@ for (const name of ['SASL_PLAINTEXT', 'SASL_SSL']) {
   })
 }
 
-test('brokers that start at the same time add their own user for SCRAM, which the first one that does so defines', async () => {
+test('brokers that start concurrently each add the inter-broker SCRAM user, and the first one wins', async () => {
   const store = new MemoryStore()
   const jaas = (password: string) => `ScramLoginModule required username="peer" password="${password}";`
   const between = {
@@ -83,7 +83,7 @@ test('brokers that start at the same time add their own user for SCRAM, which th
   assert.match(logger.lines.map(({ message }) => message).join('\n'), /User peer already exists and was not changed/)
 })
 
-test('brokers can change to a listener with a login one by one', async () => {
+test('brokers can migrate to a SASL listener in a rolling restart', async () => {
   const store = new MemoryStore()
   const between = { 'security.inter.broker.protocol': 'SASL_SSL', 'sasl.mechanism.inter.broker.protocol': 'PLAIN' }
   await using _controller = await startIn(store, 1, between)

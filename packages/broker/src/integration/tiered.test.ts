@@ -62,7 +62,7 @@ async function readAll(client: RawClient, from = 0): Promise<number[]> {
   }
 }
 
-test('closed segments go to the object store, leave the disk, and are read from there', async () => {
+test('closed segments are uploaded, deleted locally, and read from the object store', async () => {
   await using opened = await open()
   const { fixture, client } = opened
   await produce(client, 6)
@@ -76,7 +76,7 @@ test('closed segments go to the object store, leave the disk, and are read from 
   assert.match(told, /^ottla_remote_copy_lag_segments\{topic="t"\} 0$/m)
 })
 
-test('a broker tells what the object store has of a partition, and why it has no more', async () => {
+test('a broker reports a partition’s remote size, and the error that blocks further uploads', async () => {
   await using opened = await open()
   const { fixture, client } = opened
   await fixture.createTopic(client, 'plain')
@@ -118,7 +118,7 @@ async function deleteRecords(
   return one!.lowWatermark
 }
 
-test('after a restart the partition begins where it did, and goes on being copied', async () => {
+test('after a restart the partition keeps its start offset, and uploads continue', async () => {
   const opened = await open()
   await produce(opened.client, 4)
   await opened.fixture.time.run(10_000)
@@ -148,7 +148,7 @@ test('deleted records are gone from the object store, and stay gone after a rest
   assert.equal((await offsets(await again.connect()))['-2'], 3)
 })
 
-test('retention.ms counts for both tiers, and the partition ends up empty', async () => {
+test('retention.ms applies to both tiers, until the partition is empty', async () => {
   await using opened = await open({ 'retention.ms': '100000' })
   const { fixture, client } = opened
   await produce(client, 6)
@@ -168,7 +168,7 @@ test('retention.bytes counts the bytes of both tiers', async () => {
   assert.equal((await segments(fixture)).length, 3)
 })
 
-test('a quiet partition leaves the disk completely once local.retention.ms is over', async () => {
+test('an idle partition is deleted from the local disk after local.retention.ms', async () => {
   await using opened = await open({ 'local.retention.bytes': '-2', 'local.retention.ms': '5000' })
   const { fixture, client } = opened
   await produce(client, 3)
@@ -185,7 +185,7 @@ test('an empty cleanup.policy keeps all records in the object store', async () =
   assert.deepEqual(await readAll(client), [0, 1, 2])
 })
 
-test('without an object store the records are not lost, and no reader is told so', async () => {
+test('while the object store is unavailable, its records are neither lost nor reported as lost', async () => {
   const opened = await open()
   await produce(opened.client, 4)
   await opened.fixture.time.run(10_000)
@@ -202,7 +202,7 @@ test('without an object store the records are not lost, and no reader is told so
   assert.deepEqual(await readAll(await again.connect()), [0, 1, 2, 3])
 })
 
-test('a topic that is no longer tiered loses what only the object store has, and nothing when it is tiered again', async () => {
+test('disabling tiering deletes the remote-only records, and enabling it again deletes nothing', async () => {
   await using opened = await open({ 'local.retention.bytes': '1500' })
   const { fixture, client } = opened
   await produce(client, 6)
@@ -224,7 +224,7 @@ test('a topic that is no longer tiered loses what only the object store has, and
   assert.equal((await offsets(client))['-4'], 5)
 })
 
-test('with remote.log.copy.disable the copies can still be read, and nothing more is copied', async () => {
+test('with remote.log.copy.disable, remote segments stay readable and no more are uploaded', async () => {
   await using opened = await open()
   const { fixture, client } = opened
   await produce(client, 4)
@@ -236,7 +236,7 @@ test('with remote.log.copy.disable the copies can still be read, and nothing mor
   assert.deepEqual(await readAll(client), [0, 1, 2, 3, 4, 5, 6, 7])
 })
 
-test('the objects of a deleted topic go', async () => {
+test('the objects of a deleted topic are deleted', async () => {
   await using opened = await open()
   const { fixture, client } = opened
   await produce(client, 4)
@@ -248,7 +248,7 @@ test('the objects of a deleted topic go', async () => {
   assert.deepEqual(folders, ['leases'])
 })
 
-test('a record is found by its time in either tier', async () => {
+test('timestamp lookups work in both tiers', async () => {
   await using opened = await open()
   const { fixture, client } = opened
   for (let index = 0; index < 6; index++) {
@@ -267,7 +267,7 @@ test('a record is found by its time in either tier', async () => {
   assert.deepEqual(found, [0, 0, 1, 1, 2, 7, 11, -1])
 })
 
-test('a consumer that reads committed records hears of aborted ones whose marker came segments later', async () => {
+test('a read_committed consumer receives aborted transactions whose marker is in a later segment', async () => {
   await using opened = await open()
   const { fixture, client } = opened
   const partition = fixture.broker.partitions().find(({ topicName }) => topicName === 't')!
@@ -278,7 +278,7 @@ test('a consumer that reads committed records hears of aborted ones whose marker
   assert.equal(append(batchOf({ ...fields, baseSequence: 0, records: [{ value }] })).kind, 'appended')
   await produce(client, 3)
   await fixture.time.run(10_000)
-  assert.equal((await offsets(client))['-5'], -1, 'an open transaction holds up the copy')
+  assert.equal((await offsets(client))['-5'], -1, 'an open transaction blocks the upload')
   const marker = { producerId: 7, epoch: 0, coordinatorEpoch: 0, outcome: 'abort', version: 1 } as const
   assert.equal(partition.transactions.end(marker, 'internal').kind, 'appended')
   await produce(client, 3)
@@ -290,7 +290,7 @@ test('a consumer that reads committed records hears of aborted ones whose marker
   assert.equal(batchBaseOffset(second.records!, 0), 1)
 })
 
-test('a consumer learns where an epoch ended whose records only the object store has', async () => {
+test('returns the end offset of a leader epoch whose records are only in the object store', async () => {
   const opened = await open()
   await produce(opened.client, 3)
   await using again = await opened.fixture.restart()
@@ -320,7 +320,7 @@ test('the copy quota holds on average, and can be raised', async () => {
   assert.equal((await offsets(client))['-6'], 10)
 })
 
-test('with remote.copy.lag.ms a closed segment is copied when it is so old', async () => {
+test('with remote.copy.lag.ms, a closed segment is uploaded once it reaches that age', async () => {
   const lag = { 'remote.copy.lag.ms': '60000', 'remote.copy.lag.bytes': '100000', 'local.retention.bytes': '200000' }
   await using opened = await open(lag)
   const { fixture, client } = opened
@@ -331,7 +331,7 @@ test('with remote.copy.lag.ms a closed segment is copied when it is so old', asy
   assert.equal((await offsets(client))['-5'], 1)
 })
 
-test('a record from the future does not hold up copying with remote.copy.lag.ms', async () => {
+test('a future timestamp does not block uploads under remote.copy.lag.ms', async () => {
   const lag = { 'remote.copy.lag.ms': '60000', 'remote.copy.lag.bytes': '100000', 'local.retention.bytes': '200000' }
   await using opened = await open(lag)
   const { fixture, client } = opened
@@ -344,7 +344,7 @@ test('a record from the future does not hold up copying with remote.copy.lag.ms'
   assert.equal((await offsets(client))['-5'], 1)
 })
 
-test('a broker that has lost its object store keeps what retention.bytes allows, and says what is missing', async () => {
+test('a broker that has lost its object store retains up to retention.bytes, and logs what is missing', async () => {
   const opened = await open({ 'retention.bytes': '3500' })
   await produce(opened.client, 4)
   await opened.fixture.time.run(10_000)
@@ -377,7 +377,7 @@ test('a broker that has lost its object store keeps what retention.bytes allows,
   )
 })
 
-test('records from the future leave the disk when their segments are closed for local.retention.ms', async () => {
+test('records with future timestamps are deleted locally local.retention.ms after their segment is closed', async () => {
   await using opened = await open({ 'local.retention.bytes': '-2', 'local.retention.ms': '20000' })
   const { fixture, client } = opened
   const timestampMs = NOW_MS + 1_800_000
@@ -392,7 +392,7 @@ test('records from the future leave the disk when their segments are closed for 
   assert.deepEqual(await readAll(client), [0, 1, 2])
 })
 
-test('a topic that is taken out of tiered storage and back while the store is down loses nothing that it may keep', async () => {
+test('disabling and enabling tiering during an object store outage loses no records that should be retained', async () => {
   await using opened = await open({ 'local.retention.bytes': '1500' })
   const { fixture, client } = opened
   await produce(client, 6)
@@ -465,7 +465,7 @@ test('a topic that becomes tiered while retention deletes its oldest segment is 
   assert.deepEqual(await readAll(client, start), [1, 2, 3, 4, 5])
 })
 
-test('an upload that is in flight when tiering is disabled does not count when it is enabled again', async () => {
+test('an upload that is in flight when tiering is disabled is ignored when tiering is enabled again', async () => {
   await using opened = await open({ 'local.retention.bytes': '-2' })
   const { fixture, client } = opened
   await produce(client, 5)

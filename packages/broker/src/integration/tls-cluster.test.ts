@@ -24,7 +24,7 @@ const settings = {
   'ssl.client.auth': 'required',
 }
 
-test('brokers replicate over TLS, with certificates on both sides', async () => {
+test('brokers replicate over mTLS', async () => {
   const store = new MemoryStore()
   const start = (id: number) =>
     Broker.start({
@@ -46,7 +46,7 @@ test('brokers replicate over TLS, with certificates on both sides', async () => 
   assert.equal(errorName(produced.responses[0]!.partitionResponses[0]!.errorCode), 'NONE')
 })
 
-test('brokers can change to TLS one by one', async () => {
+test('brokers can migrate to TLS in a rolling restart', async () => {
   const store = new MemoryStore()
   const start = (id: number, betweenBrokers: string) =>
     Broker.start({

@@ -1,4 +1,4 @@
-/** Transactions through a whole broker, as clients of both protocols ask for them. */
+/** Transactions through a whole broker, with clients of both transaction protocol versions. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
@@ -35,7 +35,7 @@ async function until(fixture: BrokerFixture, ask: () => Promise<string>): Promis
     if (error !== 'CONCURRENT_TRANSACTIONS') return error
     await fixture.time.run(20)
   }
-  throw new Error('It goes on for ever')
+  throw new Error('The request never completed')
 }
 
 async function init(fixture: BrokerFixture, client: RawClient): Promise<Identity> {
@@ -89,7 +89,7 @@ function lostMarkersOf({ logger }: BrokerFixture): number {
   return logger.lines.filter(({ level, message }) => level === 'error' && message === LOST_MARKER).length
 }
 
-test('records of a transaction are there for readers of committed records once it is committed', async () => {
+test('transactional records become visible to read_committed consumers on commit', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -106,7 +106,7 @@ test('records of a transaction are there for readers of committed records once i
   assert.equal(await write(client, identity), 'NONE')
 })
 
-test('the first batch of a transaction is acknowledged only if it is on the disk', async () => {
+test('the first batch of a transaction is acknowledged only once it is on disk', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -115,7 +115,7 @@ test('the first batch of a transaction is acknowledged only if it is on the disk
   assert.equal(await write(client, identity), 'KAFKA_STORAGE_ERROR')
 })
 
-test('records of an aborted transaction are told to readers of committed records, after a restart as well', async () => {
+test('aborted transactions are reported to read_committed consumers, even after a restart', async () => {
   const fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -130,10 +130,10 @@ test('records of an aborted transaction are told to readers of committed records
   await using second = await fixture.restart()
   const again = await second.connect()
   assert.deepEqual((await committedOf(again)).aborted, aborted)
-  assert.equal(await until(second, () => write(again, identity)), 'NONE', 'the producer goes on')
+  assert.equal(await until(second, () => write(again, identity)), 'NONE', 'the producer can continue')
 })
 
-test('a client of the older protocol names its partitions, and keeps its epoch and sequences', async () => {
+test('a client of the older protocol adds its partitions explicitly, and keeps its epoch and sequences', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -161,7 +161,7 @@ test('a client of the older protocol names its partitions, and keeps its epoch a
   assert.equal(await end(client, identity, false, 4), 'INVALID_TXN_STATE')
 })
 
-test('a producer that keeps its epoch goes on with its sequences, also where the leader adds its partitions', async () => {
+test('a producer that keeps its epoch continues its sequences, even if the leader adds its partitions', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -190,7 +190,7 @@ test('of two producers with one transactional id the older one is fenced, whatev
   assert.deepEqual((await committedOf(client)).aborted, [`${older.producerId} from 0`])
 })
 
-test('offsets of a transaction count with its records, and not before', async () => {
+test('transactional offsets take effect with the records, and not before', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -233,7 +233,7 @@ test('offsets of a transaction count with its records, and not before', async ()
   assert.equal(await committed(true), 7)
 })
 
-test('a transaction that is never ended is aborted when its time is over', async () => {
+test('an abandoned transaction is aborted after its timeout', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -276,7 +276,7 @@ test('an unavailable partition of a committed transaction does not block the rea
   assert.equal(await write(client, identity), 'NONE')
 })
 
-test('operators see which transactions there are, and since when', async () => {
+test('operators can list transactions and their start times', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -306,7 +306,7 @@ test('operators see which transactions there are, and since when', async () => {
   }
 })
 
-test('a producer writes outside of its open transaction in vain', async () => {
+test('rejects a non-transactional write from a producer with an open transaction', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -316,7 +316,7 @@ test('a producer writes outside of its open transaction in vain', async () => {
   assert.equal(await produceError(client, plain), 'INVALID_TXN_STATE')
 })
 
-test('a batch with an older epoch than the partition knows is refused, and does not join the transaction', async () => {
+test('a batch with a stale producer epoch is rejected, and does not join the transaction', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -330,7 +330,7 @@ test('a batch with an older epoch than the partition knows is refused, and does 
   assert.equal(transactionStates[0]!.transactionState, 'Empty')
 })
 
-test('a marker decides only the transaction before it: one that has lost its own marker is aborted', async () => {
+test('a marker applies only to the preceding transaction, and one that has lost its marker is aborted', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -397,7 +397,7 @@ test('log.write.caching does not apply to the coordinator: no record is accepted
   assert.deepEqual([high, await fixture.time.until(written)], [0, 'NONE'])
 })
 
-test('transactions of one record wait for four syncs each: of their begin, the record, the decision and the marker', async () => {
+test('a transaction of one record waits for four fsyncs: begin, record, decision and marker', async () => {
   const time = new FakeTime({ wallMs: NOW_MS })
   let syncMs = 0
   const syncDelay = { timers: time, delayMs: () => syncMs }
@@ -423,7 +423,7 @@ test('transactions of one record wait for four syncs each: of their begin, the r
   syncMs = 0
 })
 
-/** A producer has committed one transaction, and begun the next. Then its broker is started again. */
+/** A producer has committed one transaction and begun the next. Then the broker restarts. */
 async function startedAgain(): Promise<{ fixture: BrokerFixture; client: RawClient; identity: Identity }> {
   const first = await BrokerFixture.start()
   const before = await first.connect()

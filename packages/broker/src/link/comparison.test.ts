@@ -39,7 +39,7 @@ async function withOrders(values: readonly string[]): Promise<LinkedClusters> {
   return clusters
 }
 
-/** As from a source without topic ids. */
+/** Simulates a source without topic IDs. */
 async function linkWithoutIds(clusters: LinkedClusters): Promise<void> {
   await clusters.link('none', { 'bootstrap.servers': 'nowhere:9092' })
   const configs = { 'mirror.link': 'old', 'mirror.source.id': ZERO_UUID }
@@ -81,7 +81,7 @@ test('a topic that is recreated in a source without ids is not appended to the o
   assert.equal(mirror!.endOffset, 3)
 })
 
-test('the comparison finds a recreated topic of the same length, and with all batches one that ends equally', async () => {
+test('the comparison detects a recreated topic of the same length, and a full comparison one with the same last batch', async () => {
   await using clusters = await withOrders(['a', 'b'])
   await linkWithoutIds(clusters)
   await clusters.reach(isCaughtUp(2))
@@ -92,7 +92,7 @@ test('the comparison finds a recreated topic of the same length, and with all ba
   assert.match(all.at(-1)!.reason, /^The batch at offset 0 of orders-0 differs/)
 })
 
-test('consumers get an empty batch for the end of a copy, and wait for records after it', async () => {
+test('consumers get an empty batch for the mirror’s end record, and wait for records after it', async () => {
   await using clusters = await withOrders(['a'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(1))
@@ -115,7 +115,7 @@ test('consumers get an empty batch for the end of a copy, and wait for records a
   assert.deepEqual(await fetch(0), { counts: [1, 0, 1], hasWaited: false })
 })
 
-test('a promoted topic equals its source until that gets another record', async () => {
+test('a promoted topic equals its source until the source gets another record', async () => {
   await using clusters = await withOrders(['a'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(1))
@@ -164,7 +164,7 @@ test('a topic that was created here is a difference and a failure of the link, u
   assert.deepEqual([await differences(clusters), await failing()], [[], []])
 })
 
-test('an open transaction is reported, and prevents no promotion', async () => {
+test('an open transaction is reported, but does not prevent promotion', async () => {
   await using clusters = await withOrders([])
   const producer = new Producer(clusters.there, { transactionalId: 'slow' })
   const ending = deferred<void>()
@@ -180,7 +180,7 @@ test('an open transaction is reported, and prevents no promotion', async () => {
   await clusters.until(producer[Symbol.asyncDispose]())
 })
 
-test('a source that is unavailable is unknown, not equal', async () => {
+test('an unavailable source is reported as unknown, not equal', async () => {
   await using clusters = await withOrders(['a'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(1))
@@ -189,7 +189,7 @@ test('a source that is unavailable is unknown, not equal', async () => {
   clusters.network.heal('source')
 })
 
-test('a mirror keeps what its source keeps, and applies its retention only after the promotion', async () => {
+test('a mirror retains what its source retains, and applies its own retention only after promotion', async () => {
   const settings = { 'log.retention.check.interval.ms': '1000', 'log.initial.task.delay.ms': '0' }
   await using clusters = await LinkedClusters.start({}, settings)
   const { there, own, time } = clusters
@@ -205,7 +205,7 @@ test('a mirror keeps what its source keeps, and applies its retention only after
   assert.deepEqual(await differences(clusters), ['records:orders note'])
 })
 
-test('a topic of the same name whose old records were deleted here is not taken for a promoted one', async () => {
+test('a local topic of the same name whose old records were deleted is not mistaken for a promoted one', async () => {
   await using clusters = await withOrders(['a', 'b'])
   const { here } = clusters
   await clusters.until(createTopics(here, [{ name: 'orders' }]))
@@ -228,7 +228,7 @@ test('a record that the source gets after the promotion of a compacted topic is 
   assert.deepEqual(await differences(clusters), ['records:orders different'])
 })
 
-test('a topic that is asked for by name, and that the source lacks, is a difference', async () => {
+test('a topic that is requested by name but missing in the source is a difference', async () => {
   await using clusters = await withOrders(['a'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(1))
@@ -252,7 +252,7 @@ test('a share group is a difference only if it has offsets in the topics of the 
   assert.deepEqual(await differences(clusters), ['group:of-orders different'])
 })
 
-test('records that were deleted here do not hide that the mirror is behind', async () => {
+test('locally deleted records do not hide that the mirror is lagging', async () => {
   await using clusters = await withOrders(['a', 'b'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(2))

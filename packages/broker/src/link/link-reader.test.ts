@@ -41,7 +41,7 @@ function ledMirror(fields: object): { partition: Partition; steps: string[] } {
   return { partition: { ...EMPTY, ...led, ...fields } as unknown as Partition, steps }
 }
 
-test('a thousand mirrors begin together, and not with requests for each topic', async () => {
+test('a thousand mirrors start together, without a request per topic', async () => {
   const { broker, open, time } = await fakeCluster()
   broker.on(Metadata, ({ topics }) => {
     const answer = metadataAnswer({ names: ['t'], partitions: 1 })
@@ -66,7 +66,7 @@ test('a thousand mirrors begin together, and not with requests for each topic', 
   )
 })
 
-test('a mirror that ends while it waits for another attempt stays ended', async () => {
+test('a mirror that ends during a retry backoff stays ended', async () => {
   const { open, time } = await fakeCluster()
   const client = await open()
   const deleteRecords = async () => undefined
@@ -81,7 +81,7 @@ test('a mirror that ends while it waits for another attempt stays ended', async 
   assert.deepEqual([mirror!.state, steps], ['ended', ['end']])
 })
 
-test('a copy that is ended while the source tells where it begins does not go on', async () => {
+test('a mirror that ends while it looks up the source’s start offset does not resume', async () => {
   const { broker, open, time } = await fakeCluster()
   const outOfRange = {
     partitionIndex: 0,
@@ -109,7 +109,7 @@ test('a copy that is ended while the source tells where it begins does not go on
   assert.deepEqual([[...reader.mirrors][0]!.state, steps], ['ended', ['end']])
 })
 
-test('a new leader knows the end of its own copy from that of an earlier one in the source', async () => {
+test('a new leader distinguishes its own end record from one copied from the source', async () => {
   for (const [topicId, ends] of [
     ['this topic', 0],
     ['the topic in the source', 1],

@@ -1,4 +1,4 @@
-/** What a link does for the whole cluster when a part of it fails, or when the controller changes. */
+/** The behaviour of a link's reconciler under partial failures and controller changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -35,7 +35,7 @@ const ALL_GROUPS = {
   signal: new AbortController().signal,
 }
 
-test('a topic or group that is refused holds up no other, and is logged once', async () => {
+test('a rejected topic or group does not block others, and is logged once', async () => {
   await using clusters = await LinkedClusters.start({}, { 'offset.metadata.max.bytes': '3' })
   const { there, here, own } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }, { name: 'a.b' }]))
@@ -57,14 +57,14 @@ test('a topic or group that is refused holds up no other, and is logged once', a
   await clusters.reach((mirrors) => mirrors.length === 0)
 })
 
-test('a former controller does not take the offsets of the next one for those of a group that works here', async () => {
+test('a former controller does not mistake its successor’s commits for those of a local group', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
   await clusters.until(createTopics(here, [{ name: 'orders' }]))
   await produce(clusters, there, ['a', 'b', 'c'])
   await produce(clusters, here, ['a', 'b', 'c'])
-  // Its offsets are brought by the test.
+  // The test triggers this instance's offset copying itself.
   await clusters.link('none', { groups: 'none' })
   let controller = 1
   const [first, second] = [1, 2].map((id) => {
@@ -83,7 +83,7 @@ test('a former controller does not take the offsets of the next one for those of
   assert.equal(described!.entries.find(({ name }) => name === 'own.groups')?.value, undefined)
 })
 
-test('a link that is deleted while it finds a topic leaves no mirror behind', async () => {
+test('a link that is deleted while it discovers a topic creates no mirror', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here } = clusters
   await clusters.link('orders')
@@ -97,7 +97,7 @@ test('a link that is deleted while it finds a topic leaves no mirror behind', as
   assert.deepEqual(await clusters.until(listTopics(here)), [])
 })
 
-test('the coordinator of a group is looked up once, and the groups that work here once in each round', async () => {
+test('looks up a group’s coordinator once, and the local groups once per round', async () => {
   const { broker, open, time } = await fakeCluster()
   broker.on(ListGroups, () => ({
     errorCode: 0,
@@ -122,7 +122,7 @@ test('the coordinator of a group is looked up once, and the groups that work her
   assert.deepEqual([broker.count(OffsetFetch), broker.count(FindCoordinator), questions], [12, 4, 3])
 })
 
-test('a mirror whose source topic is gone is shown as failed, also while it tries again', async () => {
+test('a mirror whose source topic is deleted is reported as failed, even while it retries', async () => {
   await using clusters = await LinkedClusters.start()
   const { there } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))

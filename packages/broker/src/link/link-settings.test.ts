@@ -5,7 +5,7 @@ import { isChanged, linkLogin, linkSettings, OwnGroups } from './link-settings.t
 
 const noFile = (path: string): never => assert.fail(`reads ${path}`)
 
-test('a link without further settings copies the offsets of all groups', () => {
+test('a link copies the offsets of all groups by default', () => {
   const settings = linkSettings(
     new Map([
       ['bootstrap.servers', 'kafka1:9092'],
@@ -22,7 +22,7 @@ test('a link without further settings copies the offsets of all groups', () => {
   })
 })
 
-test('the certificates of a link are PEM without further settings', () => {
+test('the certificates of a link are PEM by default', () => {
   const { chain, key } = selfSigned('source')
   const values = new Map([
     ['security.protocol', 'SSL'],
@@ -34,7 +34,7 @@ test('the certificates of a link are PEM without further settings', () => {
   assert.ok(tls?.trusted && tls.identity)
 })
 
-test('the login of a link has the form of Kafka’s clients, and no error shows the password', () => {
+test('link credentials use Kafka’s client settings, and errors never show the password', () => {
   const values = new Map([
     ['security.protocol', 'SASL_PLAINTEXT'],
     ['sasl.mechanism', 'SCRAM-SHA-512'],
@@ -50,7 +50,7 @@ test('the login of a link has the form of Kafka’s clients, and no error shows 
   )
 })
 
-test('the groups that work here are remembered by any name, and do not make the link another one', () => {
+test('local groups of any name are recorded without reopening the link', () => {
   const values = new Map([['topics', 'orders']])
   const ids = ['bills', 'a,b c', '50 %']
   const more = new Map([...values, ['own.groups', ids.map(encodeURIComponent).join(',')]])

@@ -50,7 +50,7 @@ test('a mirror has the settings of its source, and each batch at its own offset,
   await clusters.until(producer[Symbol.asyncDispose]())
 })
 
-test('a mirror refuses records until it is promoted, and then takes those of producers that have ids of the source', async () => {
+test('a mirror rejects writes until it is promoted, and then accepts producers with IDs from the source', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, own, source } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -71,19 +71,19 @@ test('a mirror refuses records until it is promoted, and then takes those of pro
   assert.equal(await produceError(ours, idempotent, { topic: 'orders' }), 'POLICY_VIOLATION')
   await clusters.set({ type: 'topic', name: 'orders' }, { 'mirror.promote': 'caught-up' })
   await clusters.reach((mirrors) => mirrors.length === 0)
-  // Records 0 and 1, the end of the open transaction, and the end of the copy.
+  // Records 0 and 1, the abort marker of the open transaction, and the mirror's end record.
   assert.equal(own.broker.partitions().find(({ topicName }) => topicName === 'orders')!.lastStableOffset, 4)
   assert.equal(await produceError(ours, idempotent, { topic: 'orders' }), 'NONE')
   const partition = own.broker.partitions().find(({ topicName }) => topicName === 'orders')!
-  assert.equal(partition.logEndOffset, 5, 'the batch is no repetition of the one in the source')
+  assert.equal(partition.logEndOffset, 5, 'the batch is not a duplicate of the one in the source')
   assert.equal(await produceError(ours, idempotent, { topic: 'orders' }), 'NONE')
-  assert.equal(partition.logEndOffset, 5, 'now it is one')
+  assert.equal(partition.logEndOffset, 5, 'now it is a duplicate')
   ending.resolve()
   await clusters.until(transacting)
   await clusters.until(producer[Symbol.asyncDispose]())
 })
 
-test('the settings of a topic make no mirror of it, end none, and give it no other source', async () => {
+test('altering topic settings cannot create, end or redirect a mirror', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }, { name: 'bills' }]))
@@ -105,7 +105,7 @@ test('the settings of a topic make no mirror of it, end none, and give it no oth
   }
 })
 
-test('groups continue where they were, also backwards, but never beyond the copy', async () => {
+test('group offsets follow the source, even backwards, but never beyond the mirrored records', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -130,10 +130,10 @@ test('groups continue where they were, also backwards, but never beyond the copy
   await commit(here, 'bills', 0)
   await commit(there, 'bills', 3)
   await clusters.time.run(2000)
-  assert.equal(await offsetOf('bills'), 0, 'what was committed here stays')
+  assert.equal(await offsetOf('bills'), 0, 'locally committed offsets are preserved')
 })
 
-test('a mirror follows deleted records, and begins where its source begins', async () => {
+test('a mirror follows the log start offset of its source', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, own } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -149,7 +149,7 @@ test('a mirror follows deleted records, and begins where its source begins', asy
   assert.equal(partition.logStartOffset, 3)
 })
 
-test('a topic that is made anew in the source stops its mirror, and says so', async () => {
+test('recreating a topic in the source stops its mirror with an error', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, own } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -166,7 +166,7 @@ test('a topic that is made anew in the source stops its mirror, and says so', as
   assert.equal(await clusters.bytesOf(own, 'orders'), before)
 })
 
-test('after a restart a mirror continues, and knows whether its copy has ended', async () => {
+test('after a restart a mirror resumes, and knows whether mirroring has ended', async () => {
   await using clusters = await LinkedClusters.start()
   const { there } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -179,7 +179,7 @@ test('after a restart a mirror continues, and knows whether its copy has ended',
   assert.equal(await clusters.bytesOf(clusters.own, 'orders'), await clusters.bytesOf(clusters.source, 'orders'))
 })
 
-test('where the source is gone, the mirrors are promoted with what they have, also after a restart', async () => {
+test('if the source is lost, mirrors are promoted with the records that they have, even after a restart', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, source, network } = clusters
   await clusters.time.until(createTopics(there, [{ name: 'orders', partitions: 2 }]))
@@ -199,7 +199,7 @@ test('where the source is gone, the mirrors are promoted with what they have, al
   )
 })
 
-test('a source that cannot be reached is told, and the copy continues when it is back', async () => {
+test('reports an unreachable source, and resumes when it recovers', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, network } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -214,7 +214,7 @@ test('a source that cannot be reached is told, and the copy continues when it is
   await clusters.reach(isCaughtUp(2))
 })
 
-test('a source that has lost records of the mirror stops it, whatever is written there next', async () => {
+test('a mirror stops if its source loses mirrored records, regardless of later writes there', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, own, source } = clusters
   await clusters.time.until(createTopics(there, [{ name: 'orders' }]))
@@ -236,7 +236,7 @@ test('a source that has lost records of the mirror stops it, whatever is written
   assert.equal(await clusters.bytesOf(own, 'orders'), wanted)
 })
 
-test('rights of programs and quotas come along if asked for, and those of operators do not', async () => {
+test('copies application ACLs and quotas if enabled, but not the ACLs of operators', async () => {
   await using clusters = await LinkedClusters.start({
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'super.users': 'User:ANONYMOUS',
@@ -251,7 +251,7 @@ test('rights of programs and quotas come along if asked for, and those of operat
   } as const
   const ofTopic = { ...entry, resourceType: 'topic', resourceName: 'orders' } as const
   const ofCluster = { ...entry, resourceType: 'cluster', resourceName: 'kafka-cluster', operation: 'alter' } as const
-  // Kafka has such entries, and earlier versions had. No client can be a group, so this cluster refuses them.
+  // Kafka and earlier versions allow such ACLs. No client has a Group principal, so this cluster rejects them.
   const { content } = clusters.source
   const revision = ++content.revision
   const ofGroup = { key: aclKey({ ...ofTopic, principal: 'Group:readers' }), value: encodeAcl(), revision }
@@ -268,7 +268,7 @@ test('rights of programs and quotas come along if asked for, and those of operat
   assert.deepEqual([quotas!.entity, [...quotas!.values], others], [{ user: 'ann' }, [['consumer_byte_rate', 1000]], []])
 })
 
-test('a single broker whose only listener requires a login has links, too', async () => {
+test('links work on a single broker whose only listener requires authentication', async () => {
   const time = new FakeTime({ wallMs: NOW_MS })
   const network = new MemoryNetwork({ timers: time })
   const plain = { 'advertised.listeners': 'PLAINTEXT://source:9092' }
@@ -296,7 +296,7 @@ test('a single broker whose only listener requires a login has links, too', asyn
   )
 })
 
-test('a transaction whose end the source has deleted does not hold up readers of the mirror', async () => {
+test('a transaction whose marker the source has deleted does not block consumers of the mirror', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, own } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))

@@ -7,7 +7,7 @@ function entry(name: string, value: string | null, source: ConfigEntry['source']
   return { name, value, source, isReadOnly: false, isSensitive: false, defaultValue: null, documentation: null }
 }
 
-test('a mirror keeps what its source keeps, also where the brokers of the source decide', () => {
+test('a mirror inherits the retention of its source, even from the source’s broker defaults', () => {
   const entries = [
     entry('retention.ms', '-1', 'static-broker'),
     entry('cleanup.policy', 'delete', 'default'),
@@ -23,7 +23,7 @@ test('a mirror keeps what its source keeps, also where the brokers of the source
   })
 })
 
-test('a setting that this cluster rejects is brought into its range or left out, and reported', () => {
+test('a setting that this cluster rejects is clamped or omitted, and reported', () => {
   const entries = [
     entry('segment.bytes', '100000'),
     entry('message.format.version', '2.1'),
@@ -47,7 +47,7 @@ test('a mirror keeps the min.insync.replicas that this cluster gives to new topi
   ])
 })
 
-test('changes follow the source, and leave alone what belongs to the link', () => {
+test('changes follow the source, but leave the link’s own settings unchanged', () => {
   const own = new Map([
     ['mirror.link', 'old'],
     ['retention.ms', '1000'],

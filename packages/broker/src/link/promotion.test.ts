@@ -1,4 +1,4 @@
-/** How a mirror becomes a topic that takes records. */
+/** Promotion of a mirror to a writable topic. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {

@@ -1,4 +1,4 @@
-/** A response of the source that lacks something without an error is not taken to be complete. */
+/** An incomplete response from the source is not treated as complete just because it has no error. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { surveySource } from '@ottla/client/admin'

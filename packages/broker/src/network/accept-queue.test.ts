@@ -4,7 +4,7 @@ import type { ConnectionHandlers, Connection as Socket } from '@ottla/base/netwo
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { Entrance } from './accept-queue.ts'
 
-/** Keeps what was done to it. */
+/** A fake socket that records the calls made on it. */
 function fakeSocket() {
   const done: string[] = []
   const act = (what: string) => () => void done.push(what)
@@ -17,7 +17,7 @@ function fakeSocket() {
   return { done, socket: socket as unknown as Socket }
 }
 
-test('a connection that waits is read when it is let in, and never if it is closed later', async () => {
+test('a queued connection is read once admitted, and never if it gets a delayed close', async () => {
   const time = new FakeTime()
   const [good, bad] = [fakeSocket(), fakeSocket()]
   using entrance = new Entrance({

@@ -32,7 +32,7 @@ const echo = async ({ method }: { method: string }, listener: string) => {
 
 const answering = <Answer>(answer: Answer) => ({ answer, metrics: async () => '' })
 
-test('a browser is answered on the port of Kafka clients, however its first bytes arrive', async () => {
+test('serves HTTP on the Kafka port, however the first bytes are split', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, services: answering(echo) })
   assert.equal((await httpGet(broker.port, '/')).body, 'GET at PLAINTEXT')
   for (const method of ['GET', 'POST', 'PUT', 'DELETE', 'OPTIONS', 'PATCH']) {
@@ -43,13 +43,13 @@ test('a browser is answered on the port of Kafka clients, however its first byte
   assert.match(await talk(broker.port, ['HEAD / HTTP/1.0\r\n\r\n']), /^HTTP\/1\.1 200 /)
 })
 
-test('a browser is answered where requests may have any size', async () => {
+test('serves HTTP even if the request size is unlimited', async () => {
   const settings = { 'socket.request.max.bytes': '2147483647' }
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings, services: answering(echo) })
   assert.equal((await httpGet(broker.port, '/')).body, 'GET at PLAINTEXT')
 })
 
-test('a connection that has begun as one of a Kafka client gets no answer to an HTTP request', async () => {
+test('ignores HTTP on a connection that started with the Kafka protocol', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, services: answering(echo) })
   const apiVersions = Buffer.from([0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255])
   const heard = await talk(broker.port, [apiVersions, 'GET / HTTP/1.0\r\n\r\n'])
@@ -57,13 +57,13 @@ test('a connection that has begun as one of a Kafka client gets no answer to an 
   assert.doesNotMatch(heard, /HTTP/)
 })
 
-test('without a console a browser learns what the port is', async () => {
+test('without a console, the HTTP response explains what the port is for', async () => {
   await using embedded = await Broker.start({ storage: 'memory', port: 0 })
   const { status, body } = await httpGet(embedded.port, '/')
   assert.deepEqual([status, body.slice(0, 30)], [404, 'This port is for Kafka clients'])
 })
 
-test('browsers count in the limits for connections until they leave', async () => {
+test('HTTP connections count toward the connection limits until they close', async () => {
   await using broker = await Broker.start({
     storage: 'memory',
     port: 0,
@@ -81,7 +81,7 @@ test('browsers count in the limits for connections until they leave', async () =
   while ((await httpGet(broker.port, '/')).status !== 200) await systemTimers.sleep(1)
 })
 
-test('the stop of a broker does not wait for pages that are open', { timeout: 20_000 }, async () => {
+test('shutdown does not wait for open HTTP connections', { timeout: 20_000 }, async () => {
   const begun = deferred<void>()
   async function* endless() {
     yield 'begun'

@@ -9,7 +9,7 @@ const TWO_LISTENERS = {
   'inter.broker.listener.name': 'BROKERS',
 }
 
-test('clients that use up all connections do not keep out brokers with their own listener', () => {
+test('clients that exhaust the connections do not lock out a dedicated inter-broker listener', () => {
   const limits = new ConnectionLimits()
   const config = brokerConfig({ ...TWO_LISTENERS, 'max.connections': '1' })
   assert.equal(limits.admit('client', config, 'PLAINTEXT'), null)
@@ -17,7 +17,7 @@ test('clients that use up all connections do not keep out brokers with their own
   assert.equal(limits.admit('broker', config, 'BROKERS'), null)
 })
 
-test('a listener may have a limit of its own', () => {
+test('a listener can have its own connection limit', () => {
   const limits = new ConnectionLimits()
   const config = brokerConfig({ ...TWO_LISTENERS, 'listener.name.plaintext.max.connections': '1' })
   assert.equal(limits.admit('client', config, 'PLAINTEXT'), null)
@@ -27,7 +27,7 @@ test('a listener may have a limit of its own', () => {
   assert.throws(() => brokerConfig(closed), /no client could connect there/)
 })
 
-test('the limit of an address counts however the address is written', () => {
+test('a per-IP limit applies to every notation of the address', () => {
   for (const written of ['::1', '[::1]', '0:0:0:0:0:0:0:1', '2001:DB8::0:7', '::FFFF:10.0.0.1']) {
     const address = written.startsWith('2') ? '2001:db8::7' : '::1'
     const client = written.startsWith('::FFFF') ? '10.0.0.1' : address
@@ -42,7 +42,7 @@ test('the limit of an address counts however the address is written', () => {
   }
 })
 
-test('the listener between brokers has no more connections than max.connections either', () => {
+test('max.connections also limits the inter-broker listener', () => {
   const limits = new ConnectionLimits()
   const config = brokerConfig({ ...TWO_LISTENERS, 'max.connections': '2' })
   assert.deepEqual(
@@ -54,7 +54,7 @@ test('the listener between brokers has no more connections than max.connections 
   assert.equal(limits.admit('broker', config, 'BROKERS'), null)
 })
 
-test('the listener between brokers may have more connections than the clients together', () => {
+test('the inter-broker listener’s own limit may exceed max.connections', () => {
   const limits = new ConnectionLimits()
   const own = { 'listener.name.brokers.max.connections': '3' }
   const config = brokerConfig({ ...TWO_LISTENERS, 'max.connections': '1', ...own })
@@ -63,19 +63,23 @@ test('the listener between brokers may have more connections than the clients to
   assert.equal(limits.excess(config), 2)
 })
 
-test('dynamic limits that would keep out every client are ignored, for one broker or for all', () => {
+test('ignores dynamic limits that would lock out all clients, per broker or cluster-wide', () => {
   const written = brokerConfig({ 'max.connections': '1' })
   for (const changes of [{ 'max.connections': '0' }, { 'max.connections.per.ip': '0' }]) {
     for (const whose of ['broker', 'cluster']) {
       const limits = new ConnectionLimits()
       const config = written.withDynamic({ [whose]: new Map(Object.entries(changes)) })
       assert.equal(limits.admit('10.0.0.1', config, 'PLAINTEXT'), null)
-      assert.match(limits.admit('10.0.0.1', config, 'PLAINTEXT')!, /max\.connections=1 reached/, 'the file counts')
+      assert.match(
+        limits.admit('10.0.0.1', config, 'PLAINTEXT')!,
+        /max\.connections=1 reached/,
+        'the static setting applies',
+      )
     }
   }
 })
 
-test('a dynamic limit of 0 applies if the file has exceptions', () => {
+test('a dynamic limit of 0 applies if the static configuration has overrides', () => {
   const written = brokerConfig({ 'max.connections.per.ip.overrides': '10.0.0.1:1,localhost:1' })
   const config = written.withDynamic({ cluster: new Map([['max.connections.per.ip', '0']]) })
   const limits = new ConnectionLimits()
@@ -83,7 +87,7 @@ test('a dynamic limit of 0 applies if the file has exceptions', () => {
   assert.match(limits.admit('10.0.0.2', config, 'PLAINTEXT')!, /max\.connections\.per\.ip=0 reached/)
 })
 
-test('a host has its own limit by its name', async () => {
+test('a per-IP override can name a host', async () => {
   const config = brokerConfig({
     'max.connections.per.ip': '1',
     'max.connections.per.ip.overrides': 'app.example:2,gone.example:9',
@@ -103,7 +107,7 @@ test('a host has its own limit by its name', async () => {
   assert.match(limits.admit('10.0.0.2', config, 'PLAINTEXT')!, /max\.connections\.per\.ip=1 reached/)
 })
 
-test('a host that has moved has its limit at the new address after the next change of the settings', async () => {
+test('resolves host overrides again after a configuration change', async () => {
   const config = brokerConfig({ 'max.connections.per.ip': '9', 'max.connections.per.ip.overrides': 'app.example:0' })
   const limits = new ConnectionLimits()
   await limits.learnHosts(config, async () => '10.0.0.1')

@@ -16,18 +16,18 @@ const TWO_LISTENERS = {
   'inter.broker.listener.name': 'BROKERS',
 }
 
-/** The waits of this many connections that come at the same moment. */
+/** Returns the throttle times of this many simultaneous connections. */
 function burst(rates: ConnectionRates, count: number, settings: { [name: string]: string }, listener = 'PLAINTEXT') {
   const config = brokerConfig({ ...TWO_LISTENERS, ...settings })
   return Array.from({ length: count }, () => rates.waitMs({ listener, config, nowMs: 0 }))
 }
 
-test('ten seconds’ worth of connections may come at once; then the listener waits, at most for a window', () => {
+test('allows a burst of ten seconds’ worth of connections, then throttles for at most one window', () => {
   const waits = burst(new ConnectionLimits().rates, 40, { [RATE]: '2' })
   assert.deepEqual(waits.slice(18, 24), [0, 0, 500, 1000, 1000, 1000])
 })
 
-test('a listener has a rate of its own, and that of the broker holds for all', () => {
+test('a listener has its own rate limit, and the broker-wide limit applies to all listeners', () => {
   const { rates } = new ConnectionLimits()
   const settings = { [RATE]: '4', [`listener.name.plaintext.${RATE}`]: '1' }
   assert.deepEqual(burst(rates, 11, settings).slice(9), [0, 1000])
@@ -36,7 +36,7 @@ test('a listener has a rate of its own, and that of the broker holds for all', (
   assert.deepEqual(burst(limits.rates, 11, loose).slice(9), [0, 1000])
 })
 
-test('brokers with a listener of their own do not wait because of clients', () => {
+test('a dedicated inter-broker listener is not throttled because of clients', () => {
   const { rates } = new ConnectionLimits()
   burst(rates, 100, { [RATE]: '1' })
   assert.deepEqual(burst(rates, 11, { [RATE]: '1' }, 'BROKERS').slice(9), [0, 1000])
@@ -61,7 +61,7 @@ async function served(fixture: BrokerFixture, host: string, count: number): Prom
   return sum
 }
 
-test('connections beyond the rate are served a little later, in their order, and the last are refused', async () => {
+test('connections above the rate are delayed in order, and refused when the queue is full', async () => {
   await using fixture = await BrokerFixture.start({ settings: { [RATE]: '2', 'socket.listen.backlog.size': '2' } })
   assert.equal(await served(fixture, 'a', 20), 20)
   const late: RawClient[] = []
@@ -79,7 +79,7 @@ test('connections beyond the rate are served a little later, in their order, and
   assert.equal(states()[1], 'served')
 })
 
-test('an address beyond its quota is not served, and is closed later; others notice nothing', async () => {
+test('an address above its quota gets a delayed close, and other addresses are unaffected', async () => {
   await using fixture = await BrokerFixture.start()
   const admin = await fixture.connect({ host: '10.0.0.9' })
   await limitAddress(admin, '10.0.0.1', 1)
@@ -95,7 +95,7 @@ test('an address beyond its quota is not served, and is closed later; others not
   assert.equal(await served(fixture, '10.0.0.1', 1), 1, 'refused connections do not count')
 })
 
-test('each other address has the default quota, and an address is the same however it is written', async () => {
+test('the default quota applies per address, regardless of notation', async () => {
   await using fixture = await BrokerFixture.start()
   const admin = await fixture.connect({ host: '10.0.0.9' })
   await limitAddress(admin, null, 1)
@@ -104,7 +104,7 @@ test('each other address has the default quota, and an address is the same howev
   assert.equal(await served(fixture, '::1', 22), 20)
 })
 
-test('a host has its quota by its name', async () => {
+test('a connection quota can name a host', async () => {
   const limits = new ConnectionLimits()
   const values = new Map([['connection_creation_rate', 1]])
   limits.rates.publish(new Map([['', { entity: { ip: 'app.example' }, values }]]))

@@ -30,7 +30,7 @@ const PIPELINED = {
   sessionEpoch: 1,
   extendsLast: true,
 }
-/** Fits all served APIs. */
+/** Valid for all supported APIs. */
 const EMPTY_REPLY = { responses: [], topics: [] }
 
 const REQUESTS = {
@@ -47,14 +47,14 @@ interface Call {
   released: number
 }
 
-/** A connection whose requests are answered as the test says, each when it likes. */
+/** A connection whose responses, and their timing, the test controls. */
 class Fixture {
   readonly time = new FakeTime()
   readonly logger = new MemoryLogger()
   readonly share = new ByteBudget('frames', 10_000_000)
   readonly turn = new TurnBudget({ clock: this.time, timers: this.time })
   readonly calls: Call[] = []
-  /** How the next requests are handled: later, unless the test says otherwise. */
+  /** How the next requests are handled. By default their responses are deferred. */
   handle: (call: Call) => Handled<Reply> = ({ reply }) => reply.promise
   client!: RawClient
   connection!: ClientConnection
@@ -127,7 +127,7 @@ class Fixture {
     await this.write(...bytes)
   }
 
-  /** Correlation ids of the replies that have arrived, in order. */
+  /** Correlation IDs of the received responses, in order. */
   arrived(): number[] {
     const ids: number[] = []
     for (let frame = this.client.takeFrame(); frame !== null; frame = this.client.takeFrame())
@@ -143,7 +143,7 @@ function replyOf(bytes: number): Reply {
 
 const ids = (count: number) => Array.from({ length: count }, (_, i) => i + 1)
 
-test('a client is known to have stopped to read, but not one that reads slowly or has read everything', async () => {
+test('detects a client that has stopped reading, but not one that reads slowly or has read everything', async () => {
   const fixture = await Fixture.open()
   const { client, connection, time } = fixture
   const checks: boolean[] = []
@@ -166,7 +166,7 @@ test('a client is known to have stopped to read, but not one that reads slowly o
   assert.deepEqual(checks, [false, false, true, true, false])
 })
 
-test('replies leave in the order of the requests, however they become ready', async () => {
+test('sends responses in request order, regardless of completion order', async () => {
   const fixture = await Fixture.open()
   await fixture.send(1, 2, 3, 4)
   assert.equal(fixture.calls.length, 4)
@@ -186,7 +186,7 @@ test('replies leave in the order of the requests, however they become ready', as
   )
 })
 
-test('a request starts when the one before has its reply, except for the pipelined pairs', async () => {
+test('a request starts only after the previous one has its response, except for pipelined pairs', async () => {
   const outcomes: string[] = []
   for (const [firstName, first] of Object.entries(REQUESTS)) {
     for (const [secondName, second] of Object.entries(REQUESTS)) {
@@ -209,7 +209,7 @@ test('a request starts when the one before has its reply, except for the pipelin
   ])
 })
 
-test('a request waits for all pipelined requests before it, and those behind it wait too', async () => {
+test('a request waits for all earlier pipelined requests, and blocks later ones', async () => {
   const fixture = await Fixture.open()
   const { produce, listOffsets } = REQUESTS
   await fixture.write(produce, produce, listOffsets, produce, produce)
@@ -221,7 +221,7 @@ test('a request waits for all pipelined requests before it, and those behind it 
   assert.deepEqual(started, [2, 2, 3, 5])
 })
 
-test('a client that disconnects during a long poll is noticed at once', async () => {
+test('detects a disconnect during a long poll immediately', async () => {
   const fixture = await Fixture.open()
   await fixture.write(REQUESTS.consumerFetch)
   fixture.client[Symbol.dispose]()
@@ -229,7 +229,7 @@ test('a client that disconnects during a long poll is noticed at once', async ()
   assert.deepEqual([fixture.calls[0]!.context.closed.aborted, fixture.closed], [true, 1])
 })
 
-test('a request that waits behind a long poll is served although its client has disconnected', async () => {
+test('serves a request queued after a long poll even if the client has disconnected', async () => {
   const fixture = await Fixture.open()
   await fixture.write(REQUESTS.consumerFetch, REQUESTS.produce)
   fixture.client[Symbol.dispose]()
@@ -238,7 +238,7 @@ test('a request that waits behind a long poll is served although its client has 
   assert.deepEqual([fixture.calls.length, fixture.closed, fixture.share.usedBytes], [2, 1, 0])
 })
 
-test('a handler can hold the next pipelined request, also if its own request has no reply', async () => {
+test('a handler can hold the next pipelined request, even if its own request has no response', async () => {
   const fixture = await Fixture.open()
   const holds = [deferred<void>(), deferred<void>(), deferred<void>()]
   fixture.handle = ({ reply, context }) => {
@@ -255,7 +255,7 @@ test('a handler can hold the next pipelined request, also if its own request has
   assert.deepEqual([fixture.calls.length, fixture.arrived()], [3, []])
 })
 
-test('a request without a reply leaves no gap', async () => {
+test('a request without a response leaves no gap in the response order', async () => {
   const fixture = await Fixture.open()
   fixture.handle = () => (fixture.calls.length === 2 ? null : EMPTY_REPLY)
   await fixture.send(1, 2, 3)
@@ -267,7 +267,7 @@ test('a request without a reply leaves no gap', async () => {
   assert.equal(fixture.connection.busy, false)
 })
 
-test('a client can have the maximum of requests in flight, and one more waits in the socket', async () => {
+test('at the limit of requests in flight, the next request waits in the socket', async () => {
   const fixture = await Fixture.open()
   await fixture.send(...ids(REQUESTS_IN_FLIGHT_MAX + 1))
   await fixture.send(REQUESTS_IN_FLIGHT_MAX + 2)
@@ -284,13 +284,13 @@ test('a client can have the maximum of requests in flight, and one more waits in
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('a client that does not read its replies is paused at the limit, and continues when it reads', async () => {
+test('pauses a client at the limit of unread responses, and resumes when it reads', async () => {
   const fixture = await Fixture.open()
   const replyBytes = UNREAD_REPLY_BYTES_MAX / 8
   fixture.handle = () => replyOf(replyBytes)
   fixture.client.pause()
   await fixture.send(...ids(100))
-  // Eight in one turn reach the bound; what the kernel takes of them makes room for a few more.
+  // Eight responses in one turn reach the limit. The bytes that the kernel accepts free space for a few more.
   const kernelBytes = 256 * 1024
   assert.ok(
     fixture.calls.length * replyBytes <= UNREAD_REPLY_BYTES_MAX + kernelBytes + replyBytes,
@@ -308,7 +308,7 @@ test('a client that does not read its replies is paused at the limit, and contin
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('many replies that are ready in one turn stay within the limit together', async () => {
+test('the limit applies to the total of the responses completed in one turn', async () => {
   const fixture = await Fixture.open()
   fixture.handle = () => replyOf(UNREAD_REPLY_BYTES_MAX / 2)
   const bytes = ids(50).map((correlationId) =>
@@ -323,7 +323,7 @@ test('many replies that are ready in one turn stay within the limit together', a
   assert.equal(fixture.calls.length, 50)
 })
 
-test('unsent replies of a closed connection are released once, whenever they become ready', async () => {
+test('releases the unsent responses of a closed connection exactly once, whenever they complete', async () => {
   const fixture = await Fixture.open()
   await fixture.send(1, 2, 3)
   fixture.calls[0]!.reply.resolve(replyOf(10))
@@ -346,7 +346,7 @@ test('unsent replies of a closed connection are released once, whenever they bec
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('a reply is released if its client has gone', async () => {
+test('releases a response if its client has disconnected', async () => {
   const fixture = await Fixture.open()
   await fixture.send(1)
   fixture.client[Symbol.dispose]()
@@ -356,7 +356,7 @@ test('a reply is released if its client has gone', async () => {
   assert.equal(fixture.calls[0]!.released, 1)
 })
 
-test('a reply that cannot be encoded is released and logged, and closes the connection', async () => {
+test('a response that cannot be encoded is released and logged, and closes the connection', async () => {
   const nonsense = { responses: 'nonsense' } as unknown as Reply
   for (const late of [true, false]) {
     const fixture = await Fixture.open()
@@ -368,7 +368,7 @@ test('a reply that cannot be encoded is released and logged, and closes the conn
   }
 })
 
-test('a connection that has to close first sends earlier replies, and serves nothing more', async () => {
+test('a closing connection sends earlier responses, and serves no further requests', async () => {
   const fixture = await Fixture.open()
   fixture.handle = ({ reply }) => {
     if (fixture.calls.length === 2) throw new ConnectionCloseError('acks=0 went wrong')
@@ -382,7 +382,7 @@ test('a connection that has to close first sends earlier replies, and serves not
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('no request after one that closes the connection is answered, and ready replies are released', async () => {
+test('sends no response after a request that closes the connection, and releases completed ones', async () => {
   const fixture = await Fixture.open()
   await fixture.send(1, 2, 3, 4)
   fixture.calls[2]!.reply.resolve(EMPTY_REPLY)
@@ -403,7 +403,7 @@ test('no request after one that closes the connection is answered, and ready rep
   )
 })
 
-test('a broken frame closes the connection with one line in the log, after the replies before it', async () => {
+test('a malformed frame closes the connection after the earlier responses, and is logged once', async () => {
   const fixture = await Fixture.open()
   await fixture.send(1)
   fixture.client.write(Buffer.from('ffffffff00', 'hex'))
@@ -416,7 +416,7 @@ test('a broken frame closes the connection with one line in the log, after the r
   assert.match(fixture.logger.lines[0]!.message, /invalid request size of -1 bytes/)
 })
 
-test('a finishing connection answers the requests in flight, accepts no more and closes', async () => {
+test('a draining connection completes the requests in flight, accepts no more and closes', async () => {
   const fixture = await Fixture.open()
   await fixture.send(1, 2)
   fixture.connection.finish()
@@ -428,7 +428,7 @@ test('a finishing connection answers the requests in flight, accepts no more and
   assert.deepEqual([fixture.arrived(), fixture.client.ended, fixture.closed], [[1, 2], true, 1])
 })
 
-test('a client that disconnects after half a frame leaves no memory in use', async () => {
+test('a disconnect in the middle of a frame leaks no memory', async () => {
   const fixture = await Fixture.open()
   const bytes = requestBytes(Fetch, VERSION, PIPELINED)
   fixture.client.write(bytes.subarray(0, 20))
@@ -439,7 +439,7 @@ test('a client that disconnects after half a frame leaves no memory in use', asy
   assert.deepEqual([fixture.share.usedBytes, fixture.closed, fixture.calls.length], [0, 1, 0])
 })
 
-test('requests in pieces of any length are all served', async () => {
+test('serves requests that arrive in chunks of any length', async () => {
   const fixture = await Fixture.open()
   fixture.handle = () => EMPTY_REPLY
   const header = (correlationId: number) => ({ correlationId, clientId: 'pieces' })
@@ -451,23 +451,23 @@ test('requests in pieces of any length are all served', async () => {
   assert.deepEqual(fixture.arrived(), ids(20))
 })
 
-test('a connection without time left in a turn is served in the next one, in order', async () => {
+test('a connection that runs out of time in a turn is served in the next one, in order', async () => {
   const fixture = await Fixture.open()
   assert.equal(fixture.turn.isSpent(), false)
   fixture.time.stall(TURN_MS_MAX)
   const bytes = requestBytes(Fetch, VERSION, PIPELINED, { correlationId: 1, clientId: null })
   fixture.turn.rest(() => {
-    assert.equal(fixture.calls.length, 0, 'Who rested before comes first')
+    assert.equal(fixture.calls.length, 0, 'Connections that waited earlier go first')
     fixture.time.stall(TURN_MS_MAX)
   })
   fixture.client.write(bytes.subarray(0, 10))
   fixture.client.write(bytes.subarray(10))
   await fixture.time.settle()
   assert.equal(fixture.calls.length, 1)
-  assert.equal(fixture.turn.isSpent(), false, 'Nobody rests any more')
+  assert.equal(fixture.turn.isSpent(), false, 'No connection is waiting')
 })
 
-test('a pause holds back the requests of one read until the last of several pauses is over', async () => {
+test('throttling holds the requests of one read until the last of several pauses ends', async () => {
   const fixture = await Fixture.open()
   fixture.handle = () => {
     if (fixture.calls.length === 2) for (const ms of [100, 1000, 500]) fixture.identity.pause?.(ms)
@@ -481,7 +481,7 @@ test('a pause holds back the requests of one read until the last of several paus
   assert.deepEqual(fixture.arrived(), [3, 4])
 })
 
-test('nothing of a connection that closes during a pause is kept until the end of the pause', async () => {
+test('a connection that closes while throttled is released before the pause ends', async () => {
   const fixture = await Fixture.open()
   await fixture.send(1)
   fixture.identity.pause?.(1_000_000_000)
@@ -491,7 +491,7 @@ test('nothing of a connection that closes during a pause is kept until the end o
   assert.deepEqual([fixture.closed, fixture.time.pendingTimers], [1, before - 1])
 })
 
-test('a request that arrives in part before a pause is still served, so that it does not hold memory until the end', async () => {
+test('a request partly received before throttling is still served, so that it does not hold memory during the pause', async () => {
   const fixture = await Fixture.open()
   fixture.handle = () => EMPTY_REPLY
   const [first, second, third] = ids(3).map((correlationId) =>

@@ -6,7 +6,7 @@ import { FramePool } from './frame-pool.ts'
 
 const FRAME_BYTES_MAX = 10_000
 
-/** An assembler whose owner takes frames until it is told to be busy, and what it saw. */
+/** An assembler whose owner accepts frames until the test makes it busy, and a record of its callbacks. */
 class Fixture {
   readonly share: ByteBudget
   readonly pool = new FramePool({ bytesMax: 1_000_000 })
@@ -16,9 +16,9 @@ class Fixture {
   memory: Buffer = Buffer.alloc(0)
   readonly assembler: FrameAssembler
   isPaused = false
-  /** Frames that the owner takes before it is busy. */
+  /** The number of frames that the owner accepts before it is busy. */
   taken = Infinity
-  /** Frames that begin with it cannot start. */
+  /** Frames with this API key cannot start. */
   blockedKey: number | null = null
 
   constructor(
@@ -49,7 +49,7 @@ class Fixture {
     if (options.ready ?? true) this.assembler.ready()
   }
 
-  /** As a socket delivers: the bytes are somebody else's after the call. */
+  /** Like a socket, reuses the bytes after the call. */
   push(bytes: Buffer): void {
     const read = Buffer.from(bytes)
     this.assembler.push(read)
@@ -70,7 +70,7 @@ function sizeOnly(size: number): Buffer {
   return prefix
 }
 
-test('a frame that cannot start waits without bytes of the budget for its body, wherever the reads end', () => {
+test('a frame that cannot start waits without reserving memory for its body, however the reads are split', () => {
   const texts = ['first', `no${'x'.repeat(300)}`, 'last']
   const bytes = Buffer.concat(texts.map(frameOf))
   const keyEnd = frameOf('first').length + 6
@@ -90,7 +90,7 @@ test('a frame that cannot start waits without bytes of the budget for its body, 
   }
 })
 
-test('frames that are split at any byte come out whole', () => {
+test('reassembles frames that are split at any byte', () => {
   const texts = ['first', 'x'.repeat(300), 'last']
   const bytes = Buffer.concat(texts.map(frameOf))
   for (let cut = 0; cut <= bytes.length; cut++) {
@@ -103,7 +103,7 @@ test('frames that are split at any byte come out whole', () => {
   }
 })
 
-test('frames come out whole byte by byte and in pieces of any length', () => {
+test('reassembles frames from single bytes and from chunks of any length', () => {
   const random = seededRandom('pieces')
   const texts = Array.from({ length: 40 }, (_, i) => String.fromCharCode(65 + (i % 26)).repeat(1 + random.below(5000)))
   const bytes = Buffer.concat(texts.map(frameOf))
@@ -119,14 +119,14 @@ test('frames come out whole byte by byte and in pieces of any length', () => {
   }
 })
 
-test('complete frames of one read are handed over in place, without bytes of the budget', () => {
+test('delivers the complete frames of one read in place, without using the budget', () => {
   const fixture = new Fixture()
   fixture.push(Buffer.concat(Array.from({ length: 500 }, (_, i) => frameOf(`frame ${i}`))))
   assert.equal(fixture.frames.length, 500)
   assert.equal(fixture.share.peakBytes, 0)
 })
 
-test('a client that speaks TLS or HTTP is refused, however large a frame may be', () => {
+test('rejects a TLS or HTTP client regardless of the frame size limit', () => {
   const hello = Buffer.from('16030100c8010000c40303', 'hex')
   for (const frameBytesMax of [FRAME_BYTES_MAX, 0x7fff_ffff]) {
     for (const [bytes, told] of [
@@ -144,7 +144,7 @@ test('a client that speaks TLS or HTTP is refused, however large a frame may be'
   }
 })
 
-test('a frame of the largest size is accepted, and a larger, empty or negative one refused', () => {
+test('accepts a frame of the maximum size, and rejects a larger, zero or negative size', () => {
   for (const split of [false, true]) {
     const largest = new Fixture()
     const bytes = frameOf('m'.repeat(FRAME_BYTES_MAX))
@@ -166,7 +166,7 @@ test('a frame of the largest size is accepted, and a larger, empty or negative o
   }
 })
 
-test('no frame is cut before the connection is ready, and no byte is lost meanwhile', () => {
+test('delivers no frame before the connection is ready, and loses no bytes meanwhile', () => {
   const fixture = new Fixture({ ready: false })
   fixture.push(frameOf('early').subarray(0, 6))
   fixture.push(Buffer.concat([frameOf('early').subarray(6), frameOf('next')]))
@@ -175,7 +175,7 @@ test('no frame is cut before the connection is ready, and no byte is lost meanwh
   assert.deepEqual([fixture.frames, fixture.isPaused, fixture.share.usedBytes], [['early', 'next'], false, 0])
 })
 
-test('the memory of input that waited for the connection is free once its frames are handed over', () => {
+test('frees buffered input once its frames are delivered', () => {
   const fixture = new Fixture({ ready: false })
   const texts = Array.from({ length: 10 }, () => 'x'.repeat(9_000))
   fixture.push(Buffer.concat(texts.map(frameOf)))
@@ -189,14 +189,14 @@ test('a busy connection gets the next frame only when it is ready again', () => 
   fixture.taken = 2
   fixture.push(Buffer.concat(['a', 'b', 'c', 'd'].map(frameOf)))
   assert.deepEqual([fixture.frames, fixture.isPaused], [['a', 'b'], true])
-  assert.equal(fixture.share.usedBytes, 10, 'what was read already is charged')
+  assert.equal(fixture.share.usedBytes, 10, 'bytes already read are charged')
   fixture.taken = 1
   fixture.assembler.ready()
   assert.deepEqual([fixture.frames, fixture.isPaused, fixture.share.usedBytes], [['a', 'b', 'c'], true, 5])
   const { memory } = fixture
   fixture.taken = Infinity
   fixture.assembler.ready()
-  assert.equal(fixture.memory, memory, 'what waits is copied once')
+  assert.equal(fixture.memory, memory, 'buffered bytes are copied once')
   assert.deepEqual([fixture.frames, fixture.isPaused, fixture.share.usedBytes], [['a', 'b', 'c', 'd'], false, 0])
 })
 
@@ -225,7 +225,7 @@ test('a frame that waits for the budget does not start when its connection becom
   assert.deepEqual([fixture.isPaused, fixture.frames[0]?.length, share.usedBytes], [false, 3000, 0])
 })
 
-test('the budget admits the next frame only when another has left', () => {
+test('a full budget admits the next frame only when another is released', () => {
   const share = new ByteBudget('frames', 3 * 4096 + 2000)
   const fixtures = Array.from({ length: 4 }, () => new Fixture({ share }))
   const bytes = frameOf('y'.repeat(4000))
@@ -244,7 +244,7 @@ test('the budget admits the next frame only when another has left', () => {
   assert.deepEqual([share.usedBytes, share.waiting, share.peakBytes <= share.bytesMax], [0, 0, true])
 })
 
-test('waiting frames continue although the bytes that wait with them fill the budget', () => {
+test('waiting frames make progress even if their buffered bytes fill the budget', () => {
   const share = new ByteBudget('frames', 2 * 4096)
   const fixtures = Array.from({ length: 20 }, () => new Fixture({ share }))
   const bytes = frameOf('y'.repeat(4000))
@@ -258,7 +258,7 @@ test('waiting frames continue although the bytes that wait with them fill the bu
   assert.deepEqual([share.usedBytes, share.waiting], [0, 0])
 })
 
-test('an urgent frame does not wait for the others that have used up the budget, unless urgent frames have a quarter more', () => {
+test('urgent frames may exceed an exhausted budget by a quarter', () => {
   const share = new ByteBudget('frames', 4 * 4096)
   assert.equal(share.tryTake(4 * 4096), true)
   const waiting = new Fixture({ share })
@@ -273,12 +273,12 @@ test('an urgent frame does not wait for the others that have used up the budget,
   const split = new Fixture({ share, isUrgent })
   split.push(bytes.subarray(0, 4))
   split.push(bytes.subarray(4))
-  assert.equal(split.frames.length, 1, 'also if its size comes by itself')
+  assert.equal(split.frames.length, 1, 'even if its size arrives separately')
   for (const { assembler } of [waiting, second]) assembler.close()
   assert.equal(share.usedBytes, 4 * 4096)
 })
 
-test('a frame that hardly grows is found, but not one that must not continue', () => {
+test('detects a frame that arrives too slowly, but not one that is paused', () => {
   const share = new ByteBudget('frames', 8192)
   const [holder, waiter] = [new Fixture({ share }), new Fixture({ share })]
   const look = () => [holder, waiter].map(({ assembler }) => assembler.isTooSlow())

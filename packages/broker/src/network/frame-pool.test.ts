@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FramePool } from './frame-pool.ts'
 
-test('a buffer is large enough, and has the length that was announced', () => {
+test('a buffer is large enough, and has the length that capacityOf reports', () => {
   const pool = new FramePool({ bytesMax: 1 << 24 })
   for (const size of [0, 1, 4095, 4096, 4097, 100_000, 1 << 22, (1 << 22) + 1]) {
     const buffer = pool.take(size)
@@ -29,7 +29,7 @@ test('the pool keeps buffers up to its limit', () => {
   assert.equal(pool.pooledBytes, 3 * 4096)
 })
 
-test('the memory of buffers beyond the limit is free at once', () => {
+test('frees buffers above the limit immediately', () => {
   const pool = new FramePool({ bytesMax: 1 << 20 })
   const [kept, freed] = [pool.take(1 << 20), pool.take(1 << 20)]
   pool.give(kept)
@@ -37,7 +37,7 @@ test('the memory of buffers beyond the limit is free at once', () => {
   assert.deepEqual([kept.length, freed.length], [1 << 20, 0])
 })
 
-test('the memory of a burst is freed when no request has needed it for a while', () => {
+test('frees the memory of a burst once it has been idle for a while', () => {
   const pool = new FramePool({ bytesMax: 1 << 24 })
   const burst = Array.from({ length: 10 }, () => pool.take(1 << 20))
   for (const buffer of burst) pool.give(buffer)

@@ -25,7 +25,7 @@ function fixture(settings: Readonly<Record<string, string>>, isBetweenBrokers = 
   return { time, logger, disk, files, open }
 }
 
-test('a changed certificate is used without a restart, and one that cannot be used changes nothing', async () => {
+test('reloads a changed certificate without a restart, and ignores an invalid one', async () => {
   const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH })
   using tls = open()
   const before = tls.settings
@@ -37,25 +37,25 @@ test('a changed certificate is used without a restart, and one that cannot be us
   assert.deepEqual(
     logger.lines.map(({ level }) => level),
     ['error'],
-    'It is told once',
+    'The failure is logged once',
   )
   disk.replaceFile(PATH, Buffer.from(second.key + second.chain))
   await time.run(CERTIFICATE_CHECK_MS + CERTIFICATE_SETTLED_MS)
   assert.equal(tls.settings.identity!.chain, second.chain)
 })
 
-test('a certificate that OpenSSL refuses does not replace the one in use, and no listener opens with it', async () => {
+test('a certificate that OpenSSL rejects neither replaces the current one nor opens a listener', async () => {
   const weak = weakIdentity()
   const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH })
   using tls = open()
   disk.replaceFile(PATH, Buffer.from(weak.key + weak.chain))
   await time.run(CERTIFICATE_CHECK_MS * 3)
-  assert.equal(tls.settings.identity!.chain, chain, 'Each new connection would fail with the broker')
+  assert.equal(tls.settings.identity!.chain, chain, 'Otherwise every new connection would fail')
   assert.match(logger.lines[0]!.message, /keeps the old ones: .*key too small/)
   assert.throws(open, ConfigError)
 })
 
-test('a trust store is read only if clients or other brokers show certificates', () => {
+test('reads the truststore only if clients or other brokers present certificates', () => {
   const missing = { 'ssl.keystore.location': PATH, 'ssl.truststore.type': 'PEM', 'ssl.truststore.location': '/no.pem' }
   using tls = fixture(missing).open()
   assert.equal(tls.settings.trusted, null)
@@ -63,7 +63,7 @@ test('a trust store is read only if clients or other brokers show certificates',
   assert.throws(fixture(missing, true).open, /no\.pem/)
 })
 
-test('files that are still being written are not used yet', async () => {
+test('does not load files that are still being written', async () => {
   const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.location': '/certificates/trusted.pem' }
   const { time, disk, logger, open } = fixture({
     'ssl.keystore.location': PATH,
@@ -78,14 +78,14 @@ test('files that are still being written are not used yet', async () => {
   await time.run(CERTIFICATE_SETTLED_MS / 2)
   disk.replaceFile('/certificates/trusted.pem', Buffer.from(second.chain + chain.slice(0, 100)))
   await time.run(CERTIFICATE_SETTLED_MS * 3)
-  assert.equal(tls.settings, before, 'Clients of the other authority would be refused')
+  assert.equal(tls.settings, before, 'Clients of the other CA would be rejected')
   assert.match(logger.lines[0]!.message, /incomplete/)
   disk.replaceFile('/certificates/trusted.pem', Buffer.from(second.chain + chain))
   await time.run(CERTIFICATE_CHECK_MS + CERTIFICATE_SETTLED_MS)
   assert.equal(tls.settings.trusted, second.chain + chain)
 })
 
-test('files that are out of reach for a while change nothing', async () => {
+test('temporarily inaccessible files leave the certificates unchanged', async () => {
   const { time, logger, disk, files, open } = fixture({ 'ssl.keystore.location': PATH })
   using tls = open()
   files.stat = files.readFile = () => {
@@ -101,7 +101,7 @@ test('files that are out of reach for a while change nothing', async () => {
   assert.equal(tls.settings.identity!.chain, second.chain)
 })
 
-test('an expired certificate is told once, and does not replace a valid one', async () => {
+test('an expired certificate is logged once, and does not replace a valid one', async () => {
   const long = longLived()
   const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH })
   using tls = open()
@@ -119,7 +119,7 @@ test('an expired certificate is told once, and does not replace a valid one', as
   assert.match(logger.lines.at(-1)!.message, /keeps the old ones: the new certificate has expired/)
 })
 
-test('brokers that would not accept each other do not get so far', async () => {
+test('rejects certificates with which brokers would not trust each other', async () => {
   const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': chain }
   const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH, ...trust }, true)
   using tls = open()
@@ -131,7 +131,7 @@ test('brokers that would not accept each other do not get so far', async () => {
   assert.throws(fixture({ 'ssl.keystore.location': PATH }, true).open, /lacks the CA/)
 })
 
-test('a broker that alone has certificates of a new authority says so, and with both authorities nothing', async () => {
+test('warns if a reload switches to a new CA that other brokers do not trust, but not if both CAs are trusted', async () => {
   const trusted = '/certificates/trusted.pem'
   const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.location': trusted }
   const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH, ...trust }, true)
@@ -158,7 +158,7 @@ for (const [purpose, clientAuth, told] of [
   ['serverAuth', 'requested', /not valid for clients, .* lacks clientAuth/],
   ['clientAuth', 'none', /not valid for servers: .* lacks serverAuth/],
 ] as const) {
-  test(`a certificate for ${purpose} and ssl.client.auth=${clientAuth} ${told ? 'do not' : ''} serve between brokers`, () => {
+  test(`a certificate for ${purpose} with ssl.client.auth=${clientAuth} is ${told ? 'invalid' : 'valid'} between brokers`, () => {
     const own = identityFor(purpose)
     const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': own.chain }
     const { disk, open } = fixture({ 'ssl.keystore.location': PATH, 'ssl.client.auth': clientAuth, ...trust }, true)
@@ -168,13 +168,13 @@ for (const [purpose, clientAuth, told] of [
   })
 }
 
-test('a listener that wants certificates of nobody in particular says so', () => {
+test('warns if a listener requests client certificates without a truststore', () => {
   const { logger, open } = fixture({ 'ssl.keystore.location': PATH, 'ssl.client.auth': 'required' })
   using _ = open()
   assert.match(logger.lines[0]!.message, /any public CA/)
 })
 
-test('a listener has its own settings before those of all listeners', () => {
+test('listener-specific settings take precedence over broker-wide ones', () => {
   const own = { 'listener.name.front.ssl.keystore.location': PATH, 'listener.name.front.ssl.client.auth': 'required' }
   using tls = fixture({ 'ssl.keystore.location': '/nowhere', ...own }).open()
   assert.equal(tls.settings.clientCertificate, 'required')

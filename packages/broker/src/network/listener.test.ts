@@ -28,7 +28,7 @@ async function isServed(client: RawClient): Promise<boolean> {
   return (await client.call(ApiVersions, 3, HELLO)) !== null
 }
 
-test('connections are served up to the limit, and the next is closed until another has left', async () => {
+test('refuses connections above the limit until another one closes', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'max.connections': '3' } })
   const clients: RawClient[] = []
   for (let i = 0; i < 3; i++) clients.push(await fixture.connect({ host: `client-${i}` }))
@@ -42,7 +42,7 @@ test('connections are served up to the limit, and the next is closed until anoth
   assert.equal(await isServed(await fixture.connect({ host: 'late' })), true)
 })
 
-test('a lower limit closes the connections that were not used for the longest time', async () => {
+test('lowering the limit closes the least recently used connections', async () => {
   await using fixture = await BrokerFixture.start()
   const clients = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()))
   for (const client of [...clients].reverse()) {
@@ -65,7 +65,7 @@ test('a lower limit closes the connections that were not used for the longest ti
   )
 })
 
-test('a broker gets its connection although clients have all, and one of them loses its own', async () => {
+test('at the limit, an inter-broker connection evicts a client connection', async () => {
   const settings = {
     listeners: 'PLAINTEXT://broker:9092,BROKERS://broker:9093',
     'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,BROKERS:PLAINTEXT',
@@ -85,7 +85,7 @@ test('a broker gets its connection although clients have all, and one of them lo
   )
 })
 
-test('a starting broker closes connections if other brokers serve, and otherwise lets them wait', async () => {
+test('a starting broker closes connections if other brokers are available, and otherwise holds them', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   let othersServe = true
@@ -152,7 +152,7 @@ test('connections that could not be accepted are logged once a second', async ()
   assert.deepEqual(logger.lines, [told])
 })
 
-test('a connection with half a request and no progress is closed if others wait for memory', async () => {
+test('closes a connection with a stalled partial request if others wait for memory', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '-1' } })
   const [holder, other] = [await fixture.connect(), await fixture.connect()]
   const announced = Buffer.alloc(6)
@@ -166,7 +166,7 @@ test('a connection with half a request and no progress is closed if others wait 
   assert.equal(await isServed(await fixture.connect()), true)
 })
 
-test('a client that has stopped to read is closed if others wait for memory, and then they get their records', async () => {
+test('closes a client that has stopped reading if others wait for memory, which unblocks their fetches', async () => {
   const [memoryBytes, settings] = [32 * 1_048_576, { 'connections.max.idle.ms': '-1' }]
   await using fixture = await BrokerFixture.start({ memoryBytes, settings })
   const producer = await fixture.connect()
@@ -198,7 +198,7 @@ test('a client that has stopped to read is closed if others wait for memory, and
   assert.ok((reply!.responses[0]!.partitions[0]!.records as Buffer).length > 900_000)
 })
 
-test('records behind a request that waits for hours do not keep the others from theirs', async () => {
+test('a response queued after an hours-long request does not block the fetches of other clients', async () => {
   await using fixture = await BrokerFixture.start({ memoryBytes: 32 * 1_048_576 })
   const producer = await fixture.connect()
   for (const topic of ['t', 'quiet']) await fixture.createTopic(producer, topic)
@@ -221,7 +221,7 @@ test('records behind a request that waits for hours do not keep the others from 
   assert.ok((reply!.responses[0]!.partitions[0]!.records as Buffer).length > 900_000)
 })
 
-test('a client has ten seconds to take something of its reply, however short the allowed idle time is', async () => {
+test('a client has ten seconds to start reading its response, however short the idle timeout is', async () => {
   const settings = { 'connections.max.idle.ms': '5000' }
   await using fixture = await BrokerFixture.start({ memoryBytes: 32 * 1_048_576, settings })
   const producer = await fixture.connect()
@@ -237,7 +237,7 @@ test('a client has ten seconds to take something of its reply, however short the
   assert.equal(fixture.logger.lines.filter(({ message }) => /with unread responses/.test(message)).length, 0)
 })
 
-test('connections are limited by address, with exceptions', async () => {
+test('limits connections per address, with overrides', async () => {
   const settings = { 'max.connections.per.ip': '2', 'max.connections.per.ip.overrides': '10.0.0.9:1' }
   await using fixture = await BrokerFixture.start({ settings })
   for (const [host, allowed] of [
@@ -252,7 +252,7 @@ test('connections are limited by address, with exceptions', async () => {
   }
 })
 
-test('an idle connection is closed, but not one that waits for a reply', async () => {
+test('closes an idle connection, but not one that waits for a response', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '10000' } })
   const [idle, used, waiting] = [await fixture.connect(), await fixture.connect(), await fixture.connect()]
   await fixture.createTopic(used, 't')
@@ -267,7 +267,7 @@ test('an idle connection is closed, but not one that waits for a reply', async (
   assert.deepEqual([idle.ended, used.ended, waiting.ended], [true, false, false])
 })
 
-test('a request or reply may take longer than a connection may be idle, as long as it moves', async () => {
+test('a transfer may outlast the idle timeout as long as it makes progress', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '10000' } })
   const [sending, reading, stopped] = [await fixture.connect(), await fixture.connect(), await fixture.connect()]
   await fixture.createTopic(sending, 't')
@@ -294,7 +294,7 @@ test('a request or reply may take longer than a connection may be idle, as long 
   assert.equal(await stopped.receive(Fetch, 12), null)
 })
 
-test('a stopping broker answers requests in flight, ends long polls and closes every connection', async () => {
+test('shutdown completes requests in flight, ends long polls and closes every connection', async () => {
   const fixture = await BrokerFixture.start()
   const [polling, idle] = [await fixture.connect(), await fixture.connect()]
   await fixture.createTopic(polling, 't')
@@ -303,11 +303,11 @@ test('a stopping broker answers requests in flight, ends long polls and closes e
   const before = fixture.time.monotonicMs()
   await fixture[Symbol.asyncDispose]()
   assert.deepEqual([polling.ended, idle.ended], [true, true])
-  assert.ok(fixture.time.monotonicMs() - before < 3000, 'nobody had to be waited for')
+  assert.ok(fixture.time.monotonicMs() - before < 3000, 'no grace period was needed')
   assert.equal(fixture.network.openEnds, 0)
 })
 
-test('a stopping broker waits only a limited time for a client that does not read its replies', async () => {
+test('shutdown waits only a limited time for a client that does not read its responses', async () => {
   const fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   client.pause()
@@ -330,7 +330,7 @@ test('connections over real sockets are served, refused beyond the limit, and cl
   for (const client of clients) assert.equal(await client.frame(), null)
 })
 
-test('clients that are refused without an end write few lines, and the others are counted', async () => {
+test('rate-limits warnings about rejected clients, and counts the suppressed ones', async () => {
   const [logger, timers] = [new MemoryLogger(), new FakeTime()]
   using log = new ClientLog({ name: 'SSL', logger, timers })
   const warn = (count: number) => {

@@ -4,7 +4,7 @@ import { ByteBudget } from '@ottla/base'
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import { RequestMemory } from './request-memory.ts'
 
-/** Asks for memory, and notes the name when it is there. */
+/** Requests memory, and records the name when it is granted. */
 function asker(memory: RequestMemory): {
   got: string[]
   take: (client: string, bytes: number, name: string) => () => void
@@ -26,7 +26,7 @@ function asker(memory: RequestMemory): {
   }
 }
 
-test('a client waits for its own requests, and not in front of those of others', () => {
+test('a client that waits for its own budget does not block other clients', () => {
   const all = new ByteBudget('requests', 800)
   const memory = new RequestMemory(all)
   const { got, take } = asker(memory)
@@ -48,7 +48,7 @@ test('a request that is larger than all of the memory leaves a part to other cli
   assert.deepEqual(got, ['large', 'small'])
 })
 
-test('whatever clients ask for, everybody gets memory when others give theirs back, and none is lost', () => {
+test('under random requests, every waiter eventually gets memory and none leaks', () => {
   const step = fc.record({ client: fc.constantFrom('a', 'b', 'c'), bytes: fc.integer({ min: 1, max: 1200 }) })
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), fc.nat(5), (steps, nextMax) => {
@@ -67,7 +67,7 @@ test('whatever clients ask for, everybody gets memory when others give theirs ba
   )
 })
 
-test('a request that does not wait any more leaves its place to the next', () => {
+test('a cancelled request unblocks the next one', () => {
   const memory = new RequestMemory(new ByteBudget('requests', 800))
   const { got, take } = asker(memory)
   const end = take('a', 700, 'a1')

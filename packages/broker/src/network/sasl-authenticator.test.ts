@@ -29,7 +29,7 @@ const SETTINGS = {
 const METADATA = { topics: [] }
 
 const startFixture = (more = {}) => BrokerFixture.start({ settings: { ...SETTINGS, ...more } })
-/** Refusals come after connection.failed.authentication.delay.ms. */
+/** Failures are reported after connection.failed.authentication.delay.ms. */
 const DELAY_MS = 100
 const token = (password: string) => Buffer.from(`\0alice\0${password}`)
 
@@ -44,7 +44,7 @@ async function logIn(client: RawClient, version = 2) {
 }
 
 for (const version of [0, 1, 2]) {
-  test(`a client that logs in with version ${version} is served`, async () => {
+  test(`serves a client that authenticates with version ${version}`, async () => {
     await using fixture = await startFixture()
     const client = await fixture.connect()
     assert.equal(
@@ -59,7 +59,7 @@ for (const version of [0, 1, 2]) {
   })
 }
 
-test('a wrong password is refused after a while, and the log names the user without the password', async () => {
+test('rejects a wrong password after a delay, and logs the user but not the password', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect({ host: 'laptop' })
   await begin(client)
@@ -76,14 +76,14 @@ test('a wrong password is refused after a while, and the log names the user with
   assert.doesNotMatch(JSON.stringify(fixture.logger.lines), /hush/)
 })
 
-test('before the login a client can ask for nothing else', async () => {
+test('rejects other requests before authentication', async () => {
   await using fixture = await startFixture()
   assert.equal(await (await fixture.connect()).call(Metadata, 4, METADATA), null)
   const early = await fixture.connect()
   assert.equal(await early.call(SaslAuthenticate, 2, { authBytes: token(PASSWORD) }), null)
 })
 
-test('a request between the messages of a login is refused with its own error, and ends the connection', async () => {
+test('a request in the middle of a SASL exchange gets an error response and closes the connection', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   await begin(client)
@@ -93,7 +93,7 @@ test('a request between the messages of a login is refused with its own error, a
   assert.equal(await client.call(SaslAuthenticate, 2, { authBytes: token(PASSWORD) }), null)
 })
 
-test('an unknown mechanism is answered with the known ones', async () => {
+test('responds to an unknown mechanism with the enabled ones', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   client.send(SaslHandshake, 1, { mechanism: 'GSSAPI' })
@@ -108,7 +108,7 @@ test('an unknown mechanism is answered with the known ones', async () => {
   )
 })
 
-/** As OAUTHBEARER: the client gets a status first, and is refused after its answer to that. */
+/** Like OAUTHBEARER: the client first receives a status, and authentication fails after its next message. */
 const TWO_STEPS: SaslMechanism = {
   name: 'TWO-STEPS',
   begin: () => ({
@@ -121,11 +121,11 @@ const TWO_STEPS: SaslMechanism = {
 }
 
 for (const [what, next] of [
-  ['answers the refusal', [SaslAuthenticate, { authBytes: Buffer.alloc(0) }]],
-  ['goes on as if it were logged in', [ListGroups, {}]],
-  ['says nothing more', null],
+  ['acknowledges the failure', [SaslAuthenticate, { authBytes: Buffer.alloc(0) }]],
+  ['continues as if it were authenticated', [ListGroups, {}]],
+  ['sends nothing more', null],
 ] as const) {
-  test(`a refused login is in the log once if the client ${what}`, () => {
+  test(`a failed authentication is logged once if the client ${what}`, () => {
     const logger = new MemoryLogger()
     const time = new FakeTime()
     const login = new SaslLogin({
@@ -152,7 +152,7 @@ for (const [what, next] of [
   })
 }
 
-test('tokens without headers follow version 0 of the handshake', async () => {
+test('SaslHandshake v0 is followed by tokens without headers', async () => {
   await using fixture = await startFixture()
   const frame = (bytes: Buffer): Buffer => Buffer.concat([Buffer.from([0, 0, 0, bytes.length]), bytes])
   const client = await fixture.connect()
@@ -167,7 +167,7 @@ test('tokens without headers follow version 0 of the handshake', async () => {
   assert.equal(await other.frame(), null)
 })
 
-test('before the login frames are small and time is short', async () => {
+test('a small frame limit and a short timeout apply before authentication', async () => {
   await using fixture = await startFixture()
   const large = await fixture.connect()
   large.write(Buffer.from([0, 8, 0, 1]))
@@ -180,7 +180,7 @@ test('before the login frames are small and time is short', async () => {
   assert.deepEqual([silent.ended, served.ended], [true, false])
 })
 
-test('the time for a login begins when the broker serves', async () => {
+test('the authentication timeout starts when the broker starts serving', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const listener = await BrokerListener.open({
@@ -211,7 +211,7 @@ test('the time for a login begins when the broker serves', async () => {
   assert.equal(client.ended, true)
 })
 
-test('half requests of strangers keep others from logging in for a moment only', async () => {
+test('partial requests of unauthenticated clients delay other authentications only briefly', async () => {
   await using fixture = await startFixture()
   for (let i = 0; i < 20; i++) (await fixture.connect()).write(Buffer.from([0, 7, 0, 0, 0]))
   const client = await fixture.connect()
@@ -225,7 +225,7 @@ test('half requests of strangers keep others from logging in for a moment only',
   assert.equal((await client.ask(SaslAuthenticate, 2, { authBytes: token(PASSWORD) })).errorCode, 0)
 })
 
-test('half requests of a stranger keep nobody at another address from logging in', async () => {
+test('partial requests from one address do not block authentication from another', async () => {
   await using fixture = await startFixture()
   for (let i = 0; i < 40; i++) (await fixture.connect({ host: 'stranger' })).write(Buffer.from([0, 7, 0, 0, 0]))
   const client = await fixture.connect()
@@ -238,7 +238,7 @@ test('half requests of a stranger keep nobody at another address from logging in
   assert.notEqual(client.takeFrame(), null)
 })
 
-test('half requests of clients that have not logged in keep no other client waiting', async () => {
+test('partial requests of unauthenticated clients do not delay authenticated clients', async () => {
   await using fixture = await startFixture({
     'socket.request.max.bytes': '1000000',
     'queued.max.request.bytes': '1000000',

@@ -31,7 +31,7 @@ async function logIn(client: RawClient, version = 2) {
   return client.ask(SaslAuthenticate, version, { authBytes: Buffer.from('\0alice\0a') })
 }
 
-test('a client is told how long its session lasts, and is cut off when it asks after the end', async () => {
+test('reports the session lifetime, and closes the connection on a request after expiry', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   assert.equal((await logIn(client)).sessionLifetimeMs, SESSION_MS)
@@ -42,7 +42,7 @@ test('a client is told how long its session lasts, and is cut off when it asks a
   assert.equal(await client.call(Metadata, 4, METADATA), null)
 })
 
-test('the session of an old client, which cannot be told of its end, ends too', async () => {
+test('the session also expires for an old client that cannot receive its lifetime', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   await logIn(client, 0)
@@ -50,7 +50,7 @@ test('the session of an old client, which cannot be told of its end, ends too', 
   assert.equal(await client.call(ApiVersions, 0, {}), null)
 })
 
-test('a client that logs in again before or after the end is served on the same connection', async () => {
+test('a client can re-authenticate on the same connection before or after expiry', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   await logIn(client)
@@ -61,7 +61,7 @@ test('a client that logs in again before or after the end is served on the same 
   }
 })
 
-test('a client can log in again once a second', async () => {
+test('a client can re-authenticate once per second', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   await logIn(client)
@@ -73,7 +73,7 @@ test('a client can log in again once a second', async () => {
   assert.equal((await logIn(client)).errorCode, 0)
 })
 
-test('the session of a broker does not end: it has shown more than a password', async () => {
+test('the session of a verified broker does not expire', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   await logIn(client)
@@ -86,7 +86,7 @@ test('the session of a broker does not end: it has shown more than a password', 
   assert.equal((await client.ask(Metadata, 4, METADATA)).brokers.length, 1)
 })
 
-test('nobody becomes another user by logging in again', async () => {
+test('re-authentication cannot change the principal', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   await logIn(client)
@@ -99,7 +99,7 @@ test('nobody becomes another user by logging in again', async () => {
   assert.equal(await client.call(Metadata, 4, METADATA), null)
 })
 
-test('a client that logs in again with another mechanism is cut off after the handshake', async () => {
+test('re-authentication with another mechanism closes the connection after the handshake', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   await logIn(client)
@@ -108,7 +108,7 @@ test('a client that logs in again with another mechanism is cut off after the ha
   assert.equal(await client.call(SaslAuthenticate, 2, { authBytes: Buffer.from(first) }), null)
 })
 
-test('while it logs in again, a client can ask for nothing else', async () => {
+test('rejects other requests during re-authentication', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   await logIn(client)
@@ -119,7 +119,7 @@ test('while it logs in again, a client can ask for nothing else', async () => {
   assert.equal(await client.call(Metadata, 4, METADATA), null)
 })
 
-test('the time of a session can be set for a listener, and for one mechanism there', async () => {
+test('the session lifetime can be set per listener and per mechanism', async () => {
   const name = 'connections.max.reauth.ms'
   const [all, listener, mechanism] = [name, `listener.name.plaintext.${name}`, `listener.name.plaintext.plain.${name}`]
   for (const [settings, expected] of [

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { TURN_MS_MAX, TurnBudget } from './turn-budget.ts'
 
-/** Each that is served takes `costMs`, and is noted. */
+/** Serving a connection takes `costMs` and is recorded. */
 function scene(costMs: number) {
   const time = new FakeTime()
   const budget = new TurnBudget({ clock: time, timers: time })
@@ -29,7 +29,7 @@ test('connections that do not fit into a turn are served in the following turns,
   assert.equal(time.pendingTurn, false)
 })
 
-test('a later connection waits behind the waiting ones', () => {
+test('a new connection queues after those already waiting', () => {
   const { time, served, read } = scene(TURN_MS_MAX)
   for (const id of ids(3)) read(id)
   time.turn()
@@ -51,7 +51,7 @@ test('at least one connection is served in each turn', () => {
   }
 })
 
-test("the time between turns is nobody's", () => {
+test('time between turns is not charged to the budget', () => {
   const { time, budget } = scene(1)
   assert.equal(budget.isSpent(), false)
   time.turn()

@@ -15,7 +15,7 @@ const ACL: Acl = {
   permission: 'deny',
 }
 
-test('entries that can apply to nobody are told once, at the start', () => {
+test('logs ACLs that can never match once, at startup', () => {
   const logger = new MemoryLogger()
   const overrides = { 'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer' }
   const authorizer = AclAuthorizer.for(loadConfig({ overrides }).config, logger)!

@@ -25,7 +25,7 @@ function allows(acls: readonly Acl[], operation: AclOperation, client = ALICE, n
   return (new AclRules(acls, STRICT).allowed(client, 'topic', name) & operationBit(operation)) !== 0
 }
 
-test('a right that implies another one gives it, and the loss of the first leaves the second', () => {
+test('allowing an operation allows the implied one, but denying it does not deny the implied one', () => {
   for (const operation of ['read', 'write', 'delete', 'alter'] as const) {
     assert.equal(allows([acl({ operation })], 'describe'), true, operation)
   }
@@ -50,7 +50,7 @@ test('a host may be an address in any form, or a range of addresses', () => {
   assert.equal(allows(denied, 'read', { ...ALICE, address: '10.0.1.1' }), true)
 })
 
-/** Kafka's rules, entry by entry. */
+/** A reference implementation of Kafka's rules that scans all ACLs. */
 function naive(acls: readonly Acl[], client: Requester, asked: { operation: AclOperation; name: string }): boolean {
   const candidates = acls.filter(({ patternType, resourceName }) =>
     patternType === 'prefixed'
@@ -74,7 +74,7 @@ function isFor({ principal, host }: Acl, client: Requester): boolean {
   return [client.principal, 'User:*'].includes(principal) && [client.address, '*'].includes(host)
 }
 
-/** Kafka's question whether a client may write to any topic, pattern by pattern. */
+/** A reference implementation of Kafka's check whether a client may write to any topic. */
 function naiveSomewhere(acls: readonly Acl[], client: Requester): boolean {
   if (naive(acls, client, { operation: 'write', name: 'hardcode' })) return true
   const mine = acls.filter((one) => isFor(one, client) && ['write', 'all'].includes(one.operation))
@@ -105,7 +105,7 @@ const aClient = fc.record({
   address: fc.constantFrom('10.0.0.1', '10.0.0.3'),
 })
 
-test('the index decides as Kafka’s rules do, entry by entry', () => {
+test('the index makes the same decisions as a scan with Kafka’s rules', () => {
   fc.assert(
     fc.property(fc.array(anAcl, { maxLength: 12 }), aClient, (acls, client) => {
       const rules = new AclRules(acls, STRICT)
@@ -123,7 +123,7 @@ test('the index decides as Kafka’s rules do, entry by entry', () => {
   )
 })
 
-test('rules that were changed decide as rules that are made anew', () => {
+test('incrementally updated rules match rules built from scratch', () => {
   const changes = fc.array(fc.record({ add: fc.array(anAcl, { maxLength: 3 }), removeAt: fc.nat(20) }), {
     maxLength: 8,
   })
@@ -145,7 +145,7 @@ test('rules that were changed decide as rules that are made anew', () => {
   )
 })
 
-test('super users may do everything, and others what allow.everyone.if.no.acl.found says of a resource without entries', () => {
+test('super users may do everything, and allow.everyone.if.no.acl.found decides for resources without ACLs', () => {
   const acls = [acl({ principal: 'User:*', operation: 'all', permission: 'deny' })]
   const rules = new AclRules(acls, { superUsers: new Set(['User:root']), allowsUnlisted: true })
   const may = (principal: string, name: string) =>
@@ -157,7 +157,7 @@ test('super users may do everything, and others what allow.everyone.if.no.acl.fo
   assert.equal(new AclRules(acls, STRICT).allowed(ALICE, 'topic', 'free'), 0)
 })
 
-test('a decision looks at the entries of the client, and not at the prefixes of all others', (t) => {
+test('a decision reads only the client’s ACLs, not the prefixes of other principals', (t) => {
   const others = Array.from({ length: 100 }, (_, i) =>
     acl({ patternType: 'prefixed', resourceName: 'x'.repeat(i + 1), principal: 'User:bob' }),
   )
@@ -165,7 +165,7 @@ test('a decision looks at the entries of the client, and not at the prefixes of 
   const cut = t.mock.method(String.prototype, 'slice')
   assert.equal(rules.allowed(ALICE, 'topic', 'x'.repeat(200)), 0)
   assert.equal(cut.mock.callCount(), 0)
-  // With allow.everyone.if.no.acl.found the entries of others count, but not those for longer names.
+  // With allow.everyone.if.no.acl.found, the ACLs of other principals matter, but not those for longer names.
   const open = new AclRules(others, { ...STRICT, allowsUnlisted: true })
   assert.notEqual(open.allowed(ALICE, 'topic', 'yyyy'), 0)
   assert.equal(cut.mock.callCount(), 4)

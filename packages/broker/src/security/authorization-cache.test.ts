@@ -17,7 +17,7 @@ function rulesOf(allowed: number, asked: string[]): AccessRules {
 const ask = (rights: KnownRights, name: string, client = CLIENT) =>
   rights.allows(client, { operation: 'read', type: 'topic', name })
 
-test('a right is looked up once for each topic, until the rules or the principal change', () => {
+test('caches permissions per topic until the rules or the principal change', () => {
   const asked: string[] = []
   const read = operationBit('read')
   const authorizer = { rules: rulesOf(read, asked), remembered: new ByteBudget('test', 10_000) }
@@ -30,7 +30,7 @@ test('a right is looked up once for each topic, until the rules or the principal
   assert.equal(ask(rights, 't'), false)
 })
 
-test('names take no memory that no topic can have, or with which the client may do nothing', () => {
+test('does not cache overlong names or topics without permissions', () => {
   const remembered = new ByteBudget('test', 10_000)
   using rights = new KnownRights({ rules: rulesOf(0, []), remembered })
   ask(rights, 'mine')
@@ -39,7 +39,7 @@ test('names take no memory that no topic can have, or with which the client may 
   assert.equal(remembered.usedBytes, 0)
 })
 
-test('all connections together remember no more than the budget, and nothing when they have closed', () => {
+test('the caches of all connections share one budget, and release it on close', () => {
   const remembered = new ByteBudget('test', 100_000)
   const authorizer = { rules: rulesOf(operationBit('read'), []), remembered }
   const all = Array.from({ length: 20 }, () => new KnownRights(authorizer))

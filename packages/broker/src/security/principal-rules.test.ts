@@ -9,13 +9,13 @@ function der(tag: number, ...parts: readonly Buffer[]): Buffer {
   return Buffer.concat([Buffer.from([tag, content.length]), content])
 }
 
-/** What Java's X500Principal.getName returns for a common name. Old authorities write other strings than UTF-8. */
+/** What Java's X500Principal.getName returns for a common name. Old CAs use string types other than UTF-8. */
 for (const [kind, tag, bytes, name] of [
   ['BMPString', 0x1e, Buffer.from('\0a\0b'), 'CN=\\00a\\00b'],
   ['TeletexString', 0x14, Buffer.from('Jörg', 'latin1'), 'CN=J\ufffdrg'],
   ['UniversalString', 0x1c, Buffer.from('\0\0\0a'), 'CN=#1c0400000061'],
 ] as const) {
-  test(`a ${kind} has Java's form`, () => {
+  test(`a ${kind} is formatted as in Java`, () => {
     const identifier = der(6, Buffer.from([0x55, 4, 3]))
     const subject = der(0x30, der(0x31, der(0x30, identifier, der(tag, bytes))))
     const [version, number, empty] = [der(0xa0), der(2, Buffer.of(1)), der(0x30)]
@@ -38,7 +38,7 @@ for (const [rules, name] of [
   ['RULE:CN=kafka1/x/', null],
   ['', null],
   [', RULE:x/y/,, DEFAULT,', NAME],
-  // Java's own forms.
+  // Java-specific regular expression syntax.
   ['RULE:^(?i)cn=(.*?),ou=server.*$/$1/', 'kafka1'],
   ['RULE:^CN=(\\p{Alnum}+),OU=([\\p{L}-]+),.*$/$1 $2/', 'kafka1 Server'],
   ['RULE:^CN=([\\p{Lower}\\p{Digit}]+),.*$/$1/', 'kafka1'],

@@ -90,7 +90,7 @@ test('a dead letter waits until the high watermark of a new leader has passed it
   assert.deepEqual(await lettersOf(fixture), ['0: 10'])
 })
 
-test('the retries of a write that fails midway do not repeat the letters that are stored', async () => {
+test('retrying a partly failed write does not duplicate the stored dead letters', async () => {
   const fixture = await openWithLetters()
   await fixture.produce({ count: 1, valueBytes: 300_000 }, { count: 1 })
   const a = fixture.consumer('a')

@@ -9,7 +9,7 @@ import type { Partition } from '../partition/partition.ts'
 import { batchOf } from '../testing/broker-fixture.ts'
 import { type DeadLetterParts, DeadLetters } from './dead-letters.ts'
 
-test('a dead letter has the value of its record, also if the object store needs longer for it', async () => {
+test('a dead letter contains its record’s value even if the object store is slow', async () => {
   const time = new FakeTime()
   const logger = new MemoryLogger()
   const record: ReadLease = { parts: [batchOf({ records: [{ value: 'x' }] })], bytes: 1, isCounted: true, release() {} }

@@ -1,4 +1,4 @@
-/** Random consumers, delayed records, writes that fail and locks that end, beside a model that knows each record by itself. */
+/** Random consumers, delayed records, failing writes and expiring locks, checked against a model that tracks each record individually. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
@@ -16,7 +16,7 @@ const STEPS = 300
 const [ACCEPT, RELEASE, RENEW, TYPES] = [1, 2, 4, 5]
 const MEMBERS = ['a', 'b', 'c']
 
-test('a record is due, with one consumer at most, is never lost, and is given up after its count', async () => {
+test('a record is delivered only when due, to at most one consumer, is never lost, and is archived at the delivery limit', async () => {
   await eachSeed({ file: import.meta.url, count: 300 }, (seed) => {
     const fixture = new Fixture(seededRandom(seed))
     for (let step = 0; step < STEPS; step++) fixture.step()
@@ -29,7 +29,7 @@ interface ModelRecord {
   count: number
   member: string
   lockEndMs: number
-  /** What the consumer has said, until it is stored. */
+  /** The consumer's acknowledgement, until it is stored. */
   said: 'free' | 'done' | null
   /** Whether a consumer has ever finished it, or its deliveries are used up. */
   mayBeFinished: boolean
@@ -98,7 +98,7 @@ class Fixture {
     return read.map((batch) => ({ ...batch, delayed: this.#delayedIn(batch) }))
   }
 
-  /** Each by itself, or neighbours together. */
+  /** Either individually, or as ranges of consecutive offsets. */
   #delayedIn({ first, last }: LogBatch): readonly DelayedRange[] {
     const ranges: DelayedRange[] = []
     for (const offset of offsetsOf(first, last)) {
@@ -198,7 +198,7 @@ class Fixture {
     }
   }
 
-  /** Another leader takes over. It delivers all that nobody has finished. */
+  /** Another leader takes over, and delivers all unfinished records. */
   failOver(): void {
     const records = new InFlightRecords(this.#stored, { index: this.#storedIndex })
     const delivered = new Set(

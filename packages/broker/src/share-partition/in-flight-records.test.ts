@@ -57,7 +57,7 @@ function range(first: number, last: number, deliveryCount = 1): AcquiredRange {
   return { first, last, deliveryCount }
 }
 
-test('records that all consumers have finished leave the memory, and the start moves', () => {
+test('finished records are dropped from memory, and the start offset advances', () => {
   const records = empty()
   assert.deepEqual(acquire(records, [batch(0, 9), batch(10, 19)]), [range(0, 19)])
   assert.equal(acknowledge(records, 'a', ack(0, 14, ACCEPT)), 'to be stored')
@@ -72,7 +72,7 @@ test('records that all consumers have finished leave the memory, and the start m
   assert.deepEqual([records.startOffset, records.endOffset, records.isUnsaved], [20, 20, false])
 })
 
-test('a released record is delivered again, to anyone, until its deliveries are used up', () => {
+test('a released record is redelivered to any consumer until the delivery limit', () => {
   const records = empty()
   for (let count = 1; count <= RULES.deliveriesMax; count++) {
     assert.deepEqual(acquire(records, [batch(0, 0)], { member: `m${count}` }), [range(0, 0, count)])
@@ -82,7 +82,7 @@ test('a released record is delivered again, to anyone, until its deliveries are 
   assert.deepEqual([records.startOffset, records.nextOffset(0)], [1, 1])
 })
 
-test('a lock that ends releases its records at once, and a renewed one does not end', () => {
+test('an expired lock releases its records immediately, and a renewed lock does not expire', () => {
   const records = empty()
   acquire(records, [batch(0, 9)])
   assert.equal(records.acknowledge('a', [ack(3, 5, RENEW)], { lockEndMs: 50, rules: RULES }), 'done')
@@ -94,7 +94,7 @@ test('a lock that ends releases its records at once, and a renewed one does not 
   assert.equal(acknowledge(records, 'a', ack(3, 5, ACCEPT)), 'to be stored')
 })
 
-test('an acknowledgement that is not stored leaves the record with its consumer, unless the lock has ended', () => {
+test('if an acknowledgement fails to be stored, the consumer keeps the record unless the lock has expired', () => {
   const records = empty()
   acquire(records, [batch(0, 9)])
   assert.equal(acknowledge(records, 'a', ack(0, 4, ACCEPT)), 'to be stored')
@@ -103,12 +103,16 @@ test('an acknowledgement that is not stored leaves the record with its consumer,
   assert.equal(acknowledge(records, 'a', ack(0, 4, ACCEPT)), 'to be stored')
   const first = records.beginWrite()
   records.expire(LOCK_MS, RULES)
-  assert.deepEqual([first.startOffset, records.nextOffset(0)], [5, 5], 'The write decides about the first records')
+  assert.deepEqual(
+    [first.startOffset, records.nextOffset(0)],
+    [5, 5],
+    'The first records wait for the outcome of the write',
+  )
   records.endWrite(false, LOCK_MS, RULES)
   assert.equal(records.nextOffset(0), 0)
 })
 
-test('an acknowledgement with one wrong record changes nothing', () => {
+test('an acknowledgement with one invalid record changes nothing', () => {
   const records = empty(10)
   assert.equal(acknowledge(records, 'a', ack(10, 11, ACCEPT)), 'INVALID_RECORD_STATE')
   acquire(records, [batch(10, 14)])
@@ -120,7 +124,7 @@ test('an acknowledgement with one wrong record changes nothing', () => {
   assert.equal(records.isUnsaved, false)
 })
 
-test('a consumer whose lock has ended cannot finish a record that another one has finished', () => {
+test('a consumer whose lock has expired cannot acknowledge a record that another consumer has finished', () => {
   const records = empty()
   acquire(records, [batch(0, 0)])
   records.expire(LOCK_MS, RULES)
@@ -131,7 +135,7 @@ test('a consumer whose lock has ended cannot finish a record that another one ha
   assert.equal(acknowledge(records, 'a', ack(0, 0, ACCEPT)), 'INVALID_RECORD_STATE')
 })
 
-test('what has no records is finished without a consumer', () => {
+test('offsets without records are finished without delivery', () => {
   const records = empty()
   const log = [batch(0, 1), batch(2, 2, false), batch(5, 6)]
   assert.deepEqual(acquire(records, log), [range(0, 1), range(5, 6)])
@@ -144,7 +148,7 @@ test('what has no records is finished without a consumer', () => {
   assert.equal(records.startOffset, 6)
 })
 
-test('the log moves its start over records in flight', () => {
+test('the log start offset advances past records in flight', () => {
   const records = empty()
   acquire(records, [batch(0, 9)])
   records.logStartsAt(5, RULES)
@@ -155,14 +159,14 @@ test('the log moves its start over records in flight', () => {
   assert.deepEqual([records.startOffset, records.endOffset], [100, 100])
 })
 
-test('a batch is delivered whole, or cut where the consumer asks for a number of records', () => {
+test('a batch is delivered whole, or split if the consumer sets an exact record limit', () => {
   const log = [batch(0, 9), batch(10, 19), batch(20, 29)]
   assert.deepEqual(acquire(empty(), log, { max: 11 }), [range(0, 19)])
   assert.deepEqual(acquire(empty(), log, { max: 11, isExact: true }), [range(0, 10)])
   assert.deepEqual(acquire(empty(), log, { rangeRecordsMax: 15 }), [range(0, 19), range(20, 29)])
 })
 
-test('records in flight are bounded, and those that are released within are delivered', () => {
+test('in-flight records are bounded, and released records within the bound are redelivered', () => {
   const rules = { ...RULES, recordsInFlightMax: 100 }
   const records = empty()
   assert.deepEqual(acquire(records, [batch(0, 89), batch(90, 179), batch(180, 269)], { rules }), [range(0, 179)])
@@ -174,7 +178,7 @@ test('records in flight are bounded, and those that are released within are deli
   assert.deepEqual(acquire(empty(), [batch(0, 999_999)], { rules }), [range(0, 99)], 'A huge batch comes in parts')
 })
 
-test('records that fail with others are delivered in smaller and smaller pieces', () => {
+test('records that fail together are redelivered in progressively smaller groups', () => {
   const rules = { ...RULES, deliveriesMax: 10 }
   const records = new InFlightRecords({
     startOffset: 0,
@@ -190,7 +194,7 @@ test('records that fail with others are delivered in smaller and smaller pieces'
   assert.deepEqual(pieces, [250, 125, 62, 31, 1, 1])
 })
 
-test('a record comes alone at its last delivery, also after the limit was lowered', () => {
+test('a record is delivered alone on its last attempt, even after the limit was lowered', () => {
   for (const [deliveryCount, deliveriesMax] of [
     [2, 3],
     [3, 3],
@@ -202,7 +206,7 @@ test('a record comes alone at its last delivery, also after the limit was lowere
   }
 })
 
-test('what is stored is loaded again, and what no leader knows is available', () => {
+test('stored states are reloaded, and records without a stored state are available', () => {
   const records = new InFlightRecords({
     startOffset: 10,
     batches: [
@@ -216,7 +220,7 @@ test('what is stored is loaded again, and what no leader knows is available', ()
   assert.deepEqual(acquired, [range(12, 14), range(20, 20, 3), range(21, 22)])
 })
 
-test('an unprocessed record goes back without a count, also from its last delivery', () => {
+test('returning an unprocessed record does not use up a delivery attempt, even the last one', () => {
   const batches = [{ firstOffset: 0, lastOffset: 0, deliveryState: 0, deliveryCount: 4 }]
   const records = new InFlightRecords({ startOffset: 0, batches })
   for (let stop = 0; stop < 3; stop++) {
@@ -226,7 +230,7 @@ test('an unprocessed record goes back without a count, also from its last delive
   }
 })
 
-test('finished records after a delayed one take no span, however they were finished', () => {
+test('finished records after a delayed one need no span, however they were finished', () => {
   const records = empty()
   acquire(records, [{ ...batch(0, 0), delayed: [{ first: 0, last: 0, dueMs: 1e9 }] }])
   for (let at = 1; at < 3_000; at += 3) {
@@ -237,7 +241,7 @@ test('finished records after a delayed one take no span, however they were finis
   assert.deepEqual([records.spans.length, records.counts], [1, { locked: 0, waiting: 0, delayed: 1 }])
 })
 
-test('records that are due in random order all come when they are due', () => {
+test('records with random due times are all delivered when due', () => {
   const random = seededRandom('due times')
   const dueMs = Array.from({ length: 40_000 }, () => 1 + random.below(1_000))
   const records = empty()
@@ -272,7 +276,7 @@ test('the index of ten million delayed records is small, and the next leader rea
   assert.ok(from <= 7_000_000 && 7_000_000 < end && end - from <= 2_048, `${from} to ${end}`)
 })
 
-test('delayed records that are due take turns with new ones', () => {
+test('due delayed records alternate with new ones', () => {
   const records = empty()
   acquire(records, [{ ...batch(0, 999), delayed: [{ first: 0, last: 999, dueMs: 10 }] }])
   const turns = (logEnd: number) => [1, 2, 3, 4].map(() => records.takeTurn(10, { rules: RULES, logEnd }))
@@ -322,7 +326,7 @@ test('a record is finished only when its dead letter is stored, also by the next
   assert.equal(store(next).startOffset, 1)
 })
 
-test('unfinished records that the log has lost are counted, and get dead letters', () => {
+test('unfinished records that were deleted from the log are counted, and get dead letters', () => {
   const rules = { ...RULES, hasDeadLetters: true }
   const records = empty()
   acquire(records, [batch(0, 3)])

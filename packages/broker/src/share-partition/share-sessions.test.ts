@@ -21,10 +21,10 @@ test('the sessions of share consumers have a bounded number of partitions', () =
   assert.deepEqual(ended, ['a'])
   const begun = Array.from({ length: 26 }, (_, i) => fetch(`${i}`, 0, [0, 4_000]))
   assert.deepEqual(begun, [...Array<number>(25).fill(4_000), 'SHARE_SESSION_LIMIT_REACHED'])
-  assert.equal(fetch('0', 0, [0, 4_000]), 4_000, 'It takes the place of the earlier one')
+  assert.equal(fetch('0', 0, [0, 4_000]), 4_000, 'The session replaces the earlier one')
 })
 
-test('another partition comes first in each fetch, also if each is followed by an acknowledgement', () => {
+test('the first partition rotates with each fetch, even if each fetch is followed by an acknowledgement', () => {
   const sessions = new ShareSessions({ sessionsMax: () => 1, room: new SessionRoom(() => 0), onEnded: () => undefined })
   const added = [0, 1].map((partition) => ({ topicId: 't', partition }))
   const { signal: closed } = new AbortController()

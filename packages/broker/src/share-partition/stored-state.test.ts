@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ShareFixture } from '../testing/share-fixture.ts'
 
-test('a leader whose metadata is behind applies the settings of a new group before it chooses the start offset', async () => {
+test('a leader with stale metadata applies a new group’s settings before it chooses the start offset', async () => {
   const fixture = await ShareFixture.open()
   await fixture.produce({ count: 3 })
   fixture.catchUp = async () => {

@@ -1,4 +1,4 @@
-/** For tests of admin handlers: a call goes through the codecs of its version on the way in and on the way out. */
+/** For tests of admin handlers: requests and responses pass through the codecs of their API version. */
 import assert from 'node:assert/strict'
 import {
   type AnyApi,
@@ -55,7 +55,7 @@ interface CallOptions<A extends AnyApi> {
   readonly version: number
   readonly request: RequestInputOf<A>
   readonly denied?: Denied
-  /** How the client differs from that of `contextOf`. */
+  /** Overrides for the client context of `contextOf`. */
   readonly client?: Partial<RequestContext>
 }
 

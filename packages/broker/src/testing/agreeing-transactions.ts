@@ -1,4 +1,4 @@
-/** For tests of leaders: coordinators of transactions that agree to everything. */
+/** For tests of leaders: stub transaction coordinators that accept every request. */
 import type { Timers } from '@ottla/base/time'
 import { LeaderTransactions } from '../coordinator/transaction/leader-transactions.ts'
 

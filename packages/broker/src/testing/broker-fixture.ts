@@ -36,29 +36,29 @@ export interface TestBatch extends BatchFields {
   readonly records?: readonly Partial<NewRecord>[]
 }
 
-/** A batch of one record unless told otherwise, stamped with the time at which a fixture begins. */
+/** Builds a batch, by default of one record, timestamped with the fixture's start time. */
 export function batchOf({ codec = 'none', records = [{}], ...fields }: TestBatch = {}): Buffer {
   const builder = new BatchBuilder({ codec, bytesMax: Number.MAX_SAFE_INTEGER })
   for (const record of records) builder.append({ timestampMs: NOW_MS, key: 'k', value: 'v', ...record })
   return Buffer.from(builder.build(fields))
 }
 
-/** The configuration of a broker with these settings, for fixtures of one part. */
+/** A broker configuration with these settings, for fixtures of a single component. */
 export function brokerConfig(settings: Settings = {}): BrokerConfig {
   return configFor({ settings }).config
 }
 
 export interface BrokerFixtureOptions {
   readonly settings?: Settings
-  /** `holdSyncs` and faults are the test's to set. */
+  /** The test may call `holdSyncs` and inject faults on this disk. */
   readonly disk?: MemoryDisk
   readonly time?: FakeTime
   readonly content?: MemoryContent
-  /** How much memory the broker believes to have. */
+  /** The memory limit that the broker sees. */
   readonly memoryBytes?: number
-  /** The objects of `object.store`. */
+  /** The store behind `object.store`. */
   readonly objects?: ObjectStore
-  /** For several fixtures that reach each other. They share the time, too. */
+  /** For fixtures that connect to each other. They must also share `time`. */
   readonly network?: MemoryNetwork
   /** The name of the broker in the network. */
   readonly host?: string
@@ -68,9 +68,9 @@ export interface ConnectOptions {
   /** The name of the client in the network. */
   readonly host?: string
   readonly clientId?: string
-  /** Replies may take time: await them in `time.until`. Otherwise a reply must come while no time passes. */
+  /** If set, responses may take simulated time: await them with `time.until`. Otherwise a response must arrive without time advancing. */
   readonly isPatient?: boolean
-  /** Timers of 0 ms fire while the client waits for a reply. */
+  /** Whether 0 ms timers fire while the client waits for a response. */
   readonly firesDueTimers?: boolean
 }
 
@@ -124,7 +124,7 @@ export class BrokerFixture implements AsyncDisposable {
     return this.#broker!
   }
 
-  /** A broker in the same place, once this one has stopped. */
+  /** Stops this broker and starts a new one with the same disk and address. */
   async restart(): Promise<BrokerFixture> {
     await this[Symbol.asyncDispose]()
     const { disk, time, content, network, objects } = this
@@ -141,7 +141,7 @@ export class BrokerFixture implements AsyncDisposable {
     return this.time.until(dial())
   }
 
-  /** Makes a topic and answers its id. */
+  /** Creates a topic and returns its ID. */
   async createTopic(
     client: RawClient,
     name: string,
@@ -183,7 +183,7 @@ export function produceRequest(records: Buffer | null, options: ProduceOptions =
   return { acks, timeoutMs, topicData: [{ name: topic, partitionData: [{ index: partition, records }] }] }
 }
 
-/** Sends one batch, by name, and answers what became of it. */
+/** Produces one batch, by topic name, and returns the partition's response. */
 export async function produceOne(
   client: RawClient,
   records: Buffer | null,
@@ -193,7 +193,7 @@ export async function produceOne(
   return reply.responses[0]!.partitionResponses[0]!
 }
 
-/** The name of the error that producing the batch ends in. */
+/** Produces the batch and returns the name of the error code. */
 export async function produceError(
   client: RawClient,
   records: Buffer | null,
@@ -212,7 +212,7 @@ export interface FetchOptions extends Partial<Omit<FetchInput, 'topics'>> {
   readonly lastFetchedEpoch?: number
 }
 
-/** A fetch of one partition, by name, that does not wait unless told. */
+/** Builds a fetch request for one partition, by topic name. By default it does not wait. */
 export function fetchRequest(options: FetchOptions = {}): FetchInput {
   const { topic = 't', partition = 0, offset = 0, partitionMaxBytes = 1_000_000, version, ...rest } = options
   const { currentLeaderEpoch = -1, lastFetchedEpoch = -1, ...request } = rest

@@ -27,14 +27,14 @@ const CHANGES_MAX = 3
 
 const ENTITIES: readonly QuotaEntity[] = [
   ...[{ user: 'a' }, { user: null }, { user: 'a', 'client-id': 'c' }, { 'client-id': 'c' }, { 'client-id': null }],
-  // An address in two forms, and two hosts that may have the same one.
+  // One address in two notations, and two hosts that may resolve to the same address.
   ...[{ ip: '10.0.0.1' }, { ip: '::ffff:10.0.0.1' }, { ip: null }, { ip: 'host' }, { ip: 'alias' }],
 ]
 
 export class ChangingMetadata {
   readonly #random: Random
   readonly #documents = new Map<string, { readonly key: string; readonly value: string; readonly revision: number }>()
-  /** By the name of the topic. */
+  /** By topic name. */
   readonly #topicIds = new Map<string, string>()
   #image = emptyImage
   #ids = 0
@@ -43,13 +43,13 @@ export class ChangingMetadata {
     this.#random = random
   }
 
-  /** The image of the documents alone, as at the start of a broker. */
+  /** The image rebuilt from the documents alone, as at broker startup. */
   get anew(): MetadataImage {
     const entries = [...this.#documents.values()].toSorted((a, b) => (a.key < b.key ? -1 : 1))
     return imageOf({ revision: this.#image.revision, entries })
   }
 
-  /** Changes a few documents in one revision. Now and then the image is read anew, as after a watch that was interrupted. */
+  /** Changes a few documents in one revision. Occasionally the image is reloaded, as after an interrupted watch. */
   next(): MetadataImage {
     const revision = this.#image.revision + 1
     const changes = new Map<string, Change>()
@@ -133,7 +133,7 @@ export class ChangingMetadata {
     put(partitionsKey(topic.id, 0), encodePartitions(partitions))
   }
 
-  /** The topic as its documents are, with the changes of this revision. */
+  /** The topic according to its documents, including the changes of this revision. */
   #topic(name: string) {
     return this.anew.topicsByName.get(name)
   }

@@ -19,7 +19,7 @@ export interface ControllerFixture extends AsyncDisposable {
   readonly watcher: MetadataWatcher
   readonly controller: Controller
   readonly client: ControllerClient
-  /** By order of broker id, from 1 on. */
+  /** Ordered by broker ID, starting at 1. */
   readonly registrations: readonly Registration[]
   /** The number of calls of `onExpired`, over all brokers. */
   readonly expiries: { readonly count: number }
@@ -41,7 +41,7 @@ export const plaintext = (id: number): RegisterBroker => ({
   stoppedEpoch: null,
 })
 
-/** As the answers of live replicas with the same single record. */
+/** Simulates live replicas that all have the same single record. */
 export const equalLogs: ControllerOptions['replicaLogs'] = {
   ask: async function* (questions) {
     const log = { startOffset: 0, endOffset: 1, lastEpoch: 0 }
@@ -55,13 +55,13 @@ export const equalLogs: ControllerOptions['replicaLogs'] = {
 
 const fail = (error: unknown): void => assert.fail(String(error))
 
-/** Broker 1 is elected and registered; `others` are registered beside it. */
+/** Registers broker 1, which is elected controller, and the brokers in `others`. */
 export async function controllerFixture(
   options: {
     store?: MemoryStore
     settings?: { [key: string]: string }
     others?: readonly RegisterBroker[]
-    /** Left out: all live replicas have the same records. */
+    /** Default: all live replicas have the same records. */
     replicaLogs?: ControllerOptions['replicaLogs']
   } = {},
 ): Promise<ControllerFixture> {

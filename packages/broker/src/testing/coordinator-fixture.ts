@@ -36,10 +36,7 @@ export const TOPIC = '__toy_state'
 export const COMMIT_TIMEOUT_MS = 5000
 const NOW_MS = 1_700_000_000_000
 
-/**
- * A map of strings. Records of a transaction count when it is committed. Tickets in `waiting` wait until the machine is
- * unloaded.
- */
+/** A map of strings. The records of a transaction take effect when it commits. Tickets in `waiting` wait until the machine is unloaded. */
 export class ToyMachine implements Machine {
   readonly values = new Map<string, string>()
   readonly pending = new Map<number, Map<string, string>>()
@@ -47,7 +44,7 @@ export class ToyMachine implements Machine {
   readonly waiting: Ticket<string>[] = []
   /** Everything that happened to the machine, in order. */
   readonly events: string[] = []
-  /** What `loaded` and `imageChanged` give. */
+  /** The steps that `loaded` and `imageChanged` return. */
   readonly onLoaded: () => Step
   onImage: (change: ImageChange) => Step = () => step()
   #onApply: (key: string) => void
@@ -104,7 +101,7 @@ export function recordOf(key: string, value: string | null): CoordinatorRecord {
   return { key: Buffer.from(key), value: value === null ? null : Buffer.from(value) }
 }
 
-/** Appends the records. The reply is the state before them. */
+/** Appends the records, and responds with the previous state. */
 export function put(...pairs: readonly (readonly [string, string | null])[]): ToyOperation {
   return (machine, ticket) => {
     machine.events.push('decide')
@@ -117,7 +114,7 @@ export function textOf({ values }: ToyMachine): string {
   return Array.from(values, ([key, value]) => `${key}=${value}`).join(' ')
 }
 
-/** The outcome of a request: `waiting`, the reply, or the name of the error. */
+/** The outcome of a request: `waiting`, the response, or the name of the error. */
 export interface Asked {
   outcome: string
 }
@@ -137,7 +134,7 @@ export interface TopicState {
   readonly leader?: number
   readonly leaderEpoch?: number
   readonly replicas?: readonly number[]
-  /** Without it, only this broker is in sync. */
+  /** Default: only this broker is in the ISR. */
   readonly isr?: readonly number[]
   readonly minInSyncReplicas?: number
 }
@@ -148,7 +145,7 @@ export class CoordinatorFixture {
   readonly disk: MemoryDisk
   readonly logger = new MemoryLogger()
   readonly #options: FixtureOptions
-  /** The machines of the present broker. The newest of a partition is the last. */
+  /** The state machines of the current broker, the newest of each partition last. */
   machines: { readonly index: number; readonly machine: ToyMachine }[] = []
   makeMachine: (index: number) => ToyMachine = () => new ToyMachine()
   readonly session = { epoch: 1, isLive: true, isExpired: false }
@@ -176,7 +173,7 @@ export class CoordinatorFixture {
     return fixture
   }
 
-  /** Starts a new broker on the same disk. The earlier one is forgotten, as after kill -9, unless it was stopped. */
+  /** Starts a new broker on the same disk. Unless it was stopped, the previous broker is abandoned, as after kill -9. */
   start(): void {
     const { disk, time, logger } = this
     this.#directory?.[Symbol.dispose]()
@@ -265,7 +262,7 @@ export class CoordinatorFixture {
     )
   }
 
-  /** A key that this partition has. */
+  /** Returns a key that maps to this partition. */
   #keyIn(index: number): string {
     const count = this.#image.topicsByName.get(TOPIC)?.partitions.length ?? 1
     for (let key = 0; ; key++) if (partitionOfKey(String(key), count) === index) return String(key)
@@ -274,7 +271,7 @@ export class CoordinatorFixture {
   /** The newest machine of the partition. */
   machine(index = 0): ToyMachine {
     const made = this.machines.findLast((candidate) => candidate.index === index)
-    assert.ok(made, `A machine was made for partition ${index}`)
+    assert.ok(made, `A machine was created for partition ${index}`)
     return made.machine
   }
 

@@ -1,4 +1,4 @@
-/** For tests of fetches: the handler over one real partition, with a share of reply bytes that the test sees. */
+/** For tests of fetches: the handler on one real partition, with a response budget that the test can inspect. */
 
 import assert from 'node:assert/strict'
 import { ByteBudget } from '@ottla/base'
@@ -30,7 +30,7 @@ export const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAABQ'
 export const SHARE_BYTES = 10_000_000
 const LONG_MAX = 0x7fff_ffff_ffff_ffffn
 
-/** An alive broker with one listener, PLAINTEXT at `b<id>:9092`. */
+/** A live broker with one listener, PLAINTEXT at `b<id>:9092`. */
 export function broker(id: number, fields: Partial<BrokerRegistration> = {}): BrokerRegistration {
   const listener = { name: 'PLAINTEXT', host: `b${id}`, port: 9092, securityProtocol: 'PLAINTEXT' } as const
   return {
@@ -64,31 +64,31 @@ export interface Asked {
   readonly lastFetchedEpoch?: number
   readonly currentLeaderEpoch?: number
   readonly rack?: string
-  /** The id of the broker that follows; a consumer when left out. */
+  /** The follower's broker ID. Absent for a consumer. */
   readonly follower?: number
-  /** A follower's. */
+  /** The follower's high watermark. */
   readonly highWatermark?: bigint
   readonly sessionId?: number
   readonly sessionEpoch?: number
-  /** How often the request names the partition, as if there were as many. */
+  /** How many times the request lists the partition, to simulate that many partitions. */
   readonly partitions?: number
-  /** Names no partition: those of its session are meant. */
+  /** Sends an incremental fetch that lists no partitions, so those of the session apply. */
   readonly namesNone?: boolean
 }
 
-/** Makes the fetches of consumers and followers as the protocol brings them, and shows what becomes of each. */
+/** Builds consumer and follower fetches as the protocol decodes them, and exposes their outcomes. */
 export class FetchFixture {
   readonly log: LogFixture
   readonly share: ByteBudget
   partition!: Partition
   isHere = true
-  /** Without a session the broker counts as expired at once. */
+  /** Without a session, the broker is treated as expired immediately. */
   hasSession = true
-  /** How often a fetch has looked at the partition. */
+  /** How often a fetch has checked the partition. */
   looks = 0
-  /** The in-sync sets that the partition has proposed. */
+  /** The ISRs that the partition has proposed. */
   readonly proposed: (readonly number[])[] = []
-  /** What other handlers need of the same broker. */
+  /** The parts of the same broker that other handlers need. */
   readonly parts: Pick<
     BrokerParts,
     'brokerId' | 'image' | 'newestImage' | 'partitions' | 'clock' | 'timers' | 'leaderTransactions' | 'inspector'
@@ -174,7 +174,7 @@ export class FetchFixture {
   }
 
   /**
-   * What a fetcher brings from the leader: so many batches from an offset on, by default the log's end, and the leader's high
+   * Simulates a replica fetch from the leader: `count` batches from an offset (default: the log end offset), and the leader's high
    * watermark.
    */
   async follow(count: number, highWatermark: number, from = this.partition.logEndOffset): Promise<void> {
@@ -190,7 +190,7 @@ export class FetchFixture {
     await this.log.time.settle()
   }
 
-  /** Begins a fetch; its reply may come later. */
+  /** Starts a fetch without waiting for its response. */
   begin(asked: Asked = {}) {
     const { time } = this.log
     const { version = 12 } = asked
@@ -222,14 +222,14 @@ export class FetchFixture {
     return running
   }
 
-  /** The broker has no session, and the followers have not fetched for a second. */
+  /** Simulates that the broker has lost its session and the followers have not fetched for a second. */
   async abandon(): Promise<void> {
     this.hasSession = false
     await this.log.time.run(1001)
     this.partition.sessionExpired()
   }
 
-  /** As `begin`, and its reply, which must come without time passing. */
+  /** Like `begin`, but returns the response, which must arrive without time advancing. */
   async fetch(asked: Asked = {}) {
     const running = this.begin(asked)
     await this.log.time.settle()
@@ -243,14 +243,14 @@ export class FetchFixture {
     return errorName((await this.fetch(asked)).partition.errorCode)
   }
 
-  /** A newer state of the partition, as the controller publishes it. */
+  /** Publishes a newer partition state, as the controller does. */
   async publish(image: PartitionImage): Promise<void> {
     this.#image = this.#imageOf(image)
     this.partition.update(image)
     await this.log.time.settle()
   }
 
-  /** What the cluster knows of a broker has changed, and nothing of the partition. */
+  /** Publishes a changed broker registration, with the partition unchanged. */
   publishBroker(broker: BrokerRegistration): void {
     this.#image = { ...this.#image, brokers: new Map([...this.#image.brokers, [broker.id, broker]]) }
   }
@@ -278,7 +278,7 @@ export class FetchFixture {
   }
 }
 
-/** What was answered of the partition so far; undefined while the fetch waits. */
+/** Returns the partition's response, or undefined while the fetch is waiting. */
 export function answerOf({ response }: { readonly response: FetchResponse | null | undefined }) {
   return response?.responses[0]?.partitions[0]
 }

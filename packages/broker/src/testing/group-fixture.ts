@@ -14,13 +14,13 @@ import { BrokerFixture, type Settings } from './broker-fixture.ts'
 import type { RawClient } from './raw-client.ts'
 
 const ROUNDS_MAX = 10_000
-/** The first rebalance of a group ends with a timer, also without an initial delay. */
+/** The first rebalance of a group completes on a timer, even without an initial delay. */
 const CLIENT = { host: '127.0.0.1', firesDueTimers: true }
 
 /** For handlers that must not call the coordinator: every call fails. */
 export const NOBODY = { groups: {} as BrokerParts['groups'] }
 
-/** Groups in a fake machine. Each of its functions returns the reply itself. */
+/** A group coordinator backed by a fake machine, whose functions return the response directly. */
 export function groupsIn(machine: object): BrokerParts['groups'] {
   const call = async (_groupId: string, operation: (machine: never) => unknown) => operation(machine as never)
   return { ask: call, read: call } as never
@@ -53,7 +53,7 @@ export class GroupFixture implements AsyncDisposable {
       const { errorCode } = await this.client.ask(ListGroups, 4, { statesFilter: [] })
       if (errorName(errorCode) !== 'COORDINATOR_LOAD_IN_PROGRESS') return
     }
-    assert.fail('The groups are loaded in the end')
+    assert.fail('Timed out waiting for the groups to load')
   }
 
   /** Returns `partition: error` for each partition. */

@@ -8,7 +8,7 @@ export interface HttpReply {
   readonly body: string
 }
 
-/** One GET over a connection of its own. A header is `NAME: VALUE`. */
+/** Sends one GET on a new connection. `header` has the form `NAME: VALUE`. */
 export async function httpGet(port: number, path: string, header?: string): Promise<HttpReply> {
   return await httpGetOn(new NodeNetwork(), { port, path, ...(header === undefined ? {} : { header }) })
 }

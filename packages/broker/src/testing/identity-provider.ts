@@ -1,4 +1,4 @@
-/** For tests: an identity provider with one key, which signs what the test wants. */
+/** For tests: an identity provider with one key, which signs arbitrary tokens. */
 import { constants, generateKeyPairSync, type KeyObject, sign } from 'node:crypto'
 
 type Fields = Readonly<Record<string, unknown>>
@@ -24,7 +24,7 @@ export class TestProvider {
     this.#keys = (KEYS[algorithm] ?? KEYS[algorithm.slice(0, 2)]!)()
   }
 
-  /** As the provider publishes it. */
+  /** Returns the public key as a JWK. */
   publicKey(more: Fields = {}): Fields {
     return { ...this.#keys.publicKey.export({ format: 'jwk' }), kid: this.#keyId, use: 'sig', ...more }
   }

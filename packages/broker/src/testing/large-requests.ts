@@ -1,4 +1,4 @@
-/** For tests and measurements: requests that name very many things, made from the plainest request of each API. */
+/** For tests and benchmarks: requests with very long arrays, built from the minimal request of each API. */
 
 /** A request in which one array is long. `path` names the array, such as `topics.partitions`. */
 export interface LargeRequest {
@@ -6,7 +6,10 @@ export interface LargeRequest {
   readonly request: unknown
 }
 
-/** One request for each array that the plainest request has elements in, with `count` elements there. All names and numbers differ. */
+/**
+ * Returns one request for each non-empty array of the minimal request, with `count` elements in that array. All names and numbers are
+ * distinct.
+ */
 export function largeRequests(plain: unknown, count: number): LargeRequest[] {
   return pathsOf(plain).map((path) => ({ path: path.join('.'), request: inflated(plain, path, count) }))
 }
@@ -22,7 +25,7 @@ function pathsOf(value: unknown): string[][] {
 function inflated(value: unknown, [name, ...rest]: readonly string[], count: number): unknown {
   const struct = value as Readonly<Record<string, readonly unknown[]>>
   const [first] = struct[name!]!
-  // They have no names, and only a few values.
+  // Acknowledge types have no identity, and only a few valid values.
   const areTypes = name === 'acknowledgeTypes'
   const elements =
     rest.length > 0
@@ -46,7 +49,7 @@ function uuidOf(index: number): string {
   return bytes.toString('base64url')
 }
 
-/** Fields that tell the elements of an array apart. The others must stay valid. */
+/** Whether the field identifies an array element. The other fields must stay valid. */
 function isIdentity(name: string): boolean {
   return /^(index|partition|partitionIndex)$|^(name|topic|key|resourceName|groupId|memberId|transactionalId|entityName)$/.test(
     name,

@@ -86,7 +86,7 @@ export class LinkedClusters implements AsyncDisposable {
     return await this.until(describeMirrors(this.here))
   }
 
-  /** Until the copies are as asked. */
+  /** Waits until the mirrors satisfy the condition. */
   async reach(isReached: (mirrors: readonly MirrorDescription[]) => boolean): Promise<readonly MirrorDescription[]> {
     for (let rounds = 0; rounds < 200; rounds++) {
       const mirrors = await this.mirrors()
@@ -96,7 +96,7 @@ export class LinkedClusters implements AsyncDisposable {
     return assert.fail(JSON.stringify(await this.mirrors()))
   }
 
-  /** All that the log of a broker has. */
+  /** Returns the whole content of a broker's log. */
   async bytesOf(fixture: BrokerFixture, topic: string): Promise<string> {
     const partition = fixture.broker.partitions().find(({ topicName }) => topicName === topic)!
     const { logStartOffset: offset, logEndOffset: maxOffset, log } = partition

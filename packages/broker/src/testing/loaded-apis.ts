@@ -1,6 +1,6 @@
 /**
- * For tests: every API with its handler, and a log directory's journal. Simulated time does not wait for files that are loaded when
- * they are needed, so fixtures with such a time load them before they begin.
+ * For tests: preloads every API handler and the journal. Simulated time does not wait for lazily loaded modules, so fixtures that use it
+ * load them first.
  */
 import { lateParts } from '../handlers/dispatch/lazy-parts.ts'
 import { servedApis } from '../handlers/dispatch/served.ts'
@@ -8,7 +8,7 @@ import type { ServedApi } from '../handlers/request/served-api.ts'
 import '@ottla/storage/testing/log-fixture.ts'
 
 export function loadedApis(): Promise<ServedApi[]> {
-  // Handlers are made of parts that are used only when they are called.
+  // Handlers use their parts only when they are called.
   const parts = { config: () => ({ unstableApiVersions: false }) } as unknown as Parameters<typeof lateParts>[0]
   const served = servedApis({ ...parts, late: lateParts(parts) } as unknown as Parameters<typeof servedApis>[0])
   const loaded = served.map(async (one) => ('load' in one ? { ...(await one.load()), versions: one.versions } : one))

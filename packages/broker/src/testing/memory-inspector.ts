@@ -1,4 +1,4 @@
-/** For tests: an inspector of batches whose thread is the event loop. */
+/** For tests: a batch inspector that runs on the event loop instead of in a thread. */
 
 import { seededRandom } from '@ottla/base'
 import { MemoryDisk } from '@ottla/base/disk'

@@ -1,4 +1,4 @@
-/** For tests: the plainest request of each API that is served, about a topic `t`. */
+/** For tests: the minimal request of each supported API, for a topic `t`. */
 import { type AnyApi, type RequestInputOf, ZERO_UUID } from '@ottla/protocol'
 import { encodeCall } from '../cluster/commands/forwarded-call.ts'
 
@@ -7,7 +7,7 @@ const TOPIC = { name: 't', topicId: ZERO_UUID }
 const COMMITTED = { partitionIndex: 0, committedOffset: 0, committedMetadata: null }
 const FETCHED = { partition: 0, fetchOffset: 0, partitionMaxBytes: 1 }
 
-/** `topics`: also where a request may do without, so that every reply has a place for an error. */
+/** With `topics`, includes topics even where they are optional, so that every response has a field for an error. */
 export function minimalRequest(key: number, version: number, { topics = false } = {}): RequestInputOf<AnyApi> {
   const topic = { name: 't', topic: 't', topicId: ZERO_UUID }
   switch (key) {
@@ -86,7 +86,7 @@ export function minimalRequest(key: number, version: number, { topics = false } 
   }
 }
 
-/** About where partitions are and who leads them. */
+/** Requests about partition placement and leadership. */
 function minimalPlacementRequest(key: number, version: number): RequestInputOf<AnyApi> {
   switch (key) {
     case 29:
@@ -130,13 +130,13 @@ function minimalPlacementRequest(key: number, version: number): RequestInputOf<A
   }
 }
 
-/** Of all ACLs. */
+/** A filter that matches all ACLs. */
 function minimalAclFilter() {
   const all = { resourceNameFilter: null, principalFilter: null, hostFilter: null }
   return { ...all, resourceTypeFilter: 1, patternTypeFilter: 1, operation: 1, permissionType: 1 }
 }
 
-/** About a group `g`, as a member `m` that there is not. */
+/** Requests for a group `g`, from a nonexistent member `m`. */
 function minimalGroupRequest(key: number, version: number): RequestInputOf<AnyApi> {
   const member = { groupId: 'g', memberId: 'm', generationId: 1 }
   switch (key) {
@@ -197,7 +197,7 @@ function minimalGroupRequest(key: number, version: number): RequestInputOf<AnyAp
   }
 }
 
-/** Of a broker, about a partition that there is not. */
+/** Inter-broker requests for a nonexistent partition. */
 function minimalShareStateRequest(key: number): RequestInputOf<AnyApi> {
   const epochs = { 83: { stateEpoch: 0 }, 84: { leaderEpoch: 0 }, 85: { stateEpoch: 0, leaderEpoch: 0 }, 86: {} }[key]
   const start = key === 83 || key === 85 ? { startOffset: 0 } : {}
@@ -206,7 +206,7 @@ function minimalShareStateRequest(key: number): RequestInputOf<AnyApi> {
   return { groupId: 'g', topics: [{ topicId: ZERO_UUID, partitions: [partition] }] }
 }
 
-/** About the transactional id `x`, as a producer that there is not. */
+/** Requests for the transactional ID `x`, from a nonexistent producer. */
 function minimalTransactionRequest(key: number, version: number): RequestInputOf<AnyApi> {
   const producer = { transactionalId: 'x', producerId: 7, producerEpoch: 0 }
   const topics = [{ name: 't', partitions: [0] }]
@@ -240,7 +240,7 @@ function minimalTransactionRequest(key: number, version: number): RequestInputOf
   }
 }
 
-/** About the login of a user `u`. */
+/** Requests about the authentication of a user `u`. */
 function minimalLoginRequest(key: number): RequestInputOf<AnyApi> {
   switch (key) {
     case 17:

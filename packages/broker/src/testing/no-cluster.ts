@@ -1,4 +1,4 @@
-/** For tests of a broker that is alone: what partitions ask of other brokers, where there are none. */
+/** For single-broker tests: stubs for the calls that partitions make to other brokers. */
 import { NodeNetwork } from '@ottla/base/network'
 import type { BrokerSession } from '../cluster/membership/broker-session.ts'
 import type { PartitionCluster } from '../partition/partition.ts'
@@ -7,7 +7,7 @@ import type { ClusterPorts } from '../partition/replication/replication.ts'
 export const LIVE_SESSION: BrokerSession = { epoch: 1, isLive: true, isExpired: false }
 
 function unexpected(): never {
-  throw new Error('A partition with one replica asks nobody')
+  throw new Error('Unexpected inter-broker call from a partition with one replica')
 }
 
 export function noCluster(): ClusterPorts {

@@ -1,4 +1,4 @@
-/** Metrics as clients push them: MetricsData of OpenTelemetry's protocol, written by a library that the broker does not read them with. */
+/** Client metrics as OpenTelemetry MetricsData, encoded with a different library than the broker decodes them with. */
 import protobuf from 'protobufjs/light.js'
 
 /** Numbers and types of the fields in opentelemetry/proto/metrics/v1/metrics.proto and common.proto. */

@@ -30,7 +30,7 @@ export interface Produced {
 interface PartitionFixtureOptions {
   readonly settings?: Partial<LogSettings>
   readonly parts?: LogFixture
-  /** Of the log. Fixtures with the same parts have one each. */
+  /** The log's directory. Fixtures that share their parts need different ones. */
   readonly directory?: string
   readonly topicId?: string
   readonly image?: PartitionImage
@@ -39,7 +39,7 @@ interface PartitionFixtureOptions {
   readonly cluster?: Partial<PartitionCluster>
 }
 
-/** One partition, the only replica's leader, on a disk whose syncs the test holds. */
+/** The leader of a partition with one replica, on a disk whose fsyncs the test can block. */
 export class PartitionFixture {
   readonly parts: LogFixture
   readonly partition: Partition

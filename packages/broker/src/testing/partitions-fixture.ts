@@ -1,6 +1,4 @@
-/**
- * Owns what tests of many partitions share: the partitions of one broker on a disk that outlives them, in fake time.
- */
+/** The shared fixture for tests with many partitions: the partitions of one broker on a disk that outlives them, in fake time. */
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
 import { DiskError, type DiskFile, MemoryDisk, SyncQueue } from '@ottla/base/disk'
@@ -23,9 +21,9 @@ export interface TestTopic {
   readonly id: string
   readonly name?: string
   readonly partitions?: number
-  /** Of each partition; this broker is 1, and alone when left out. The first leads. */
+  /** The replicas of each partition, the first being the leader. Default: only this broker, which has ID 1. */
   readonly replicas?: readonly number[]
-  /** All replicas when left out. */
+  /** Default: all replicas. */
   readonly isr?: readonly number[]
   readonly leaderEpoch?: number
   readonly configs?: { readonly [name: string]: string }
@@ -72,7 +70,7 @@ export class PartitionsFixture {
     })
   }
 
-  /** A new life on the same disk; the one before is forgotten, as after kill -9, unless it was stopped. */
+  /** Restarts on the same disk. Unless it was stopped, the previous instance is abandoned, as after kill -9. */
   start(): void {
     for (const directory of this.directories ?? []) directory[Symbol.dispose]()
     const { disk, time, logger } = this
@@ -126,7 +124,7 @@ export class PartitionsFixture {
     for (const directory of directories) await this.until(directory.openJournal(options))
   }
 
-  /** Starts, and opens what the image has. */
+  /** Starts, and opens the partitions of these topics. */
   async open(topics: readonly TestTopic[]): Promise<void> {
     this.start()
     this.publish(topics)
@@ -148,7 +146,7 @@ export class PartitionsFixture {
     return partition
   }
 
-  /** Appends what the disk does not take. */
+  /** Appends a batch whose disk write fails. */
   async refused(partition: Partition, batch: TestBatch = {}): Promise<void> {
     const buffer = testBatch(batch)
     const result = partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000 })
@@ -157,7 +155,7 @@ export class PartitionsFixture {
       await assert.rejects(this.until(result.whenSafe!), { error: 'KAFKA_STORAGE_ERROR' })
   }
 
-  /** The disk refuses one change of its names: the one with this number, counted from now on. */
+  /** Makes the directory operation with this number, counted from now, fail. */
   failAtStep(step: number, onFailure: () => void): void {
     let steps = 0
     const { disk } = this
@@ -171,12 +169,12 @@ export class PartitionsFixture {
     }
   }
 
-  /** How many logs are opened from now on. */
+  /** Counts the logs that are opened from now on. */
   countReads(): () => number {
     return this.#countOpened(({ path }) => path.endsWith('.log'))
   }
 
-  /** How often a file is written from now on. */
+  /** Counts the writes of a file from now on. */
   countWrites(path: string): () => number {
     let writes = 0
     this.#countOpened((file) => {
@@ -209,7 +207,7 @@ export class PartitionsFixture {
     if (result.kind === 'appended') await this.until(result.whenSafe ?? Promise.resolve())
   }
 
-  /** Names of the directories in a log directory, with `#` for what is random in them. */
+  /** Returns the subdirectories of a log directory, with `#` in place of the random parts of their names. */
   names(path = '/data'): string[] {
     const directories = this.disk.list(path).filter(({ isDirectory }) => isDirectory)
     return directories.map(({ name }) => name.replace(/\.[0-9a-f]{32}-/, '.#-'))

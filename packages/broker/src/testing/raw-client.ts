@@ -1,6 +1,6 @@
 /**
- * For tests: one connection to a broker that sends requests of any version, or any bytes, and hands back what came. It
- * negotiates nothing, retries nothing and hides nothing.
+ * For tests: one broker connection that sends requests of any version, or arbitrary bytes, and returns what it receives. It does not
+ * negotiate versions, retry, or hide errors.
  */
 import { deferred } from '@ottla/base'
 import { type Connection, NodeNetwork } from '@ottla/base/network'
@@ -9,7 +9,7 @@ import { type AnyApi, decodeResponse, encodeRequest, type RequestInputOf, type R
 const LENGTH_BYTES = 4
 const CONNECT_TIMEOUT_MS = 10_000
 
-/** Lets what is under way go on; without one, the client waits for the network. */
+/** Advances pending work. Without a pump, the client waits for the network. */
 export type Pump = () => Promise<void>
 
 export class RawClient implements Disposable {
@@ -17,7 +17,7 @@ export class RawClient implements Disposable {
   readonly #pump: Pump | null
   #clientId = 'test'
   #bytes = Buffer.alloc(0)
-  /** Behind `#bytes`, joined to them when somebody looks. */
+  /** Chunks received after `#bytes`, concatenated lazily. */
   readonly #arrived: Buffer[] = []
   #arrivedBytes = 0
   #arrivedCount = 0
@@ -42,7 +42,7 @@ export class RawClient implements Disposable {
     }
   }
 
-  /** Over a real socket of this machine. */
+  /** Connects over a real local socket. */
   static async connect(port: number): Promise<RawClient> {
     const options = { host: '127.0.0.1', port, timeoutMs: CONNECT_TIMEOUT_MS }
     return new RawClient(await new NodeNetwork().connect(options))
@@ -61,16 +61,16 @@ export class RawClient implements Disposable {
     this.write(requestBytes(api, version, value, { correlationId, clientId: this.#clientId }))
   }
 
-  /** The answer, or null where the broker hung up. */
+  /** Returns the response, or null if the broker closed the connection. */
   async call<A extends AnyApi>(api: A, version: number, value: RequestInputOf<A>): Promise<ResponseOf<A> | null> {
     this.send(api, version, value)
     return this.receive(api, version)
   }
 
-  /** As `call`, where a hang-up is a failure. */
+  /** Like `call`, but throws if the broker closes the connection. */
   async ask<A extends AnyApi>(api: A, version: number, value: RequestInputOf<A>): Promise<ResponseOf<A>> {
     const reply = await this.call(api, version, value)
-    if (reply === null) throw new Error(`${api.name} version ${version}: the broker hung up`)
+    if (reply === null) throw new Error(`${api.name} version ${version}: the broker closed the connection`)
     return reply
   }
 
@@ -80,7 +80,8 @@ export class RawClient implements Disposable {
   }
 
   /**
-   * The next frame without its size; null once the broker has hung up. With a pump it must come without time passing.
+   * Returns the next frame without its size, or null once the broker has closed the connection. With a pump, the frame must arrive without
+   * time advancing.
    */
   async frame(): Promise<Buffer | null> {
     for (;;) {
@@ -92,9 +93,9 @@ export class RawClient implements Disposable {
     }
   }
 
-  /** The next frame if it is there already. */
+  /** Returns the next frame if it has already arrived. */
   takeFrame(): Buffer | null {
-    // A long frame is joined once, when all of it is there.
+    // A long frame is concatenated once, when it is complete.
     if (this.#bytes.length + this.#arrivedBytes < this.#frameEnd()) return null
     this.#join()
     if (this.#bytes.length < LENGTH_BYTES) return null
@@ -116,7 +117,7 @@ export class RawClient implements Disposable {
     this.#arrivedBytes = 0
   }
 
-  /** Reads no more, as a client that is stuck. */
+  /** Stops reading, like a stalled client. */
   pause(): void {
     this.#connection.pause()
   }
@@ -128,7 +129,8 @@ export class RawClient implements Disposable {
   async #pumpOnce(pump: Pump): Promise<void> {
     const before = this.#arrivedCount
     await pump()
-    if (this.#arrivedCount === before && !this.#ended) throw new Error('No reply: the broker waits for time to pass')
+    if (this.#arrivedCount === before && !this.#ended)
+      throw new Error('No response: the broker is waiting for time to advance')
   }
 
   #more(): Promise<void> {
@@ -142,7 +144,7 @@ export class RawClient implements Disposable {
   }
 }
 
-/** A request as it goes over the wire. */
+/** Returns the wire encoding of a request. */
 export function requestBytes<A extends AnyApi>(
   api: A,
   version: number,

@@ -24,7 +24,7 @@ export const [GAP, ACCEPT, RELEASE, REJECT, RENEW] = [0, 1, 2, 3, 4]
 export type Ack = readonly [first: number, last: number, ...types: number[]]
 
 export interface ShareFixtureOptions {
-  /** Of the group `g`. */
+  /** Settings of the group `g`. */
   readonly group?: { readonly [name: string]: string }
   readonly settings?: { readonly [name: string]: string }
   readonly image?: PartitionImage
@@ -41,7 +41,7 @@ export class ShareFixture {
   readonly denied: Denied[number][] = []
   /** The only partition of the topic `dlq.t`. */
   letters: PartitionFixture | null = null
-  /** What the broker waits for when it catches up with the metadata store. */
+  /** Awaited when the broker catches up with the metadata store. */
   catchUp: () => Promise<void> = async () => {}
   #image: MetadataImage
   readonly #handlers: { fetch: ReturnType<typeof shareFetch>; acknowledge: ReturnType<typeof shareAcknowledge> }
@@ -74,7 +74,7 @@ export class ShareFixture {
     } as unknown as BrokerParts['partitions']
     const { logger } = source.parts
     const lines = { ask: () => Promise.reject(new Error('There is one broker')) }
-    const controller = { createTopics: () => Promise.reject(new Error('Nothing is made')) }
+    const controller = { createTopics: () => Promise.reject(new Error('The fixture creates no topics')) }
     this.shares = new ShareDelivery({
       ...ports,
       persister: this.states,
@@ -100,7 +100,7 @@ export class ShareFixture {
     return new ShareFixture(source, options)
   }
 
-  /** A topic for dead letters. */
+  /** Adds a dead-letter topic. */
   async addLetters(configs: { readonly [name: string]: string }): Promise<void> {
     this.letters = await PartitionFixture.open({ parts: this.source.parts, directory: '/data/dlq.t-0' })
     const id = 'B'.repeat(22)
@@ -150,7 +150,7 @@ export class ShareFixture {
     this.#image = { ...this.#image, topicsById: new Map([[TOPIC, topic]]), topicsByName: new Map([['t', topic]]) }
   }
 
-  /** A newer state of the partition, as the controller publishes it. */
+  /** Publishes a newer partition state, as the controller does. */
   async publish(image: PartitionImage): Promise<void> {
     this.#replace({ ...this.#image.topicsById.get(TOPIC)!, partitions: [image] })
     this.source.partition.update(image)
@@ -162,7 +162,7 @@ export class ShareFixture {
   }
 }
 
-/** What a consumer has got of the partition. */
+/** What a consumer has received from the partition. */
 export interface Delivered {
   readonly error: string
   /** `first-last xCount` */
@@ -184,7 +184,7 @@ export class ShareClient {
     this.#groupId = groupId
   }
 
-  /** The reply may come later. */
+  /** Sends a fetch without waiting for its response. */
   send(
     request: Partial<RequestInputOf<typeof ShareFetch>> = {},
     acks: readonly Ack[] = [],
@@ -223,7 +223,7 @@ export class ShareClient {
     return errorName(reply.errorCode || (reply.responses[0]?.partitions[0]?.errorCode ?? 0))
   }
 
-  /** The connection closes without a word. */
+  /** Closes the connection without ending the session. */
   async die(): Promise<void> {
     this.#connection.abort()
     await this.#fixture.time.settle()

@@ -1,4 +1,4 @@
-/** A share coordinator in memory, whose writes a test can hold and refuse. */
+/** An in-memory share coordinator whose writes a test can block or reject. */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { StoredRecords } from '../share-partition/delivery-types.ts'
 import type {
@@ -10,9 +10,9 @@ import type {
 
 export class ShareStates implements SharePersister {
   readonly #states = new Map<string, StoredSharePartition & { readonly leaderEpoch: number }>()
-  /** What the next requests are refused with. */
+  /** The error for subsequent requests. */
   error: ErrorName | null = null
-  /** Writes end after this. */
+  /** Writes complete only after this promise. */
   held: Promise<void> = Promise.resolve()
   readonly writes: ShareStateWrite[] = []
 

@@ -3,7 +3,7 @@ import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alt
 import { BrokerFixture, type Settings } from './broker-fixture.ts'
 import type { RawClient } from './raw-client.ts'
 
-/** Copies and deletes within seconds. */
+/** Uploads and deletes segments within seconds. */
 export const TIERED_BROKER: Settings = {
   'remote.log.storage.system.enable': 'true',
   'object.store': 'file:///objects',
@@ -11,7 +11,7 @@ export const TIERED_BROKER: Settings = {
   'log.initial.task.delay.ms': '1000',
   'remote.log.manager.task.interval.ms': '1000',
 }
-/** Tests let much time pass between two requests. */
+/** Disables the idle timeout, because tests advance time a lot between requests. */
 const PATIENT = { 'connections.max.idle.ms': '-1' }
 
 export interface TieredBroker extends AsyncDisposable {
@@ -24,7 +24,7 @@ export async function openTieredBroker({
   settings = {},
   isPatient = false,
 }: {
-  /** Of the topic, beside `remote.storage.enable`. */
+  /** Topic settings in addition to `remote.storage.enable`. */
   readonly configs?: Settings
   readonly settings?: Settings
   /** As in `BrokerFixture.connect`. */
@@ -38,7 +38,7 @@ export async function openTieredBroker({
 
 type Changes = { readonly [name: string]: string | null }
 
-/** Changes settings of the topic; null removes one. Resolves with the message of the error, or an empty text. */
+/** Changes topic settings; null removes one. Resolves with the error message, or an empty string. */
 export function alterTopic(client: RawClient, changes: Changes): Promise<string> {
   return alter(client, { resourceType: 2, resourceName: 't' }, changes)
 }

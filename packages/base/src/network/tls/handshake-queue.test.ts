@@ -7,7 +7,7 @@ import { ClientHello, HANDSHAKES_PER_TURN_MAX, HandshakeQueue } from './handshak
 
 const CLIENTS = 30
 
-test('of many clients that come at the same moment, a few begin in each turn, and those that leave hold nobody up', async () => {
+test('starts a few handshakes per turn in a connection burst, and disconnected clients do not block others', async () => {
   const queue = new HandshakeQueue({ silenceMsMax: 60_000 })
   const [all, gone] = [deferred<void>(), deferred<void>()]
   let [begun, inTurn, left] = [0, 0, 0]
@@ -48,7 +48,7 @@ function record(content: Uint8Array): Buffer {
   return Buffer.concat([Buffer.from([22, 3, 1, 0, content.length]), content])
 }
 
-/** How many bytes have come, one after the other, when the message is complete. */
+/** Feeds the bytes one at a time, and returns how many it took to complete the message. */
 function neededOf(sent: Buffer): number {
   const hello = new ClientHello()
   return (
@@ -59,7 +59,7 @@ function neededOf(sent: Buffer): number {
   )
 }
 
-test('the first message is complete with its last byte, also if it is in several records', () => {
+test('the ClientHello is complete with its last byte, even if it spans several records', () => {
   const whole = record(MESSAGE)
   const parted = Buffer.concat(
     [
@@ -73,6 +73,6 @@ test('the first message is complete with its last byte, also if it is in several
   assert.equal(neededOf(whole.subarray(0, -1)), 0)
 })
 
-test('what is not TLS is answered at once', () => {
+test('non-TLS data is complete immediately', () => {
   assert.equal(neededOf(Buffer.from('GET / HTTP/1.1')), 1)
 })

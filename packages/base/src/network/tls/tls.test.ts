@@ -13,7 +13,7 @@ const server = selfSigned('server')
 const known = selfSigned('known')
 const stranger = selfSigned('stranger')
 
-/** A network on which every connection is one with TLS. */
+/** A network on which every connection uses TLS. */
 function securedNetwork(): Network {
   const network = new NodeNetwork()
   const [atServer, atClient] = [testServerTls(server), testClientTls(server)]
@@ -28,7 +28,7 @@ networkContract('NodeNetwork with TLS', securedNetwork)
 interface Ends {
   readonly port: number
   readonly connect: (tls?: ClientTls, more?: Partial<ConnectOptions>) => Promise<Connection>
-  /** Of the next accepted connection: its first bytes, and the error with which it closes. */
+  /** The first bytes of the next accepted connection, and the error with which it closes. */
   readonly received: Promise<string>
   readonly closed: Promise<Error | null>
 }
@@ -71,7 +71,7 @@ test('the server sees a reset by the client as a reset', () =>
     },
   ))
 
-/** Sends a text, and resolves with the answer, or with null if the connection closes without one. */
+/** Sends a text, and resolves with the response, or with null if the connection closes without one. */
 async function talk(connection: Connection): Promise<string | null> {
   const answer = deferred<string | null>()
   connection.handlers = { onData: (bytes) => answer.resolve(bytes.toString()), onClose: () => answer.resolve(null) }
@@ -84,7 +84,7 @@ async function talk(connection: Connection): Promise<string | null> {
 const fails = (code: RegExp, text: RegExp) => (error: unknown) =>
   error instanceof HandshakeError && code.test(error.code) && text.test(error.message)
 
-test('a client refuses a server whose certificate it does not trust, or that is for another host', async () => {
+test('a client rejects a server certificate that is untrusted or for another host', async () => {
   await withServer(
     () => testServerTls(server),
     async ({ connect, closed }) => {
@@ -102,7 +102,7 @@ test('a client refuses a server whose certificate it does not trust, or that is 
   )
 })
 
-test('a variable of Node does not make a client trust every server', async () => {
+test('NODE_TLS_REJECT_UNAUTHORIZED does not disable certificate verification', async () => {
   process.env['NODE_TLS_REJECT_UNAUTHORIZED'] = '0'
   try {
     const tls = testServerTls(server)
@@ -117,7 +117,7 @@ test('a variable of Node does not make a client trust every server', async () =>
   }
 })
 
-test('a server that wants certificates tells a client without one, and serves the trusted one', async () => {
+test('a server that requires certificates rejects a client without one, and serves a trusted one', async () => {
   const tls = testServerTls(server, { clientCertificate: 'required', trusted: known.chain })
   await withServer(
     () => tls,
@@ -154,7 +154,7 @@ test('a requested certificate may be missing, but not be untrusted', async () =>
   )
 })
 
-test('a changed certificate counts for the next connection, and open ones stay', async () => {
+test('a reloaded certificate applies to new connections, and open ones stay open', async () => {
   let tls = testServerTls(server)
   await withServer(
     () => tls,
@@ -168,7 +168,7 @@ test('a changed certificate counts for the next connection, and open ones stay',
   )
 })
 
-test('the handshake with a client that must wait begins when the server reads from it', async () => {
+test('the handshake of a paused connection starts when the server resumes it', async () => {
   const accepted = deferred<Connection>()
   const network = new NodeNetwork()
   const accept = (connection: Connection): void => {
@@ -194,7 +194,7 @@ test('the handshake with a client that must wait begins when the server reads fr
   await listening.stop()
 })
 
-test('a client without TLS is closed at once, with an error that says so', async () => {
+test('a plaintext client is disconnected immediately, with a descriptive error', async () => {
   for (const text of ['\0\0\0\x23\0\x12\0\x04', 'GET / HTTP/1.1\r\n\r\n']) {
     await withServer(
       () => testServerTls(server),
@@ -208,7 +208,7 @@ test('a client without TLS is closed at once, with an error that says so', async
   }
 })
 
-test('a client that meets a server without TLS gets an error that says so', async () => {
+test('a client gets a descriptive error from a plaintext server', async () => {
   const network = new NodeNetwork()
   for (const answer of [null, Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n')]) {
     const accept = (connection: Connection): void => {
@@ -234,7 +234,7 @@ for (const [what, everyMs] of [
   ['says nothing', null],
   ['sends its first message byte by byte', 20],
 ] as const) {
-  test(`a client that ${what} has its time for the handshake, and no more`, () =>
+  test(`a client that ${what} is disconnected at the handshake timeout`, () =>
     withServer(
       () => testServerTls(server),
       async ({ port, closed }) => {
@@ -252,7 +252,7 @@ for (const [what, everyMs] of [
     ))
 }
 
-test('a server that says nothing costs a client its own time limit', async () => {
+test('a client times out if the server does not respond', async () => {
   const silent = net.createServer((socket) => void socket.on('error', () => {})).listen(0, '127.0.0.1')
   await once(silent, 'listening')
   const { port } = silent.address() as net.AddressInfo

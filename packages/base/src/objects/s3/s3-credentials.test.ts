@@ -1,4 +1,4 @@
-/** Where the credentials of a bucket come from. All services of AWS are small servers on 127.0.0.1. */
+/** The sources of a bucket's credentials. All AWS services are stubbed by small servers on 127.0.0.1. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -32,7 +32,7 @@ async function service(t: TestContext, answer: RequestListener): Promise<string>
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
-/** What a request is signed with: `KEY/DATE/REGION/…`. */
+/** The credential scope of a request's signature: `KEY/DATE/REGION/…`. */
 async function signedWith(server: S3Server, options: Partial<S3Place> = {}): Promise<string[]> {
   await using store = await S3ObjectStore.open(placeOf(server, options))
   await store.list('')
@@ -47,19 +47,19 @@ async function keyUsed(): Promise<string> {
 const SOON = new Date(Date.now() + 3_600_000).toISOString()
 const ROLE = { AccessKeyId: 'of-role', SecretAccessKey: 'secret', Token: 'token', Expiration: SOON }
 
-test('from the environment', async () => {
+test('loads credentials from the environment', async () => {
   useVariables({ AWS_ACCESS_KEY_ID: 'of-environment', AWS_SECRET_ACCESS_KEY: 'secret' })
   assert.equal(await keyUsed(), 'of-environment')
 })
 
-test('from a profile of the files of AWS', async () => {
+test('loads credentials from an AWS profile', async () => {
   const content =
     '[default]\naws_access_key_id=no\naws_secret_access_key=no\n[a]\naws_access_key_id=of-file\naws_secret_access_key=x\n'
   useVariables({ AWS_SHARED_CREDENTIALS_FILE: file('credentials', content), AWS_PROFILE: 'a' })
   assert.equal(await keyUsed(), 'of-file')
 })
 
-test('from a web identity, as in Kubernetes', async (t) => {
+test('loads credentials from a web identity, as in Kubernetes', async (t) => {
   let body = ''
   const url = await service(t, async (request, response) => {
     for await (const chunk of request) body += chunk
@@ -80,13 +80,13 @@ test('from a web identity, as in Kubernetes', async (t) => {
   assert.match(body, /WebIdentityToken=identity/)
 })
 
-test('from the role of a container', async (t) => {
+test('loads credentials from a container role', async (t) => {
   const url = await service(t, (_request, response) => void response.end(JSON.stringify(ROLE)))
   useVariables({ AWS_CONTAINER_CREDENTIALS_FULL_URI: `${url}/role` })
   assert.equal(await keyUsed(), 'of-role')
 })
 
-test('from the role of an instance', async (t) => {
+test('loads credentials from an instance role', async (t) => {
   const url = await service(t, ({ url, headers }, response) => {
     if (url === '/latest/api/token') return void response.end('token')
     assert.equal(headers['x-aws-ec2-metadata-token'], 'token')
@@ -121,7 +121,7 @@ test('with an endpoint, the region is that of the option, of AWS_REGION, or us-e
   }
 })
 
-test('without credentials, the error says so', async () => {
+test('missing credentials cause a descriptive error', async () => {
   useVariables({})
   await assert.rejects(keyUsed(), { name: 'ObjectStoreError', message: /Could not load credentials/ })
 })

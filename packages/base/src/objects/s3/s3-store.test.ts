@@ -55,7 +55,7 @@ describe('S3ObjectStore', () => {
     ['large', LARGE],
   ] as const) {
     for (const condition of ['none', 'onlyIfAbsent', 'ifMatch'] as const) {
-      test(`a ${size} object with the condition ${condition} is stored although the answer is lost`, async (t) => {
+      test(`a ${size} object with the condition ${condition} is stored although the response is lost`, async (t) => {
         const { server, store } = await fixture(t)
         const before = condition === 'ifMatch' ? await store.put('a', bytesSource(Buffer.from('old'))) : ''
         server.failNext({ request: size === 'small' ? /^PUT.*\/a\?/ : /^POST.*uploadId/, kind: 'lose' })
@@ -71,7 +71,7 @@ describe('S3ObjectStore', () => {
     }
   }
 
-  test('nobody can tell whether an object was stored that has changed after a lost answer', async (t) => {
+  test('the outcome of a put is unknown if the object has changed after a lost response', async (t) => {
     const { server, store } = await fixture(t)
     const replaced = () => server.fill(['cluster-1/a'])
     server.failNext({ request: /^PUT.*\/a\?/, kind: 'lose', afterwards: replaced })
@@ -81,7 +81,7 @@ describe('S3ObjectStore', () => {
     })
   })
 
-  test('a store that is busy is asked again', async (t) => {
+  test('retries a request when the store is overloaded', async (t) => {
     const { server, store } = await fixture(t)
     server.failNext(slowDown(/^PUT/), { request: /^PUT/, kind: 'refuse' }, slowDown(/^GET.*a\?/), slowDown(/list-type/))
     server.failNext(slowDown(/^POST.*delete/))
@@ -92,7 +92,7 @@ describe('S3ObjectStore', () => {
     assert.equal(server.objects.size, 0)
   })
 
-  test('a condition that the store refuses for a moment is tried again', async (t) => {
+  test('retries a conditional write after a transient conflict', async (t) => {
     const { server, store } = await fixture(t)
     server.failNext({ ...slowDown(/^PUT.*\/a\?/), status: 409, code: 'ConditionalRequestConflict' })
     await store.put('a', SMALL, { onlyIfAbsent: true })
@@ -159,7 +159,7 @@ describe('S3ObjectStore', () => {
     await assert.rejects(store.probe(), { failure: 'denied', message: /directory bucket/ })
   })
 
-  test('an answer that is cut off goes on where it ended, or begins again with a new version', async (t) => {
+  test('a truncated download resumes where it ended, or restarts if the version has changed', async (t) => {
     const { server, store } = await fixture(t)
     const version = await store.put('a', LARGE)
     server.failNext({ request: /^GET/, kind: 'cut' })
@@ -173,14 +173,14 @@ describe('S3ObjectStore', () => {
     server.failNext({ request: /^GET/, kind: 'cut', afterwards: () => server.fill(['cluster-1/a'], 'new') })
     assert.equal((await store.get('a', WHOLE)).content.toString(), 'new')
 
-    // Some stores look at the range first.
+    // Some stores check the range first.
     await store.put('b', LARGE)
     server.failNext({ request: /^GET/, kind: 'cut', afterwards: () => server.fill(['cluster-1/b'], 'new') })
     server.failNext({ request: /^GET/, kind: 'refuse', status: 416, code: 'InvalidRange' })
     assert.equal((await store.get('b', WHOLE)).content.toString(), 'new')
   })
 
-  test('requests that follow each other use one connection', async (t) => {
+  test('sequential requests reuse one connection', async (t) => {
     const { server, store } = await fixture(t)
     await store.put('a', SMALL)
     for (let index = 0; index < 5; index++) await store.get('a', { position: 1, bytesMax: 3 })
@@ -189,7 +189,7 @@ describe('S3ObjectStore', () => {
     assert.equal(server.connections, 1)
   })
 
-  test('a store that does not answer is unavailable', async (t) => {
+  test('an unresponsive store is unavailable', async (t) => {
     const { server, store } = await unprobedFixture(t, { silenceMsMax: 30 })
     server.failNext(...Array.from({ length: 5 }, (): Fault => ({ request: /^GET/, kind: 'hang' })))
     await assert.rejects(store.get('a', WHOLE), { failure: 'unavailable', message: /after 30 ms/ })
@@ -201,7 +201,7 @@ describe('S3ObjectStore', () => {
     await assert.rejects(store.list(''), { failure: 'unavailable', message: /ECONNREFUSED/ })
   })
 
-  test('what an operator must change is denied, and says why', async (t) => {
+  test('errors that need an operator are reported as denied, with the reason', async (t) => {
     const { server, store } = await fixture(t)
     server.failNext(refusal(403, 'AccessDenied'))
     const denied = { failure: 'denied', message: /Cannot list objects in bucket "ottla-test": AccessDenied: .*403/ }
@@ -218,7 +218,7 @@ describe('S3ObjectStore', () => {
     [400, 'XMinioAdminBucketQuotaExceeded'],
     [507, 'XMinioStorageFull'],
   ] as const) {
-    test(`${code} says that the bucket is full`, async (t) => {
+    test(`${code} is reported as a full bucket`, async (t) => {
       const { server, store } = await fixture(t)
       server.failNext(refusal(status, code))
       await assert.rejects(store.put('a', SMALL), { failure: 'full', message: new RegExp(code) })
@@ -226,7 +226,7 @@ describe('S3ObjectStore', () => {
     })
   }
 
-  test('a wrong clock changes nothing', async (t) => {
+  test('tolerates clock skew', async (t) => {
     const { server, store } = await fixture(t)
     server.skewMs = -5 * 3_600_000
     await store.put('a', SMALL)
@@ -234,7 +234,7 @@ describe('S3ObjectStore', () => {
     assert.equal(server.objects.size, 2)
   })
 
-  test('an upload that fails leaves no parts, also when the store is closed', async (t) => {
+  test('a failed upload leaves no parts, even when the store is closed', async (t) => {
     const { server, store } = await fixture(t)
     const reached = Promise.withResolvers<void>()
     server.failNext({ ...refusal(400, 'InvalidArgument'), request: /partNumber=3/ })
@@ -261,7 +261,7 @@ describe('S3ObjectStore', () => {
     assert.deepEqual([...server.uploads.keys()], ['other', 'of another program'])
   })
 
-  test('objects are encrypted as the setting says', async (t) => {
+  test('objects are encrypted as configured', async (t) => {
     const { server, store } = await fixture(t, { encryption: { algorithm: 'aws:kms', key: 'key-1' } })
     await store.put('a', SMALL)
     await store.put('b', LARGE)
@@ -272,7 +272,7 @@ describe('S3ObjectStore', () => {
     }
   })
 
-  test('with TLS, only the named authorities are trusted', async (t) => {
+  test('with TLS, only the configured CAs are trusted', async (t) => {
     const identity = selfSigned('store')
     const server = await S3Server.start({ identity })
     t.after(() => server[Symbol.asyncDispose]())

@@ -16,7 +16,7 @@ for (const [text, password] of [
   ['SCRAM-SHA-256=[name=alice,password=a"b"]', 'a"b"'],
   ['SCRAM-SHA-256=[name=alice,password=a]b,salt=N3E=]', 'a]b'],
 ] as const) {
-  test(`a user is added as ${text.trim()}, and logs in`, () => {
+  test(`a user added as ${text.trim()} can authenticate`, () => {
     const made = added(text)
     const random = seededRandom(2)
     const users = new Map([[scramUserKey(made), made]])
@@ -28,7 +28,7 @@ for (const [text, password] of [
   })
 }
 
-test('a salted password makes the same keys as in Kafka', () => {
+test('a salted password yields the same keys as in Kafka', () => {
   const made = added('SCRAM-SHA-512=[name=alice,iterations=8192,salt="N3E=",saltedpassword="YCE="]')
   assert.deepEqual([made.user, made.iterations, made.salt], ['alice', 8192, 'N3E='])
   assert.equal(made.storedKey, STORED_KEY)
@@ -58,7 +58,7 @@ for (const [text, told] of [
   ['SCRAM-SHA-256=[name=a,password=secret,iterations=many]', /must be an integer/],
   ['SCRAM-SHA-256=[name=a,password=secret,colour=red]', /only name, password/],
 ] as const) {
-  test(`${text} is refused without its secret`, () => {
+  test(`rejects ${text} without revealing its secret`, () => {
     const isTold = (error: unknown) =>
       error instanceof ConfigError && told.test(error.message) && !/secret|c2Vj/.test(error.message)
     assert.throws(() => added(text), isTold)

@@ -34,7 +34,7 @@ const login = async (token: string) => {
   return mechanisms.get('PLAIN')!.begin().next(Buffer.from(token)).user
 }
 
-test('the users of a listener log in with their passwords', async () => {
+test('the users of a listener authenticate with their passwords', async () => {
   assert.equal(await login('\0ann\0one'), 'ann')
   assert.equal(await login('ann\0ann\0one'), 'ann')
 })
@@ -58,7 +58,7 @@ for (const [token, told] of [
   })
 }
 
-test('a class for the logins of other mechanisms does not concern OAUTHBEARER', async () => {
+test('a callback handler class for other mechanisms does not affect OAUTHBEARER', async () => {
   const url = { 'sasl.oauthbearer.jwks.endpoint.url': 'file:///keys.json' }
   const enabled = { 'sasl.enabled.mechanisms': 'OAUTHBEARER', ...url }
   const name = 'sasl.server.callback.handler.class'

@@ -18,7 +18,7 @@ function exchange(mechanism: ScramMechanism = 'SCRAM-SHA-256', iterations = 4096
 }
 
 for (const mechanism of ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const) {
-  test(`${mechanism}: each side knows that the other one knows the password`, () => {
+  test(`${mechanism}: client and server authenticate each other`, () => {
     const client = new ScramClient(mechanism, { username: USER, password: 'right', nonce: NONCE })
     const server = exchange(mechanism)
     const first = server.next(Buffer.from(client.first()))
@@ -29,7 +29,7 @@ for (const mechanism of ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const) {
   })
 }
 
-test('a wrong password is refused, and the message does not tell whether the user exists', () => {
+test('rejects a wrong password without revealing whether the user exists', () => {
   const refusals = [USER, 'nobody'].map((username) => {
     const client = new ScramClient('SCRAM-SHA-256', { username, password: 'wrong', nonce: NONCE })
     const server = exchange()
@@ -64,12 +64,12 @@ for (const message of [
   })
 }
 
-test('an extension with another name does not make a token of a user', () => {
+test('only the tokenauth extension selects delegation token authentication', () => {
   const { answer } = exchange().next(Buffer.from(`n,,n=${NAME},r=x,TOKENAUTH=true`))
   assert.match(answer.toString(), /^r=x/)
 })
 
-test('a proof for another nonce, or none, is refused', () => {
+test('rejects a missing proof, or one for another nonce', () => {
   for (const change of [(text: string) => text.replace('r=client', 'r=Client'), () => 'c=biws', () => '']) {
     const client = new ScramClient('SCRAM-SHA-256', { username: USER, password: 'right', nonce: NONCE })
     const server = exchange()
@@ -78,6 +78,6 @@ test('a proof for another nonce, or none, is refused', () => {
   }
 })
 
-test('a credential with too few iterations serves no login', () => {
+test('rejects a credential with too few iterations', () => {
   assert.throws(() => exchange('SCRAM-SHA-256', 4095).next(Buffer.from(`n,,n=${NAME},r=x`)), LoginError)
 })

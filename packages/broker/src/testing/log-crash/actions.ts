@@ -1,8 +1,8 @@
 /**
- * For the log's crash suite: the actions that may happen in a process, as a table. Each action draws its values from
- * the one random source, updates the model, and returns its outcome in one line.
+ * For the log's crash suite: the table of actions that a process may perform. Each action draws its values from the shared random source,
+ * updates the model, and returns its outcome in one line.
  *
- * A log with an injected fault may refuse a request. Without an injected fault a refusal fails the run.
+ * A log with an injected fault may reject a request. Without an injected fault, a rejection fails the run.
  */
 import assert from 'node:assert/strict'
 import type { Random } from '@ottla/base'
@@ -46,7 +46,7 @@ export interface Scene {
   readonly process: LogProcess
   readonly random: Random
   readonly count: (event: EventName) => void
-  /** Injected faults, after which logs may refuse requests. */
+  /** Injected faults, after which logs may reject requests. */
   readonly faults: { sync: boolean; any: boolean }
   readonly mayFail: boolean
   readonly leases: HeldLease[]
@@ -92,14 +92,14 @@ function append(scene: Scene, model: LogModel): string {
   const end = model.logEndOffset
   const result = appendTo(scene, model, { source, acks })
   if (result.kind === 'refused') {
-    assert.equal(result.error, 'KAFKA_STORAGE_ERROR', `${model.name} refuses a right batch`)
+    assert.equal(result.error, 'KAFKA_STORAGE_ERROR', `${model.name} rejected a valid batch`)
     mayHaveFailed(scene, model)
     count('append refused by a failed log')
     // The log may have failed before or after it appended the batch.
     if (partitionOf(scene, model).logEndOffset > end) model.appended(source, acks)
     return 'refused'
   }
-  assert.equal(result.baseOffset, end, `${model.name}: the batch is the next`)
+  assert.equal(result.baseOffset, end, `${model.name}: the batch is appended at the log end offset`)
   const batch = model.appended(source, acks)
   follow(scene, model, batch, result)
   count(acks === -1 ? 'appended, acks=all' : 'appended, acks=1 or 0')
@@ -107,7 +107,7 @@ function append(scene: Scene, model: LogModel): string {
   return `acks=${acks} [${batch.baseOffset}, ${batch.lastOffset}] ${source.length} B producer ${producerId}`
 }
 
-/** So many batches that an index has more than one sector. */
+/** Appends enough batches that an index spans more than one sector. */
 function appendMany(scene: Scene, model: LogModel): string {
   const count = 50 + scene.random.below(100)
   for (let i = 0; i < count; i++) append(scene, model)
@@ -153,13 +153,13 @@ function follow(
     if (batch.acks !== -1) return
     count('acknowledged, acks=all')
     const { highWatermark } = process.find(model)
-    assert.ok(highWatermark > batch.lastOffset, `${model.name}: what is acknowledged is below the high watermark`)
+    assert.ok(highWatermark > batch.lastOffset, `${model.name}: acknowledged records are below the high watermark`)
   }
   if (result.whenSafe === null) acknowledged()
   else result.whenSafe.then(acknowledged).catch((error: Error) => remember(process, error))
 }
 
-/** A failed assertion in a callback fails the run. A refused batch does not. */
+/** A failed assertion in a callback fails the run. A rejected batch does not. */
 function remember({ failures }: LogProcess, error: Error): void {
   if (error instanceof assert.AssertionError) failures.push(error)
 }
@@ -171,7 +171,7 @@ function retry(scene: Scene, model: LogModel): string {
   if (batch === undefined || batch.baseOffset < partition.logStartOffset) return 'nothing to retry'
   const result = appendTo(scene, model, { source: batch.source, acks: batch.acks })
   if (result.kind === 'refused') return refusedByFailure(scene, model, result.error)
-  assert.equal(result.baseOffset, batch.baseOffset, `${model.name}: a retry is answered as the first time`)
+  assert.equal(result.baseOffset, batch.baseOffset, `${model.name}: a retry gets the offset of the first attempt`)
   assert.equal(partition.logEndOffset, model.logEndOffset, `${model.name}: a retry is not appended`)
   follow(scene, model, batch, result)
   scene.count('retry answered')
@@ -185,7 +185,7 @@ function appendWithGap(scene: Scene, model: LogModel): string {
   if ((recent.at(-1)?.baseOffset ?? -1) < partition.logStartOffset) return 'nothing to follow'
   const source = testBatch({ producerId, producerEpoch: epoch, baseSequence: nextSequence + 1 })
   const result = appendTo(scene, model, { source, acks: -1 })
-  assert.equal(result.kind, 'refused', `${model.name}: a gap in the sequence is refused`)
+  assert.equal(result.kind, 'refused', `${model.name}: a sequence gap is rejected`)
   if (result.kind === 'refused' && result.error === 'KAFKA_STORAGE_ERROR')
     return refusedByFailure(scene, model, result.error)
   assert.equal(result.kind === 'refused' && result.error, 'OUT_OF_ORDER_SEQUENCE_NUMBER')
@@ -201,7 +201,7 @@ async function read(scene: Scene, model: LogModel): Promise<string> {
   const maxBytes = 1 + random.below(2000)
   const lease = await orFailed(scene, model, () => partition.reads.read({ offset, maxBytes, minOneBatch: true }))
   if (lease === null) return 'failed'
-  // Retention has removed the segment, and the start of the log is about to move behind it.
+  // Retention has removed the segment, and the log start offset is about to move past it.
   if (lease.bytes === 0 && offset < partition.log.retainedSegments[0]!.baseOffset) return 'it is being deleted'
   const content = Buffer.concat(lease.parts)
   const bytes = checkRead(model, content, { offset, highWatermark, maxBytes })
@@ -219,10 +219,13 @@ function checkRead(
   const { offset, highWatermark, maxBytes } = asked
   const expected = model.from(offset, highWatermark)
   const found = Array.from(batchesIn(content))
-  // Retention may delete segments during the read, but not at or behind the requested offset.
+  // Retention may delete segments during the read, but not at or after the requested offset.
   assert.equal(found.length > 0, expected.length > 0, `${model.name}: a read at ${offset} of ${highWatermark}`)
   for (const [index, batch] of found.entries()) {
-    assert.ok(expected[index]!.bytes.equals(batch), `${model.name}: read something else at ${offset}, batch ${index}`)
+    assert.ok(
+      expected[index]!.bytes.equals(batch),
+      `${model.name}: unexpected content at offset ${offset}, batch ${index}`,
+    )
   }
   assert.ok(found.length <= 1 || content.length <= maxBytes, `${model.name}: read more than ${maxBytes}`)
   const last = found.at(-1)
@@ -239,7 +242,7 @@ function releaseOne(scene: Scene): string {
 
 /** The bytes of a lease must not change until it is released. */
 export function releaseLease({ lease, content }: HeldLease): void {
-  assert.ok(Buffer.concat(lease.parts).equals(content), 'What is read stays as it is until it is released')
+  assert.ok(Buffer.concat(lease.parts).equals(content), 'Leased bytes do not change until they are released')
   lease.release()
 }
 
@@ -311,11 +314,11 @@ async function deleteRecords(scene: Scene, model: LogModel): Promise<string> {
   return `below ${start}`
 }
 
-/** Other actions go on while the checkpoints are written. A fault or the end of the process may interrupt that. */
+/** Other actions continue while the checkpoints are written. A fault or the end of the process may interrupt the write. */
 function checkpoint({ process, count }: Scene): string {
   void process.partitions.health.checkpoint().then(
     () => count('checkpoint written'),
-    (error) => assert.ok(error instanceof DiskError, `It fails only with the disk: ${error}`),
+    (error) => assert.ok(error instanceof DiskError, `A checkpoint fails only with a DiskError: ${error}`),
   )
   return ''
 }
@@ -334,22 +337,22 @@ function configure({ process, random }: Scene): string {
   return topic.name
 }
 
-/** Deletes the topic, and creates one of the same name. The disk may refuse its first files. */
+/** Deletes and recreates the topic. The disk may fail to create its first files. */
 async function createAnew(scene: Scene, model: LogModel): Promise<string> {
   const { process, random, faults, count } = scene
-  // A fault that is still to come could keep the new logs from being opened for long.
+  // A pending fault could prevent the new logs from opening for a long time.
   if (faults.any) return 'not after a fault'
   const { machine } = process
   machine.disk.releaseSyncs()
   const topic = machine.topics.find(({ models }) => models.includes(model))!
-  // Until the first sync of a log, a power failure may leave its records, of which none is durable, without the id of their topic.
+  // Until the first fsync of a log, a power failure may leave its (non-durable) records without their topic ID.
   for (const one of topic.models) await process.until(process.find(one).log.whenSynced())
   machine.renew(topic)
   process.publish(topic)
   if (random.below(2) === 0) await process.run(random.below(10))
   const failure = scene.mayFail ? ` after ${fail(scene, 'create')}` : ''
   process.publish()
-  assert.ok(await process.allOpened(), `${topic.name} is created anew`)
+  assert.ok(await process.allOpened(), `${topic.name} is recreated`)
   for (const one of topic.models) assert.equal(process.find(one).logEndOffset, 0, `${one.name} begins empty`)
   count('topic created anew')
   return `${topic.id}${failure}`
@@ -399,7 +402,7 @@ function refusedByFailure(scene: Scene, model: LogModel, error: string): string 
   return 'refused'
 }
 
-/** The result of an operation; null if a fault or the crash has failed it. */
+/** Returns the result of an operation, or null if it failed because of a fault or the crash. */
 async function orFailed<T>(scene: Scene, model: LogModel, run: () => T | Promise<T>): Promise<T | null> {
   try {
     return await scene.process.until(Promise.resolve(run()))

@@ -1,9 +1,8 @@
 /**
- * For the log's crash suite: what the log of one partition must contain, over all processes of its broker. Pure.
+ * For the log's crash suite: what the log of one partition must contain, across all processes of its broker. Pure.
  *
- * The model has each batch byte by byte, as the log must keep it. Three offsets tell what is certain: no crash may
- * remove a batch below `durableEnd`, no kill of the process may remove one below `writtenEnd`, and no batch was ever
- * appended beyond `logEndOffset`.
+ * The model holds the exact bytes that the log must store for each batch. Three offsets define the guarantees: no machine crash may lose a
+ * batch below `durableEnd`, no process kill may lose one below `writtenEnd`, and no batch was ever appended beyond `logEndOffset`.
  */
 import assert from 'node:assert/strict'
 import {
@@ -25,9 +24,9 @@ export interface ModelRecord {
 }
 
 export interface ModelBatch {
-  /** As its producer sent it. */
+  /** The batch as its producer sent it. */
   readonly source: Buffer
-  /** As the log must keep it. */
+  /** The batch as the log must store it. */
   readonly bytes: Buffer
   readonly baseOffset: number
   readonly lastOffset: number
@@ -41,9 +40,7 @@ export interface ModelProducer {
   nextSequence: number
   /** The batches of this epoch, the oldest first. */
   recent: ModelBatch[]
-  /**
-   * Its last batch was deleted before a crash: whether the log still knows of it is left open, so it begins an epoch.
-   */
+  /** Set if the producer's last batch was deleted before a crash. The log may or may not still know the producer, so it bumps its epoch. */
   mustBeginEpoch: boolean
 }
 
@@ -53,10 +50,10 @@ export class LogModel {
   batches: ModelBatch[] = []
   durableEnd = 0
   writtenEnd = 0
-  /** The largest start offset that the log has reported, and the largest that a client has asked for. */
+  /** The highest log start offset that the log has reported, and the highest that a client has requested. */
   startTold = 0
   startAsked = 0
-  /** The target of a running truncation. After a crash the log may end before or behind it. */
+  /** The target of a truncation in progress. After a crash the log may end before or after it. */
   truncatingTo: number | null = null
   leaderEpoch = 0
   /** Retention is on, so it may have deleted any committed records. */
@@ -80,7 +77,7 @@ export class LogModel {
     return known
   }
 
-  /** The log has appended the batch, or has failed while it did. */
+  /** Records a batch that the log has appended, or was appending when it failed. */
   appended(source: Buffer, acks: -1 | 0 | 1): ModelBatch {
     const bytes = Buffer.from(source)
     const baseOffset = this.logEndOffset
@@ -109,11 +106,11 @@ export class LogModel {
     this.durableEnd = Math.max(this.durableEnd, end)
   }
 
-  /** The log has deleted what lies below, or was seen to have. */
+  /** Records a log start offset that the log has reported. */
   startSeen(offset: number): void {
     assert.ok(offset >= this.startTold, `${this.name}: the start went back from ${this.startTold} to ${offset}`)
     const asked = this.isRetained ? this.logEndOffset : this.startAsked
-    assert.ok(offset <= asked, `${this.name}: starts at ${offset}, and nobody has asked for more than ${asked}`)
+    assert.ok(offset <= asked, `${this.name}: starts at ${offset}, but the highest requested start offset is ${asked}`)
     this.startTold = offset
   }
 
@@ -134,21 +131,18 @@ export class LogModel {
     return records.find(({ timestamp }) => timestamp === largest) ?? null
   }
 
-  /** Base offset of the first acks=all batch that is not durable as the log tells it; Infinity without one. */
+  /** Returns the base offset of the first acks=all batch that the log does not report as durable, or Infinity if there is none. */
   firstUnsyncedAll(syncedOffset: number): number {
     const first = this.from(syncedOffset).find(({ acks }) => acks === -1)
     return first?.baseOffset ?? Number.POSITIVE_INFINITY
   }
 
-  /**
-   * After a recovery, a truncation or an orderly stop: the log has exactly the batches in this range, and they are
-   * durable.
-   */
+  /** Call after a recovery, a truncation or a clean shutdown: the log contains exactly the batches in this range, and they are durable. */
   settle(logEndOffset: number, logStartOffset: number): void {
     this.batches = this.batches.filter(({ lastOffset }) => lastOffset < logEndOffset)
     this.startTold = logStartOffset
     this.startAsked = Math.max(this.startAsked, logStartOffset)
-    assert.equal(this.logEndOffset, logEndOffset, `${this.name}: the log ends where a batch does`)
+    assert.equal(this.logEndOffset, logEndOffset, `${this.name}: the log ends at a batch boundary`)
     this.durableEnd = logEndOffset
     this.writtenEnd = logEndOffset
     this.highWatermark = logEndOffset
@@ -172,7 +166,7 @@ export class LogModel {
     const producer = this.producer(id)
     const epoch = batchProducerEpoch(batch.bytes, 0)
     if (epoch !== producer.epoch) producer.recent = []
-    assert.ok(batchBaseSequence(batch.bytes, 0) >= 0, 'A producer numbers its batches')
+    assert.ok(batchBaseSequence(batch.bytes, 0) >= 0, "An idempotent producer's batch has a sequence number")
     producer.epoch = epoch
     producer.mustBeginEpoch = false
     producer.nextSequence = batchLastSequence(batch.bytes, 0) + 1

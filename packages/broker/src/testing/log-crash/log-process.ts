@@ -1,7 +1,7 @@
 /**
- * For the log's crash suite: one process with log directories and partitions as in a broker, but without network and
- * metadata, from its start to its end by a crash of the machine, a kill or an orderly stop. Also the machine, with the
- * disk, the topics and the models of the partitions that all its processes share.
+ * For the log's crash suite: one process with log directories and partitions as in a broker, but without network and metadata. It ends with
+ * a machine crash, a kill or a clean shutdown. This file also models the machine: the disk, topics and partition models that all its
+ * processes share.
  */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
@@ -24,14 +24,14 @@ import { LogModel } from './log-model.ts'
 
 const WALL_MS = 1_700_000_000_000
 const SYNC_MS_MAX = 4
-/** Some processes write no checkpoint before their end: it would make the names in the log directory durable. */
+/** Some processes write no checkpoint before they end, because a checkpoint would make the entries of the log directory durable. */
 const CHECKPOINT_INTERVALS_MS = [60, 60, 600_000]
 const RETENTION_SETTINGS = { 'log.initial.task.delay.ms': '30', 'log.retention.check.interval.ms': '40' }
 const TAIL_BYTES_MAX = 32 * 1024
 const OPEN_FILES_MAX = 2
-/** So small that it turns to a new file often. */
+/** Small enough that the journal rolls often. */
 const JOURNAL_FILE_BYTES_MAX = 3 * 4096
-/** Several in a segment. */
+/** Several recovery checkpoints per segment. */
 const MARKS = { bytesMin: 150, bytesMax: 600, intervalMs: 20, bytesPerProducer: 0 }
 const EPOCH = 1
 /** How often a log may fail to open. */
@@ -49,16 +49,16 @@ interface MachineTopic {
   models: readonly LogModel[]
 }
 
-/** What survives a crash. */
+/** The state that survives a crash. */
 export class LogMachine {
   readonly random: Random
   readonly disk: MemoryDisk
   readonly paths: readonly string[]
   readonly topics: readonly MachineTopic[]
   readonly lie: Lie | null
-  /** Whether the logs use one. */
+  /** Whether the logs use a journal. */
   readonly hasJournal: boolean
-  /** Draws no key or incarnation twice. */
+  /** A separate random source, so that no key or incarnation is drawn twice. */
   readonly journalRandom = seededRandom('keys')
   readonly checkpointIntervalMs: number
   time = new FakeTime({ wallMs: WALL_MS })
@@ -90,14 +90,14 @@ export class LogMachine {
     const [from, ...others] = paths.filter((path) => disk.exists(`${path}/${name}`))
     const to = paths.find((path) => path !== from)
     if (from === undefined || to === undefined || others.length > 0 || !disk.exists(to)) return false
-    // Faults are for the processes.
+    // Injected faults apply only to the processes.
     disk.forgetFaults()
     disk.rename(`${from}/${name}`, `${to}/${name}`)
     disk.syncAll()
     return true
   }
 
-  /** The topic is deleted, and one of the same name is there since. */
+  /** Simulates deleting and recreating the topic. */
   renew(topic: MachineTopic): void {
     this.#renewals++
     topic.id = `${topic.name}${this.#renewals}`.padEnd(22, 'x')
@@ -160,7 +160,7 @@ export class LogProcess {
   get partitions(): Partitions {
     return this.#partitions!
   }
-  /** Whether it has found the marker of an orderly stop. */
+  /** Whether the process found the clean shutdown marker. */
   get wasCleanlyStopped(): boolean {
     return this.#directories.every((directory) => directory.wasCleanlyStopped)
   }
@@ -225,7 +225,7 @@ export class LogProcess {
     return this.machine.models.every((model) => this.isOpen(model))
   }
 
-  /** Waits also for logs that a fault keeps from being opened. Resolves to false if they stay so. Throws ProcessEnded. */
+  /** Also waits for logs that a fault prevents from opening. Resolves with false if they stay closed. Throws ProcessEnded. */
   async allOpened(): Promise<boolean> {
     await this.until(this.partitions.opened())
     for (let tries = 0; tries < OPENING_TRIES_MAX && !this.areAllOpen; tries++) await this.run(RETRY_MS_MAX)
@@ -258,7 +258,7 @@ export class LogProcess {
     return models.some((model) => this.find(model).log.flushedOffset < this.find(model).log.syncedOffset)
   }
 
-  /** How often a journal has begun another file. */
+  /** How often the journal has rolled. */
   get journalFiles(): number {
     const names = this.machine.paths.flatMap((path) => this.machine.disk.list(path).map(({ name }) => name))
     return Math.max(0, ...names.map((name) => Number(/^\.ottla_journal_(\d+)_/.exec(name)?.[1] ?? 0)))
@@ -279,7 +279,7 @@ export class LogProcess {
     return this.time.until(promise, { check: () => this.#checkRuns() })
   }
 
-  /** Stops in order. Returns whether all logs were closed without an error. Throws ProcessEnded. */
+  /** Shuts down cleanly. Returns whether all logs were closed without an error. Throws ProcessEnded. */
   async stop(): Promise<boolean> {
     this.machine.disk.releaseSyncs()
     await this.until(this.partitions[Symbol.asyncDispose]())
@@ -292,7 +292,7 @@ export class LogProcess {
     return isWhole
   }
 
-  /** If the marker of an orderly stop cannot be written, the next start recovers the logs. */
+  /** If the clean shutdown marker cannot be written, the next start recovers the logs. */
   #markEnd(): boolean {
     try {
       for (const directory of this.#directories) directory.endUse(EPOCH)
@@ -308,7 +308,7 @@ export class LogProcess {
     this.#over()
   }
 
-  /** The machine loses its power and starts again. */
+  /** Simulates a power failure and a reboot. */
   async crash(): Promise<void> {
     this.#over()
     this.machine.disk.crash()
@@ -320,7 +320,7 @@ export class LogProcess {
     return this.partitions.find(topic.id, topic.models.indexOf(model))
   }
 
-  /** The process cannot change the disk any more. Syncs that the kernel has begun still end. */
+  /** The process can no longer modify the disk. Fsyncs that the kernel has started still complete. */
   #over(): void {
     this.#disk.end()
     if (!this.hasCrashed) this.machine.disk.releaseSyncs()

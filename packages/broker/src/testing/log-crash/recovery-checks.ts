@@ -1,7 +1,4 @@
-/**
- * For the log's crash suite: checks of a log that was just opened, and of the files of a log after an orderly stop.
- * Throws AssertionError.
- */
+/** For the log's crash suite: checks of a log that was just opened, and of a log's files after a clean shutdown. Throws AssertionError. */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
@@ -46,14 +43,14 @@ export async function checkRecovered(
   model.startSeen(start)
   assert.ok(end <= Math.max(model.logEndOffset, start), `${where}: only ${model.logEndOffset} were appended`)
   const certain = Math.min(certainEnd(model, ending), model.truncatingTo ?? Number.POSITIVE_INFINITY)
-  assert.ok(end >= certain, `${where}: lost what lies below ${certain}`)
+  assert.ok(end >= certain, `${where}: lost records below ${certain}`)
   const found = await readAll(process, partition)
   compareBatches(model, found, { start, end, where })
   const lostBatches = model.from(end).length
   model.settle(end, start)
   checkProducers(model, partition, process.time.wallMs())
   checkEpochs(model, partition)
-  // A start goes on if the disk refuses to remove the files of deleted segments.
+  // Startup continues if the files of deleted segments cannot be removed.
   const isRefused = process.logger.lines.some(({ message }) => message.startsWith('Cannot remove a deleted file'))
   checkNames(process.machine.disk, log.directory, { mayDelete: ending === 'reopened' || isRefused })
   return { lostBatches }
@@ -113,7 +110,7 @@ function compareBatches(
     assert.ok(expected[index]?.bytes.equals(bytes), `${where}: batch ${index} is not the one that was appended`)
   }
   const foundEnd = found.length > 0 ? batchLastOffset(found.at(-1)!, 0) + 1 : start
-  assert.equal(foundEnd, end, `${where}: the end is what can be read`)
+  assert.equal(foundEnd, end, `${where}: the log is readable up to its end offset`)
 }
 
 /** The log must recognise the retry of each batch that a producer may send again, and accept the next batch. */
@@ -144,7 +141,7 @@ function checkNames(disk: Disk, directory: string, { mayDelete }: { mayDelete: b
     const index = offsetInName(name, OFFSET_INDEX_SUFFIX) ?? offsetInName(name, TIME_INDEX_SUFFIX)
     const isKnown =
       PLAIN_FILES.includes(name) ||
-      // It tells which of two copies of the partition is the newer one (partition-directories.ts).
+      // This file identifies the newer of two directories of the partition (partition-directories.ts).
       name.startsWith('.ottla_created_after_') ||
       name.endsWith(DAMAGED_SUFFIX) ||
       name.endsWith('.incarnation') ||
@@ -156,7 +153,7 @@ function checkNames(disk: Disk, directory: string, { mayDelete }: { mayDelete: b
   }
 }
 
-/** After an orderly stop every segment with batches has its indexes, and their entries are correct. */
+/** After a clean shutdown, every non-empty segment has its indexes, and their entries are correct. */
 export function checkIndexFiles(disk: Disk, directory: string): void {
   for (const { name } of disk.list(directory)) {
     const base = offsetInName(name, LOG_SUFFIX)

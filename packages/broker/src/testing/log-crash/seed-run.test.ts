@@ -7,10 +7,10 @@ import { runSeed } from './seed-run.ts'
 const SEEDS = 120
 /** These occur in one of 20 seeds. The others occur ten times or more in 100 seeds, so that chance does not leave them out. */
 const RARE: readonly string[] = ['start failed', 'log came back']
-/** What a lying disk breaks shows within a few seeds, not under every one. */
+/** A disk that lies about fsync is detected within a few seeds, but not with every seed. */
 const LIE_SEEDS_MAX = 20
 
-test('logs keep their promises through crashes, kills, failing disks and orderly stops, and each frequent event occurs', async () => {
+test('logs keep their guarantees through crashes, kills, disk failures and clean shutdowns, and each frequent event occurs', async () => {
   const events = new Events()
   const isWhole = await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     events.addAll((await runSeed(String(seed))).events)
@@ -29,7 +29,7 @@ test('a seed replays exactly', async () => {
 })
 
 for (const lie of ['files', 'names'] as const) {
-  test(`a disk that lies about syncing ${lie} is found out, by name of the seed and with a transcript`, async () => {
+  test(`detects a disk that lies about syncing ${lie}, and reports the seed and a transcript`, async () => {
     let found: Error | null = null
     for (let seed = 0; seed < LIE_SEEDS_MAX && found === null; seed++) {
       found = await runSeed(`lie ${seed}`, { lie }).then(

@@ -1,10 +1,10 @@
 /**
- * The log's crash suite: the logs of one broker over several processes on a disk in memory, with one seed, compared
- * with models of what they must contain (log-model.ts). A process ends with a crash of the machine at a random
- * operation of the disk, with a kill, or with an orderly stop. The next one begins with a comparison of all logs.
+ * The log's crash suite: runs the logs of one broker through several processes on an in-memory disk, with one seed, and compares them with
+ * models of what they must contain (log-model.ts). A process ends with a machine crash at a random disk operation, a kill, or a clean
+ * shutdown. The next process starts by checking all logs.
  *
- * In a crash the disk in memory treats unsynced bytes and names like a real disk (disk.ts). There are also faults: a
- * write, a sync or another operation fails, or the disk is full for a while.
+ * In a crash, the in-memory disk treats unsynced bytes and directory entries as a real disk does (disk.ts). Faults are injected too: a
+ * write, an fsync or another operation fails, or the disk is temporarily full.
  */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
@@ -19,12 +19,12 @@ import { checkIndexFiles, checkRecovered, checkTimestamps, type Ending } from '.
 
 const PROCESSES = 5
 const STEPS_MAX = 70
-/** After how many disk operations a process may crash: few crash it during its start. */
+/** Upper bounds on the number of disk operations before a crash. A small number crashes the process during startup. */
 const CRASH_AFTER_OPERATIONS_MAX = [40, 150, 400]
 const WEIGHTS = ACTIONS.reduce((sum, { weight }) => sum + weight, 0)
-/** After one of so many crashes a partition is moved. */
+/** A partition is moved after one in this many crashes. */
 const MOVES_PER_MODEL = 2
-/** How many lines of the transcript the error of a failed seed has. */
+/** The number of transcript lines in the error of a failed seed. */
 const LINES_TOLD = 40
 
 export interface SeedRun {
@@ -32,7 +32,7 @@ export interface SeedRun {
   readonly events: Events
 }
 
-/** Throws an error with the seed and the end of the transcript if a log broke a promise. */
+/** Throws an error with the seed and the end of the transcript if a log violates a guarantee. */
 export async function runSeed(
   seed: string,
   options: { lie?: Lie; witness?: (line: string) => void } = {},
@@ -55,7 +55,7 @@ class GaveUp extends Error {
 interface Truncation {
   readonly model: LogModel
   readonly log: Log
-  /** What the log has afterwards. */
+  /** The log's offset range after the truncation. */
   readonly range: { readonly start: number; readonly end: number }
   readonly isCut: boolean
   readonly done: Promise<void>
@@ -135,13 +135,13 @@ class Run {
   #move(): void {
     const { models } = this.#machine
     const model = models[this.#moves.below(MOVES_PER_MODEL * models.length)]
-    // The checkpoint with the start of the log stays behind: deleted records would be back.
+    // The checkpoint with the log start offset is not moved, so deleted records would reappear.
     if (model === undefined || model.startAsked > 0 || !this.#machine.move(model)) return
     this.#count('moved to another log directory after a crash')
     this.#note('move', model.name)
   }
 
-  /** The next sync of a segment fails. Often it is that of the start. */
+  /** Makes the next fsync of a segment fail, which is often the one during startup. */
   #failFirstSync(): void {
     const { disk, models } = this.#machine
     const model = models[this.#random.below(models.length)]!
@@ -159,7 +159,7 @@ class Run {
     return { process, random: this.#random, count, faults: this.#faults, mayFail, leases: [] }
   }
 
-  /** Returns false if a fault from the process before has failed the start. */
+  /** Returns false if startup failed because of a fault left from the previous process. */
   async #start(process: LogProcess): Promise<boolean> {
     try {
       await process.start()
@@ -236,7 +236,7 @@ class Run {
       drawn -= act.weight
       if (drawn < 0) return act
     }
-    throw new Error('An act is drawn')
+    throw new Error('No action was selected')
   }
 
   #offline(process: LogProcess): number {
@@ -275,7 +275,7 @@ class Run {
     const wereOffline = this.#offline(process) > 0
     const isWhole = await process.stop()
     if (truncation !== null && !isAwaited) await this.#truncated(process, truncation)
-    assert.ok(isWhole || faults.any, 'A broker without faults is closed whole')
+    assert.ok(isWhole || faults.any, 'Without faults, all logs close cleanly')
     this.#note('stop', isWhole ? 'whole' : 'not whole')
     this.#ending = isWhole ? (wereOffline ? 'killed' : 'stopped') : 'crashed'
     if (!isWhole) return
@@ -307,7 +307,7 @@ class Run {
       await process.until(done)
     } catch (error) {
       if (process.hasCrashed || !isInjected((error as Error).cause ?? error)) throw error
-      // The disk has refused the checkpoints, so nothing was cut.
+      // The checkpoints could not be written, so nothing was truncated.
       if (log.isUsable) model.truncatingTo = null
       return
     }
@@ -319,7 +319,7 @@ class Run {
   }
 
   async #kill(process: LogProcess): Promise<void> {
-    // A process that ends in the moment in which a sync fails cannot note that for the next one.
+    // A process that is killed just as an fsync fails cannot record the failure for the next process.
     if (this.#faults.sync) await process.run(0)
     if (process.isJournalNeeded) this.#count('process killed with records in the journal alone')
     for (const model of this.#machine.models) model.writtenEnd = process.find(model).log.writtenOffset
@@ -359,7 +359,7 @@ function isInjected(error: unknown): boolean {
   return false
 }
 
-/** A failed assertion counts even if the broker has logged it and continued. */
+/** A failed assertion fails the run even if the broker has logged it and continued. */
 function checkFailures({ logger }: LogProcess): void {
   for (const { message, fields } of logger.lines) {
     const { error } = fields as { error?: Error }

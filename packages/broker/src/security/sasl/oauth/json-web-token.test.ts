@@ -6,7 +6,7 @@ import { isSignedBy, KeySetError, readKeySet, readToken, TokenError } from './js
 
 const base64 = (value: unknown) => Buffer.from(JSON.stringify(value)).toString('base64url')
 
-test('a token counts if the key of the provider has signed it, with each algorithm', () => {
+test('accepts a token signed with the provider’s key, for each algorithm', () => {
   const rsa = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512']
   for (const algorithm of [...rsa, 'ES256', 'ES384', 'ES512', 'EdDSA', 'Ed448']) {
     const [provider, other] = [new TestProvider('one', algorithm), new TestProvider('one', algorithm)]
@@ -23,12 +23,12 @@ test('a token counts if the key of the provider has signed it, with each algorit
   }
 })
 
-test('a token cannot choose an algorithm that is no signature', () => {
+test('a token cannot select an algorithm without a public-key signature', () => {
   const provider = new TestProvider('one', 'RS256')
   const [key] = readKeySet(provider.keySet())
   const text = (alg: string) => `${base64({ alg, kid: 'one' })}.${base64({ sub: 'ann' })}`
   assert.equal(isSignedBy(readToken(`${text('none')}.AAAA`), key!), false)
-  // The public key is no secret, so nothing that is made with it as a secret may count.
+  // The public key is not secret, so an HMAC that uses it as the secret must be rejected.
   for (const secret of [
     key!.key.export({ type: 'spki', format: 'pem' }),
     key!.key.export({ type: 'spki', format: 'der' }),
@@ -50,10 +50,10 @@ for (const text of [
   `${base64({ alg: 'ES256', crit: ['b64'] })}.e30.AA`,
   '\xff.\xff.\xff',
 ]) {
-  test(`${JSON.stringify(text)} is no token`, () => assert.throws(() => readToken(text), TokenError))
+  test(`rejects the malformed token ${JSON.stringify(text)}`, () => assert.throws(() => readToken(text), TokenError))
 }
 
-test('of a set only public keys count that may sign and are long enough', () => {
+test('uses only the public signing keys of a key set that are long enough', () => {
   const provider = new TestProvider('good')
   const weak = generateKeyPairSync('rsa', { modulusLength: 1024 }).publicKey.export({ format: 'jwk' })
   const others = [

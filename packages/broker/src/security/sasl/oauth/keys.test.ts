@@ -32,7 +32,7 @@ function endpoint() {
   return { time, provider, keys, told }
 }
 
-test('the keys of a provider are loaded, and again after each interval', async () => {
+test('loads the provider’s keys, and refreshes them at each interval', async () => {
   const { time, provider, keys } = endpoint()
   using _ = keys
   assert.throws(() => keys.keysNamed('one'), KeysPendingError)
@@ -46,7 +46,7 @@ test('the keys of a provider are loaded, and again after each interval', async (
   assert.equal(provider.asked, 2)
 })
 
-test('a new key is looked for when a token names it, but not for each invented name', async () => {
+test('an unknown key ID triggers a refresh, but at a limited rate', async () => {
   const { time, provider, keys } = endpoint()
   using _ = keys
   await time.settle()
@@ -59,14 +59,14 @@ test('a new key is looked for when a token names it, but not for each invented n
   assert.equal(provider.asked, 2)
 })
 
-test('a token is refused for its unknown key only after the keys were loaded again', async () => {
+test('rejects a token with an unknown key only after a refresh', async () => {
   const { time, provider, keys } = endpoint()
   using _ = keys
   await time.settle()
   await time.run(1)
   assert.throws(() => keys.keysNamed('wrong'), KeysPendingError)
   provider.text = new TestProvider('two').keySet()
-  // A moment after a refresh, for which another token may have been the reason.
+  // Shortly after a refresh, which another token may have triggered.
   assert.throws(() => keys.keysNamed('two'), KeysPendingError)
   await time.run(UNKNOWN_KEY_MS)
   assert.throws(() => keys.keysNamed('two'), KeysPendingError)
@@ -76,7 +76,7 @@ test('a token is refused for its unknown key only after the keys were loaded aga
   assert.equal(provider.asked, 2)
 })
 
-test('while the provider is away the known keys count, and the log tells it once', async () => {
+test('keeps the known keys while the provider is unavailable, and logs the failure once', async () => {
   const { time, provider, keys, told } = endpoint()
   using _ = keys
   await time.settle()
@@ -91,7 +91,7 @@ test('while the provider is away the known keys count, and the log tells it once
   assert.deepEqual(told(), ['Loaded the keys from https://provider/keys after earlier failures'])
 })
 
-test('a provider that is no longer needed is not asked again', async () => {
+test('stops refreshing after disposal', async () => {
   const { time, provider, keys } = endpoint()
   provider.text = null
   await time.settle()
@@ -100,7 +100,7 @@ test('a provider that is no longer needed is not asked again', async () => {
   assert.equal(provider.asked, 1)
 })
 
-test('while a file with keys is out of reach the known keys count', () => {
+test('keeps the known keys while the key file is inaccessible', () => {
   const logger = new MemoryLogger()
   let isInReach = true
   const reach = <T>(found: T): T => {
@@ -117,7 +117,7 @@ test('while a file with keys is out of reach the known keys count', () => {
   assert.equal(logger.lines.length, 1)
 })
 
-test('a changed file with keys counts at the next login, and one that cannot be used does not', () => {
+test('reloads a changed key file at the next authentication, and ignores an invalid one', () => {
   const time = new FakeTime()
   const files = new MemoryDisk({ clock: time })
   const logger = new MemoryLogger()

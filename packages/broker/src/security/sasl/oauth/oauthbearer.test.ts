@@ -21,7 +21,7 @@ function begin() {
   return (text: string) => exchange.next(Buffer.from(text))
 }
 
-test('the owner of a token is logged in until the token ends', () => {
+test('authenticates the owner of a token until the token expires', () => {
   const token = provider.token(CLAIMS)
   for (const text of [
     `n,,\x01auth=Bearer ${token}\x01\x01`,
@@ -32,7 +32,7 @@ test('the owner of a token is logged in until the token ends', () => {
   }
 })
 
-test('a refused token gets a status, and after the answer of the client an error; only the log has the reason', () => {
+test('a rejected token gets a status and then an error, and only the log has the reason', () => {
   const next = begin()
   const refused = '{"status":"invalid_token"}'
   const expired = provider.token({ ...CLAIMS, iat: 1, exp: 2 })
@@ -55,7 +55,7 @@ test('a refused token gets a status, and after the answer of the client an error
   }
 })
 
-test('a message may have many extensions, but not as many as fit into a request', () => {
+test('limits the number of extensions in a message', () => {
   const sent = (extensions: number) =>
     `n,,\x01auth=Bearer ${provider.token(CLAIMS)}\x01${'a=b\x01'.repeat(extensions)}\x01`
   assert.equal(begin()(sent(PAIRS_MAX - 1)).user, 'ann')
@@ -65,7 +65,7 @@ test('a message may have many extensions, but not as many as fit into a request'
 const good = `auth=Bearer ${provider.token(CLAIMS)}`
 for (const [name, text] of [
   ['nothing', ''],
-  ['an answer without a refusal', '\x01'],
+  ['an acknowledgement without a preceding failure', '\x01'],
   ['no end', `n,,\x01${good}\x01`],
   ['no token', 'n,,\x01\x01'],
   ['another scheme', `n,,\x01${good.replace('Bearer', 'Basic')}\x01\x01`],
@@ -74,5 +74,5 @@ for (const [name, text] of [
   ['an empty extension', `n,,\x01${good}\x01a=\x01\x01`],
   ['the name of another user', `n,a=bob,\x01${good}\x01\x01`],
 ] as const) {
-  test(`a message with ${name} is refused`, () => assert.throws(() => begin()(text), LoginError))
+  test(`rejects a message with ${name}`, () => assert.throws(() => begin()(text), LoginError))
 }

@@ -16,7 +16,7 @@ const CLAIMS = { sub: 'ann', iat: NOW_SECONDS - 60, exp: NOW_SECONDS + 60 }
 const check = (claims: object, rules: Partial<TokenRules> = {}) =>
   ownerOf({ ...CLAIMS, ...claims }, { ...RULES, ...rules }, NOW_SECONDS * 1000 + 999)
 
-test('a token names its owner, and the login ends with it', () => {
+test('a token determines the user and the session expiry', () => {
   assert.deepEqual(check({}), { user: 'ann', endMs: (NOW_SECONDS + 60) * 1000 })
   assert.equal(check({ sub: ' ann ', scope: 'a b' }).user, 'ann')
   assert.equal(check({ mail: 'a@b', sub: undefined }, { subjectClaim: 'mail' }).user, 'a@b')
@@ -53,7 +53,7 @@ for (const [claims, rules, told] of [
   [{ scope: '' }, {}, /invalid scopes/],
   [{ scp: [5] }, { scopeClaim: 'scp' }, /invalid scopes/],
 ] as const) {
-  test(`a token with ${JSON.stringify(claims)} is refused where ${JSON.stringify(rules)} is expected`, () => {
+  test(`rejects a token with ${JSON.stringify(claims)} under the rules ${JSON.stringify(rules)}`, () => {
     assert.throws(
       () => check(claims, rules),
       (error) => error instanceof TokenError && told.test(error.message),
