@@ -156,8 +156,8 @@ test('a batch of an unknown transaction is rejected, and the next request waits 
   const request = { ...produceRequest(batchOf(TRANSACTIONAL)), transactionalId: 'x' }
   await opened.client.ask(FindCoordinator, 4, { keyType: 1, coordinatorKeys: ['x'] })
   const reply = await opened.client.ask(Produce, 12, request)
-  const [refused] = reply.responses[0]!.partitionResponses
-  assert.equal(errorName(refused!.errorCode), 'INVALID_PRODUCER_ID_MAPPING')
+  const [rejected] = reply.responses[0]!.partitionResponses
+  assert.equal(errorName(rejected!.errorCode), 'INVALID_PRODUCER_ID_MAPPING')
 })
 
 test('transactional batches of two producers in one request are rejected', async () => {

@@ -64,7 +64,7 @@ interface Producing {
   readonly coming: ComingPartitions | null
   readonly context: RequestContext
   readonly request: Request
-  readonly refusal: ReturnType<typeof refusalOfAll>
+  readonly rejection: ReturnType<typeof rejectionOfAll>
   readonly inspections: RequestInspections
   /** The batches that the response waits for. */
   readonly unsafe: UnsafeBatch[]
@@ -91,9 +91,9 @@ interface Postponed {
 export function produce(parts: Parts): ServedApi<typeof Produce> {
   const coming = new ComingPartitions(parts)
   const handle: Handler<Request, Response> = (context, request) => {
-    const refusal = refusalOfAll(context, request)
+    const rejection = rejectionOfAll(context, request)
     const inspections = parts.inspector.begin(context)
-    const producing: Producing = { parts, coming, context, request, refusal, inspections, unsafe: [], whenRoom: null }
+    const producing: Producing = { parts, coming, context, request, rejection, inspections, unsafe: [], whenRoom: null }
     const postponed: Postponed[] = []
     const byId = context.apiVersion >= TOPIC_IDS_FROM
     const image = parts.image()
@@ -120,13 +120,13 @@ export function produce(parts: Parts): ServedApi<typeof Produce> {
     context.holdNext(appended.then(() => producing.whenRoom))
     return appended.then(() => answer(producing, reply))
   }
-  return { ...serve(Produce, handle, failedReply, hasRefusedBatch), bytesQuota: () => 'producer_byte_rate' }
+  return { ...serve(Produce, handle, failedReply, hasRejectedBatch), bytesQuota: () => 'producer_byte_rate' }
 }
 
 function produceBatch(producing: Producing, topic: TopicImage | ErrorName, asked: AskedBatch): Produced {
   const { index, records } = asked
-  const { refusal, coming } = producing
-  if (refusal !== null) return failedRow(index, refusal.error, refusal.message)
+  const { rejection, coming } = producing
+  if (rejection !== null) return failedRow(index, rejection.error, rejection.message)
   const partition = find(producing, topic, asked)
   const isFound = typeof partition !== 'string'
   const mayCome = coming !== null && (isFound ? partition.isComparing : partition !== 'TOPIC_AUTHORIZATION_FAILED')
@@ -176,9 +176,9 @@ function appendInTransaction(producing: Producing, partition: Partition, batch: 
   if (guard !== null) return append(producing, partition, { ...batch, guard })
   const { kept, agreement } = askForTransaction(parts.leaderTransactions, partition, first)
   return agreement.then((agreed) => () => {
-    const isRefused = typeof agreed === 'object' && 'error' in agreed
-    if (isRefused) partition.noteRejected(sequenceOf(kept.buffer, kept.at), agreed.error)
-    const row = isRefused
+    const isRejected = typeof agreed === 'object' && 'error' in agreed
+    if (isRejected) partition.noteRejected(sequenceOf(kept.buffer, kept.at), agreed.error)
+    const row = isRejected
       ? failedRow(partition.index, agreed.error, errorMessage(agreed.error))
       : append(producing, partition, { ...batch, ...kept, guard: agreed })
     freeBuffer(kept.buffer)
@@ -249,14 +249,14 @@ function failedReply({ acks, topicData }: Request, { code, message }: Failure): 
   return { responses }
 }
 
-function hasRefusedBatch({ responses }: Response): boolean {
+function hasRejectedBatch({ responses }: Response): boolean {
   for (const { partitionResponses } of responses) {
     for (const { errorCode } of partitionResponses) if (errorCode !== 0) return true
   }
   return false
 }
 
-interface Refusal {
+interface Rejection {
   readonly error: ErrorName
   readonly message: string | null
 }
@@ -265,7 +265,7 @@ interface Refusal {
  * Returns the error that rejects all batches of the request, or null. One transactional batch makes the whole request transactional. A
  * request is validated in Kafka's order: authorization, existence of the partition, record format, acks, internal topics.
  */
-function refusalOfAll(context: RequestContext, { transactionalId, topicData }: Request): Refusal | null {
+function rejectionOfAll(context: RequestContext, { transactionalId, topicData }: Request): Rejection | null {
   let transactional = false
   let hasOneProducer = true
   const producer = new RequestProducer()
@@ -280,9 +280,12 @@ function refusalOfAll(context: RequestContext, { transactionalId, topicData }: R
   }
   if (!transactional) return null
   const mayWrite = transactionalId !== null && context.authorize('write', 'transactionalId', transactionalId)
-  if (!mayWrite) return refuse('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
+  if (!mayWrite) return rejectionWith('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
   if (hasOneProducer) return null
-  return refuse('INVALID_PRODUCER_ID_MAPPING', 'All transactional batches of a request must have the same producer id')
+  return rejectionWith(
+    'INVALID_PRODUCER_ID_MAPPING',
+    'All transactional batches of a request must have the same producer id',
+  )
 }
 
 /** Validates the records, which must consist of exactly one batch. */
@@ -291,18 +294,18 @@ function checkBatch(
   topic: TopicImage,
   partition: Partition,
   records: Buffer,
-): ProducedBatch | Refusal {
+): ProducedBatch | Rejection {
   const batch = checkProducedRecords(records, { zstdAllowed: context.apiVersion >= 7 })
   if (partition.leaderRole?.isAbandoned === true) {
     if (!('error' in batch)) partition.noteRejected(sequenceOf(batch.buffer, batch.at), 'NOT_LEADER_OR_FOLLOWER')
-    return refuse('NOT_LEADER_OR_FOLLOWER')
+    return rejectionWith('NOT_LEADER_OR_FOLLOWER')
   }
   if ('error' in batch) return batch
-  if (request.acks < -1 || request.acks > 1) return refuse('INVALID_REQUIRED_ACKS')
-  if (topic.internal && context.clientId !== ADMIN_CLIENT_ID) return refuse('INVALID_TOPIC_EXCEPTION')
+  if (request.acks < -1 || request.acks > 1) return rejectionWith('INVALID_REQUIRED_ACKS')
+  if (topic.internal && context.clientId !== ADMIN_CLIENT_ID) return rejectionWith('INVALID_TOPIC_EXCEPTION')
   return batch
 }
 
-function refuse(error: ErrorName, message: string | null = null): Refusal {
+function rejectionWith(error: ErrorName, message: string | null = null): Rejection {
   return { error, message }
 }

@@ -56,8 +56,8 @@ const CREATED_AT_ONCE_MAX = 100
  * The minimum interval between two log lines for the same topic that cannot be created, and the maximum number of topics tracked for this
  * purpose.
  */
-const TELL_AGAIN_MS = 60_000
-const TOLD_MAX = 1000
+const LOG_INTERVAL_MS = 60_000
+const LOGGED_TOPICS_MAX = 1000
 /** The first version in which requests can identify topics by id, and responses can have a null name. */
 const IDS_SINCE = 12
 
@@ -120,8 +120,8 @@ function byName(parts: Parts, context: RequestContext, asked: Asked & { name: st
   if (topic !== undefined) return describe(parts, context, { request, topic })
   const operations = topicOperations(context, request, name)
   if (topicNameProblem(name) !== null) return { ...failed('INVALID_TOPIC_EXCEPTION', { name }), ...operations }
-  const isRefused = mayCreate(parts, request) && !isAllowedToCreate(context, name)
-  if (isRefused) return failed('TOPIC_AUTHORIZATION_FAILED', { name })
+  const isRejected = mayCreate(parts, request) && !isAllowedToCreate(context, name)
+  if (isRejected) return failed('TOPIC_AUTHORIZATION_FAILED', { name })
   // As in Kafka, the response for a missing topic also indicates whether it would be internal.
   return { ...failed('UNKNOWN_TOPIC_OR_PARTITION', { name }), isInternal: isInternalTopic(name), ...operations }
 }
@@ -144,17 +144,17 @@ function isCreatable(
   return isAllowedToCreate(context, name)
 }
 
-interface Refused {
+interface Rejected {
   readonly name: string
-  readonly refusal: ProtocolError
+  readonly rejection: ProtocolError
 }
 
 /** Creates missing topics. Concurrent requests for the same topic share one creation. */
 class MissingTopics {
   readonly #parts: Parts
-  readonly #underWay = new Map<string, Promise<void>>()
+  readonly #inFlight = new Map<string, Promise<void>>()
   /** Time of the last log line for each topic. */
-  readonly #toldMs = new Map<string, number>()
+  readonly #loggedMs = new Map<string, number>()
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -165,12 +165,12 @@ class MissingTopics {
    * another client may also have created one of them.
    */
   async create(names: readonly string[], context: RequestContext): Promise<void> {
-    const fresh = names.filter((name) => !this.#underWay.has(name))
+    const fresh = names.filter((name) => !this.#inFlight.has(name))
     if (fresh.length > 0) {
       const making = this.#make(fresh, context)
-      for (const name of fresh) this.#underWay.set(name, making)
+      for (const name of fresh) this.#inFlight.set(name, making)
     }
-    const made = Promise.all(names.map((name) => this.#underWay.get(name)))
+    const made = Promise.all(names.map((name) => this.#inFlight.get(name)))
     const enough = deferred<void>()
     const timer = this.#parts.timers.after(CREATE_MS_MAX, enough.resolve)
     await Promise.race([made, enough.promise])
@@ -184,7 +184,7 @@ class MissingTopics {
 
   async #make(names: readonly string[], context: RequestContext): Promise<void> {
     const { config, image } = this.#parts
-    const refused: Refused[] = []
+    const rejected: Rejected[] = []
     try {
       const controller = this.#parts.controllerAs(context)
       const payer = payerOf(context, { strictSince: 0 })
@@ -192,13 +192,13 @@ class MissingTopics {
         const some = names.slice(from, from + CREATED_AT_ONCE_MAX)
         const commands = some.map((name) => automaticTopic(name, config(), image().brokers.size))
         const outcomes = await controller.createTopics(commands, { validateOnly: false, payer })
-        for (const [i, refusal] of outcomes.entries()) {
-          if (refusal instanceof ProtocolError) refused.push({ name: some[i]!, refusal })
+        for (const [i, rejection] of outcomes.entries()) {
+          if (rejection instanceof ProtocolError) rejected.push({ name: some[i]!, rejection })
         }
       }
-      this.#tell(refused)
+      this.#logFailures(rejected)
     } finally {
-      for (const name of names) this.#underWay.delete(name)
+      for (const name of names) this.#inFlight.delete(name)
     }
   }
 
@@ -206,10 +206,10 @@ class MissingTopics {
    * Logs the cause, because the client sees only that the topics do not exist, and retries several times per second. It may request
    * thousands of topics, so one line summarizes them.
    */
-  #tell(refused: readonly Refused[]): void {
-    const [first, ...others] = refused.filter(({ name, refusal }) => this.#isNews(name, refusal))
+  #logFailures(rejected: readonly Rejected[]): void {
+    const [first, ...others] = rejected.filter(({ name, rejection }) => this.#isNews(name, rejection))
     if (first === undefined) return
-    const { error, message } = first.refusal
+    const { error, message } = first.rejection
     this.#parts.logger.warn(`Failed to auto-create topic "${first.name}": ${error}: ${message}`, {
       event: 'topic.auto-creation-failed',
       ...(others.length === 0 ? {} : { others: others.length }),
@@ -218,11 +218,11 @@ class MissingTopics {
 
   #isNews(name: string, { error }: ProtocolError): boolean {
     const nowMs = this.#parts.clock.monotonicMs()
-    if (error === 'TOPIC_ALREADY_EXISTS' || nowMs - (this.#toldMs.get(name) ?? -TELL_AGAIN_MS) < TELL_AGAIN_MS) {
+    if (error === 'TOPIC_ALREADY_EXISTS' || nowMs - (this.#loggedMs.get(name) ?? -LOG_INTERVAL_MS) < LOG_INTERVAL_MS) {
       return false
     }
-    if (this.#toldMs.size >= TOLD_MAX) this.#toldMs.clear()
-    this.#toldMs.set(name, nowMs)
+    if (this.#loggedMs.size >= LOGGED_TOPICS_MAX) this.#loggedMs.clear()
+    this.#loggedMs.set(name, nowMs)
     return true
   }
 }

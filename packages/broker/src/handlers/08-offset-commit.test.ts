@@ -57,7 +57,7 @@ test('a group-level error applies to all existing partitions', async () => {
   )
 })
 
-async function refused(options: { version?: number; denied?: Parameters<typeof call>[1]['denied']; topic?: object }) {
+async function rejected(options: { version?: number; denied?: Parameters<typeof call>[1]['denied']; topic?: object }) {
   const { version = 9, denied = [], topic = { name: 't' } } = options
   const parts = { ...NOBODY, image: () => imageWith({ t: 1 }) }
   const topics = [{ ...topic, partitions: [partition(0)] }]
@@ -67,9 +67,9 @@ async function refused(options: { version?: number; denied?: Parameters<typeof c
 }
 
 test('unauthorized topics and unknown topic ids do not reach the coordinator', async () => {
-  assert.equal(await refused({ denied: [['read', 'topic', 't']] }), 'TOPIC_AUTHORIZATION_FAILED')
-  assert.equal(await refused({ denied: [['read', 'topic', 'u']], topic: { name: 'u' } }), 'TOPIC_AUTHORIZATION_FAILED')
-  assert.equal(await refused({ version: 10, topic: { topicId: 'AAAAAAAAAAAAAAAAAAAABQ' } }), 'UNKNOWN_TOPIC_ID')
+  assert.equal(await rejected({ denied: [['read', 'topic', 't']] }), 'TOPIC_AUTHORIZATION_FAILED')
+  assert.equal(await rejected({ denied: [['read', 'topic', 'u']], topic: { name: 'u' } }), 'TOPIC_AUTHORIZATION_FAILED')
+  assert.equal(await rejected({ version: 10, topic: { topicId: 'AAAAAAAAAAAAAAAAAAAABQ' } }), 'UNKNOWN_TOPIC_ID')
 })
 
 test('a request for an unauthorized group does not reach the coordinator', async () => {

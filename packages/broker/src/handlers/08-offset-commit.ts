@@ -8,7 +8,7 @@ import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { type CheckedTopic, checkTopics, failedCommit, merged, permitted } from './partitions/offset-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler, RequestContext } from './request/context.ts'
-import { callerOf, refuse } from './request/group-requests.ts'
+import { callerOf, rejectWith } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof OffsetCommit>
@@ -20,7 +20,7 @@ const IDS_FROM = 10
 
 export function offsetCommit(parts: Pick<BrokerParts, 'groups' | 'image'>): ServedApi<typeof OffsetCommit> {
   const handle: Handler<Request, Response> = (context, request) => {
-    if (!context.authorize('read', 'group', request.groupId)) return refuse('GROUP_AUTHORIZATION_FAILED')
+    if (!context.authorize('read', 'group', request.groupId)) return rejectWith('GROUP_AUTHORIZATION_FAILED')
     const byId = context.apiVersion >= IDS_FROM
     const checked = checkTopics({ image: parts.image(), context, byId }, request.topics)
     const topics = permitted(checked)

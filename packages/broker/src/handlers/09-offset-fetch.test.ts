@@ -110,11 +110,11 @@ test('unknown topic ids are rejected, and deleted topics are omitted from all to
 test('a group that the client may not describe fails individually, in the error field of the version', async () => {
   const denied = [['describe', 'group', 'g']] as const
   const topics = [{ name: 'a', partitionIndexes: [3] }]
-  const refused = 'GROUP_AUTHORIZATION_FAILED'
+  const rejected = 'GROUP_AUTHORIZATION_FAILED'
   const one = await fetch(1, { groupId: 'g', topics }, denied)
-  assert.equal(errorName(one.reply.topics[0]!.partitions[0]!.errorCode), refused)
+  assert.equal(errorName(one.reply.topics[0]!.partitions[0]!.errorCode), rejected)
   const two = await fetch(2, { groupId: 'g', topics }, denied)
-  assert.deepEqual([errorName(two.reply.errorCode), two.reply.topics], [refused, []])
+  assert.deepEqual([errorName(two.reply.errorCode), two.reply.topics], [rejected, []])
   const eight = await fetch(
     8,
     {
@@ -128,7 +128,7 @@ test('a group that the client may not describe fails individually, in the error 
   assert.deepEqual(
     eight.reply.groups.map(({ errorCode, topics: { length } }) => [errorName(errorCode), length]),
     [
-      [refused, 0],
+      [rejected, 0],
       ['NONE', 1],
     ],
   )

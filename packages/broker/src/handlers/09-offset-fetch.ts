@@ -81,8 +81,8 @@ async function fetchGroup(
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error
     // As in Kafka: older Java consumers handle only NOT_COORDINATOR here, and treat the other error as fatal.
-    const told = error.error === 'COORDINATOR_NOT_AVAILABLE' ? 'NOT_COORDINATOR' : error.error
-    return groupError(context, group, told)
+    const reported = error.error === 'COORDINATOR_NOT_AVAILABLE' ? 'NOT_COORDINATOR' : error.error
+    return groupError(context, group, reported)
   }
 }
 

@@ -42,7 +42,7 @@ export function findCoordinator(parts: Parts): ServedApi<typeof FindCoordinator>
       return Promise.all(found).then((places) => shaped(context, keys, places))
     },
     failedReply,
-    hasRefusedForGood,
+    hasPermanentError,
   )
 }
 
@@ -67,14 +67,14 @@ async function find(
   context: RequestContext,
   { keyType, key }: { keyType: number; key: string },
 ): Promise<Found> {
-  const error = refusal(context, keyType, key)
+  const error = rejection(context, keyType, key)
   if (error !== null) return nowhere(error)
   const coordinator = { [GROUP]: parts.groups, [TRANSACTION]: parts.transactions, [SHARE]: parts.shares }[keyType]!
   const partition = await coordinator.topic.coordinatingPartitionOf(key)
   return placeOf(parts.image(), partition, context.listener)
 }
 
-function refusal(context: RequestContext, keyType: number, key: string): ErrorName | null {
+function rejection(context: RequestContext, keyType: number, key: string): ErrorName | null {
   switch (keyType) {
     case GROUP:
       return context.authorize('describe', 'group', key) ? null : 'GROUP_AUTHORIZATION_FAILED'
@@ -96,7 +96,7 @@ function failedReply({ coordinatorKeys }: Request, { code, message, version }: F
 }
 
 /** Whether the response has an error worth logging. A coordinator that is not available yet is normal. */
-function hasRefusedForGood(reply: Response): boolean {
+function hasPermanentError(reply: Response): boolean {
   const errors = [reply.errorCode ?? 0, ...(reply.coordinators ?? []).map(({ errorCode }) => errorCode)]
   return errors.some((code) => code !== 0 && code !== errorCode('COORDINATOR_NOT_AVAILABLE'))
 }

@@ -143,15 +143,15 @@ test('a heartbeat to a group that is being loaded succeeds, and other failures a
 
 test('a request for an unauthorized group does not reach the coordinator', async () => {
   const denied = [['read', 'group', 'g']] as const
-  const refused = { error: 'GROUP_AUTHORIZATION_FAILED' }
+  const rejected = { error: 'GROUP_AUTHORIZATION_FAILED' }
   const member = { groupId: 'g', memberId: 'm', generationId: 1 }
   const join = { ...JOIN, rebalanceTimeoutMs: 1, protocols: PROTOCOLS }
-  await assert.rejects(call(joinGroup(NOBODY), { version: 9, request: join, denied }), refused)
+  await assert.rejects(call(joinGroup(NOBODY), { version: 9, request: join, denied }), rejected)
   const sync = { ...member, assignments: [], protocolType: 'consumer', protocolName: 'range' }
-  await assert.rejects(call(syncGroup(NOBODY), { version: 5, request: sync, denied }), refused)
-  await assert.rejects(call(heartbeat(NOBODY), { version: 4, request: member, denied }), refused)
+  await assert.rejects(call(syncGroup(NOBODY), { version: 5, request: sync, denied }), rejected)
+  await assert.rejects(call(heartbeat(NOBODY), { version: 4, request: member, denied }), rejected)
   const leave = { groupId: 'g', members: [] }
-  await assert.rejects(call(leaveGroup(NOBODY), { version: 5, request: leave, denied }), refused)
+  await assert.rejects(call(leaveGroup(NOBODY), { version: 5, request: leave, denied }), rejected)
 })
 
 test('from version 5, a SyncGroup without a protocol is rejected before any other check', async () => {

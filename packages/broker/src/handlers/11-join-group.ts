@@ -5,9 +5,9 @@
 
 import { errorName } from '@ottla/protocol'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
-import { joinRefusal } from '../coordinator/group/classic/classic-replies.ts'
+import { joinRejection } from '../coordinator/group/classic/classic-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { callerOf, memberRefusal, refuse } from './request/group-requests.ts'
+import { callerOf, memberRejection, rejectWith } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 export function joinGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<typeof JoinGroup> {
@@ -15,17 +15,17 @@ export function joinGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
     JoinGroup,
     (context, request) => {
       const { groupId, sessionTimeoutMs } = request
-      const error = memberRefusal(context, groupId)
-      if (error !== null) return refuse(error)
+      const error = memberRejection(context, groupId)
+      if (error !== null) return rejectWith(error)
       const { minSessionTimeoutMs, maxSessionTimeoutMs } = groups.settings(groupId)
       if (sessionTimeoutMs < minSessionTimeoutMs || sessionTimeoutMs > maxSessionTimeoutMs) {
-        return refuse('INVALID_SESSION_TIMEOUT')
+        return rejectWith('INVALID_SESSION_TIMEOUT')
       }
       const caller = callerOf(context)
       return groups.ask(groupId, (machine, ticket, nowMs) => machine.join({ request, caller, ticket }, nowMs))
     },
     // The response to a request that is rejected here or fails in the coordinator.
-    ({ memberId }, { code, version }) => joinRefusal(version, errorName(code), memberId),
+    ({ memberId }, { code, version }) => joinRejection(version, errorName(code), memberId),
     neverLogged,
   )
 }

@@ -6,7 +6,7 @@
 import { errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'
 import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { callerOf, memberRefusal, refuse } from './request/group-requests.ts'
+import { callerOf, memberRejection, rejectWith } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 type Response = ResponseInputOf<typeof Heartbeat>
@@ -16,8 +16,8 @@ export function heartbeat({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
     Heartbeat,
     (context, request) => {
       const { groupId } = request
-      const error = memberRefusal(context, groupId)
-      if (error !== null) return refuse(error)
+      const error = memberRejection(context, groupId)
+      if (error !== null) return rejectWith(error)
       const caller = callerOf(context)
       const reply = groups.ask<Response>(groupId, (machine, ticket, nowMs) =>
         machine.heartbeat({ request, caller, ticket }, nowMs),

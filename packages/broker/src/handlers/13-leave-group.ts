@@ -1,7 +1,7 @@
 /** LeaveGroup (13): removes one member or, from version 3, several members, each with its own error. */
 import { LeaveGroup } from '@ottla/protocol/apis/13-leave-group.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { callerOf, memberRefusal, refuse } from './request/group-requests.ts'
+import { callerOf, memberRejection, rejectWith } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 export function leaveGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<typeof LeaveGroup> {
@@ -9,8 +9,8 @@ export function leaveGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<t
     LeaveGroup,
     (context, request) => {
       const { groupId } = request
-      const error = memberRefusal(context, groupId)
-      if (error !== null) return refuse(error)
+      const error = memberRejection(context, groupId)
+      if (error !== null) return rejectWith(error)
       const caller = callerOf(context)
       return groups.ask(groupId, (machine, ticket, nowMs) => machine.leave({ request, caller, ticket }, nowMs))
     },

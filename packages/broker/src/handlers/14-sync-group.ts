@@ -2,9 +2,9 @@
 
 import { errorName } from '@ottla/protocol'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
-import { syncRefusal } from '../coordinator/group/classic/classic-replies.ts'
+import { syncRejection } from '../coordinator/group/classic/classic-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { callerOf, memberRefusal, refuse } from './request/group-requests.ts'
+import { callerOf, memberRejection, rejectWith } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 const VERSION_WITH_PROTOCOL = 5
@@ -17,14 +17,14 @@ export function syncGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
       // As in Kafka, the protocol is validated before authorization.
       const lacksProtocol = protocolType === null || protocolName === null
       if (lacksProtocol && context.apiVersion >= VERSION_WITH_PROTOCOL) {
-        return refuse('INCONSISTENT_GROUP_PROTOCOL')
+        return rejectWith('INCONSISTENT_GROUP_PROTOCOL')
       }
-      const error = memberRefusal(context, groupId)
-      if (error !== null) return refuse(error)
+      const error = memberRejection(context, groupId)
+      if (error !== null) return rejectWith(error)
       const caller = callerOf(context)
       return groups.ask(groupId, (machine, ticket, nowMs) => machine.sync({ request, caller, ticket }, nowMs))
     },
-    (_, { code }) => syncRefusal(errorName(code)),
+    (_, { code }) => syncRejection(errorName(code)),
     neverLogged,
   )
 }

@@ -45,8 +45,8 @@ export function apiVersions(
       }
       context.identify(name, version)
     }
-    const mistake = addressMistake(parts, request)
-    if (mistake !== null) return { errorCode: errorCode(mistake), apiKeys: [] }
+    const mismatch = addressMismatch(parts, request)
+    if (mismatch !== null) return { errorCode: errorCode(mismatch), apiKeys: [] }
     const { toldCaller } = request
     const caller = toldCaller.length === 0 ? null : verifyPrincipal(parts.image(), toldCaller)
     if (caller !== null) context.speakFor(caller)
@@ -69,7 +69,7 @@ export function apiVersions(
 }
 
 /** Whether the client expected another cluster, or another broker, at this address. */
-function addressMistake(
+function addressMismatch(
   { brokerId, image }: Pick<BrokerParts, 'brokerId' | 'image'>,
   { clusterId, nodeId }: Request,
 ): ErrorName | null {

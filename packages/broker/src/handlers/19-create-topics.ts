@@ -44,8 +44,8 @@ async function create(
 ): Promise<Response> {
   const twice = duplicates(request.topics, ({ name }) => name)
   const topics = [...new Map(request.topics.map((topic) => [topic.name, topic])).values()]
-  const refusals = new Map(topics.map((topic) => [topic.name, refusal(context, topic, twice)]))
-  const accepted = topics.filter(({ name }) => refusals.get(name) === null)
+  const rejections = new Map(topics.map((topic) => [topic.name, rejection(context, topic, twice)]))
+  const accepted = topics.filter(({ name }) => rejections.get(name) === null)
   const options = { validateOnly: request.validateOnly, payer: payerOf(context, { strictSince: STRICT_SINCE }) }
   const outcomes = await parts.controllerAs(context).createTopics(accepted.map(commandOf), options)
   context.pauseFor(pauseOf(outcomes))
@@ -55,11 +55,13 @@ async function create(
     logIgnoredSettings(parts.logger, { type: 'topic', name, settings: configs })
   }
   return {
-    topics: topics.map(({ name }) => reply(parts, context, { name, outcome: refusals.get(name) ?? byName.get(name)! })),
+    topics: topics.map(({ name }) =>
+      reply(parts, context, { name, outcome: rejections.get(name) ?? byName.get(name)! }),
+    ),
   }
 }
 
-function refusal(
+function rejection(
   context: RequestContext,
   { name, configs }: Request['topics'][number],
   twice: ReadonlySet<string>,

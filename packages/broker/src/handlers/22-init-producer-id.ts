@@ -31,8 +31,8 @@ export function initProducerId(parts: Parts): ServedApi<typeof InitProducerId> {
 }
 
 async function answer(parts: Parts, context: RequestContext, request: Request): Promise<Response> {
-  const refusal = check(parts, context, request)
-  if (refusal) return refused(refusal)
+  const rejection = check(parts, context, request)
+  if (rejection) return rejected(rejection)
   try {
     if (request.transactionalId === null) {
       return { errorCode: 0, producerId: await parts.producerIds.next(), producerEpoch: 0 }
@@ -40,7 +40,7 @@ async function answer(parts: Parts, context: RequestContext, request: Request): 
     const { producerId, epoch } = await initTransactional(parts, request, request.transactionalId)
     return { errorCode: 0, producerId, producerEpoch: epoch }
   } catch (error) {
-    if (error instanceof ProtocolError) return refused(forClient(error.error, context.apiVersion, FENCED_FROM))
+    if (error instanceof ProtocolError) return rejected(forClient(error.error, context.apiVersion, FENCED_FROM))
     throw error
   }
 }
@@ -91,6 +91,6 @@ function mayWriteSomewhere(context: RequestContext): boolean {
   )
 }
 
-function refused(error: ErrorName): Response {
+function rejected(error: ErrorName): Response {
   return { errorCode: errorCode(error), producerId: -1, producerEpoch: -1 }
 }

@@ -41,12 +41,12 @@ async function addForClient({ transactions, image }: Parts, context: RequestCont
   if (!context.authorize('write', 'transactionalId', transactionalId)) {
     return answer(() => 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
   }
-  const refusal = (topic: string, index: number): ErrorName | null => {
+  const rejection = (topic: string, index: number): ErrorName | null => {
     if (isInternalTopic(topic) || !context.authorize('write', 'topic', topic)) return 'TOPIC_AUTHORIZATION_FAILED'
     return image().topicsByName.get(topic)?.partitions[index] === undefined ? 'UNKNOWN_TOPIC_OR_PARTITION' : null
   }
-  if (topics.some(({ name, partitions }) => partitions.some((index) => refusal(name, index) !== null))) {
-    return answer((topic, index) => refusal(topic, index) ?? 'OPERATION_NOT_ATTEMPTED')
+  if (topics.some(({ name, partitions }) => partitions.some((index) => rejection(name, index) !== null))) {
+    return answer((topic, index) => rejection(topic, index) ?? 'OPERATION_NOT_ATTEMPTED')
   }
   if (transactionalId === '') return answer(() => 'INVALID_REQUEST')
   try {

@@ -11,7 +11,7 @@ import type { ClientProtocol } from '../coordinator/transaction/leader-transacti
 import { type CheckedTopic, checkTopics, failedCommit, merged, permitted } from './partitions/offset-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler, RequestContext } from './request/context.ts'
-import { callerOf, refuse } from './request/group-requests.ts'
+import { callerOf, rejectWith } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof TxnOffsetCommit>
@@ -31,9 +31,9 @@ const IDS_FROM = 6
 export function txnOffsetCommit(parts: Parts): ServedApi<typeof TxnOffsetCommit> {
   const handle: Handler<Request, Response> = (context, request) => {
     if (!context.authorize('write', 'transactionalId', request.transactionalId)) {
-      return refuse('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
+      return rejectWith('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
     }
-    if (!context.authorize('read', 'group', request.groupId)) return refuse('GROUP_AUTHORIZATION_FAILED')
+    if (!context.authorize('read', 'group', request.groupId)) return rejectWith('GROUP_AUTHORIZATION_FAILED')
     const checked = checkTopics({ image: parts.image(), context, byId: context.apiVersion >= IDS_FROM }, request.topics)
     const topics = permitted(checked)
     if (topics.length === 0) return { topics: merged(checked, []) }

@@ -3,7 +3,7 @@
 import { findAcls } from '@ottla/metadata'
 import type { ResponseInputOf } from '@ottla/protocol'
 import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
-import { checkAclRequest, codesOf, filterCodes, filterOf, refuseUnknown } from './request/acl-requests.ts'
+import { checkAclRequest, codesOf, filterCodes, filterOf, rejectUnknown } from './request/acl-requests.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
@@ -13,7 +13,7 @@ export function describeAcls(parts: Pick<BrokerParts, 'config' | 'image'>): Serv
   return serve(
     DescribeAcls,
     (context, request) => {
-      refuseUnknown([filterCodes(request)])
+      rejectUnknown([filterCodes(request)])
       checkAclRequest(parts, context, 'describe')
       const filter = filterOf(request)
       const found = filter === null ? [] : findAcls(parts.image(), filter)

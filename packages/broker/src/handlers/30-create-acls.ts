@@ -18,7 +18,7 @@ import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'
 import { isHostOfClients } from '../security/address-range.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
-import { checkAclRequest, refuseUnknown } from './request/acl-requests.ts'
+import { checkAclRequest, rejectUnknown } from './request/acl-requests.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
@@ -30,7 +30,7 @@ export function createAcls(parts: Parts): ServedApi<typeof CreateAcls> {
   return serve(
     CreateAcls,
     (context, { creations }) => {
-      refuseUnknown(creations.map((creation) => ({ ...creation, patternType: creation.resourcePatternType })))
+      rejectUnknown(creations.map((creation) => ({ ...creation, patternType: creation.resourcePatternType })))
       checkAclRequest(parts, context, 'alter')
       return create(parts.controllerAs(context), creations.map(aclOf))
     },

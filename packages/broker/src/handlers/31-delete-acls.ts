@@ -2,7 +2,7 @@
 import { type Acl, type AclFilter, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'
-import { checkAclRequest, codesOf, filterCodes, filterOf, refuseUnknown } from './request/acl-requests.ts'
+import { checkAclRequest, codesOf, filterCodes, filterOf, rejectUnknown } from './request/acl-requests.ts'
 import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
@@ -14,7 +14,7 @@ export function deleteAcls(parts: Parts): ServedApi<typeof DeleteAcls> {
   return serve(
     DeleteAcls,
     (context, { filters }) => {
-      refuseUnknown(filters.map(filterCodes))
+      rejectUnknown(filters.map(filterCodes))
       checkAclRequest(parts, context, 'alter')
       return remove(parts.controllerAs(context), filters)
     },

@@ -35,8 +35,8 @@ async function grow(
 ): Promise<Response> {
   const twice = duplicates(request.topics, ({ name }) => name)
   const topics = [...new Map(request.topics.map((topic) => [topic.name, topic])).values()]
-  const refusals = new Map(topics.map(({ name }) => [name, refusal(context, name, twice)]))
-  const accepted = topics.filter(({ name }) => refusals.get(name) === null)
+  const rejections = new Map(topics.map(({ name }) => [name, rejection(context, name, twice)]))
+  const accepted = topics.filter(({ name }) => rejections.get(name) === null)
   const commands = accepted.map(({ name, count, assignments }) => ({
     name,
     count,
@@ -46,10 +46,10 @@ async function grow(
   const outcomes = await parts.controllerAs(context).createPartitions(commands, options)
   context.pauseFor(pauseOf(outcomes))
   const byName = new Map(accepted.map(({ name }, i) => [name, outcomes[i]!]))
-  return { results: topics.map(({ name }) => ({ name, ...errorFields(refusals.get(name) ?? byName.get(name)) })) }
+  return { results: topics.map(({ name }) => ({ name, ...errorFields(rejections.get(name) ?? byName.get(name)) })) }
 }
 
-function refusal(context: RequestContext, name: string, twice: ReadonlySet<string>): ProtocolError | null {
+function rejection(context: RequestContext, name: string, twice: ReadonlySet<string>): ProtocolError | null {
   if (twice.has(name)) return new ProtocolError('INVALID_REQUEST', 'Duplicate topic name.')
   return context.authorize('alter', 'topic', name) ? null : new ProtocolError('TOPIC_AUTHORIZATION_FAILED')
 }

@@ -35,17 +35,17 @@ async function elect(
 ): Promise<Response> {
   const { electionType, topicPartitions } = request
   const { apiVersion: version } = context
-  const refused = (error: ErrorName): Response => failedReply(request, { code: errorCode(error), version })
+  const rejected = (error: ErrorName): Response => failedReply(request, { code: errorCode(error), version })
   if (!context.authorize('alter', 'cluster', CLUSTER_RESOURCE_NAME)) {
-    return refused('CLUSTER_AUTHORIZATION_FAILED')
+    return rejected('CLUSTER_AUTHORIZATION_FAILED')
   }
   // As in Kafka, this precedes the validation of the election type.
   if (topicPartitions?.length === 0) return failedReply(request, { code: errorCode('NONE'), version })
   const election = ELECTIONS[electionType]
-  if (election === undefined) return refused('INVALID_REQUEST')
+  if (election === undefined) return rejected('INVALID_REQUEST')
   const partitions = topicPartitions?.flatMap(({ topic, partitions }) => partitions.map((index) => ({ topic, index })))
   const outcome = await parts.controllerAs(context).electLeaders({ election, partitions: partitions ?? null })
-  if (outcome instanceof ProtocolError) return refused(outcome.error)
+  if (outcome instanceof ProtocolError) return rejected(outcome.error)
   // Kafka's response contains every requested topic, even one without results.
   const topics = topicPartitions?.map(({ topic }) => topic) ?? [...parts.image().topicsByName.keys()]
   const results = Map.groupBy(outcome, ({ topic }) => topic)

@@ -30,9 +30,9 @@ async function alter(
 ): Promise<Response> {
   const { topics, allowReplicationFactorChange } = request
   const { apiVersion: version } = context
-  const refused = ({ code, message }: ProtocolError): Response => failedReply(request, { code, message, version })
+  const rejected = ({ code, message }: ProtocolError): Response => failedReply(request, { code, message, version })
   if (!context.authorize('alter', 'cluster', CLUSTER_RESOURCE_NAME)) {
-    return refused(new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))
+    return rejected(new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))
   }
   // As in Kafka, an empty request succeeds without further checks.
   if (topics.length === 0) return { errorCode: errorCode('NONE'), errorMessage: '', responses: [] }
@@ -41,7 +41,7 @@ async function alter(
   )
   const command = { allowsFactorChange: allowReplicationFactorChange, partitions: wanted }
   const outcome = await parts.controllerAs(context).alterReassignments(command)
-  if (outcome instanceof ProtocolError) return refused(outcome)
+  if (outcome instanceof ProtocolError) return rejected(outcome)
   const answers = outcome.values()
   return {
     ...echoed(request, version),

@@ -8,7 +8,7 @@ import { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
 import type { DeleteReply } from '../coordinator/group/offset-requests.ts'
 import { type CheckedTopic, checkTopics, merged, permitted } from './partitions/offset-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { refuse } from './request/group-requests.ts'
+import { rejectWith } from './request/group-requests.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof OffsetDelete>
@@ -20,7 +20,7 @@ export function offsetDelete(parts: Pick<BrokerParts, 'groups' | 'image'>): Serv
   return serve(
     OffsetDelete,
     (context, request) => {
-      if (!context.authorize('delete', 'group', request.groupId)) return refuse('GROUP_AUTHORIZATION_FAILED')
+      if (!context.authorize('delete', 'group', request.groupId)) return rejectWith('GROUP_AUTHORIZATION_FAILED')
       const checked = checkTopics({ image: parts.image(), context, byId: false }, request.topics)
       return remove(parts, { ...request, topics: permitted(checked) }, checked)
     },

@@ -88,7 +88,7 @@ test('version 0 cannot downgrade, as in Kafka', async () => {
   assert.equal(await asked, 'INVALID_UPDATE_VERSION')
 })
 
-const REFUSED: readonly Level[] = [
+const REJECTED: readonly Level[] = [
   ['no.such.feature', 1],
   ['no.such.feature', 0, SAFE_DOWNGRADE],
   ['kraft.version', 0, SAFE_DOWNGRADE],
@@ -107,13 +107,13 @@ const REFUSED: readonly Level[] = [
   ['ottla.metadata', 1, UNSAFE_DOWNGRADE],
 ]
 
-for (const refused of REFUSED) {
-  test(`${refused.join(' ')} is rejected, together with the rest of the request`, async () => {
+for (const rejected of REJECTED) {
+  test(`${rejected.join(' ')} is rejected, together with the rest of the request`, async () => {
     await using broker = await controllerFixture()
     const { features } = broker.image()
-    const { errorCode, errorMessage, results } = await ask(broker, [[ELR, 0, SAFE_DOWNGRADE], refused], { version: 1 })
+    const { errorCode, errorMessage, results } = await ask(broker, [[ELR, 0, SAFE_DOWNGRADE], rejected], { version: 1 })
     assert.equal(errorName(errorCode), 'INVALID_UPDATE_VERSION')
-    assert.ok(errorMessage!.includes(`${refused[0]} to level ${refused[1]}`))
+    assert.ok(errorMessage!.includes(`${rejected[0]} to level ${rejected[1]}`))
     assert.deepEqual([results, broker.image().features], [[], features])
   })
 }

@@ -43,7 +43,7 @@ test('a broker proves that it belongs to the cluster with a secret from the meta
   const image = one.image()
   assert.equal(await ask(introduction(image, { from: 2, to: 1 })), 'NONE')
   const forged = new Map([...image.brokers, [2, { ...image.brokers.get(2)!, incarnation: 'guessed' }] as const])
-  const refused = [
+  const rejected = [
     introduction(image, { from: 2, to: 3 }),
     introduction({ brokers: forged }, { from: 2, to: 1 }),
     Buffer.from('{"v":1,"broker":9,"proof":""}'),
@@ -53,7 +53,7 @@ test('a broker proves that it belongs to the cluster with a secret from the meta
     // Any client can send a payload that takes seconds to parse.
     Buffer.concat([introduction(image, { from: 2, to: 1 })!, Buffer.alloc(1_000, ' ')]),
   ]
-  for (const proof of refused) assert.equal(await ask(proof), 'CLUSTER_AUTHORIZATION_FAILED')
+  for (const proof of rejected) assert.equal(await ask(proof), 'CLUSTER_AUTHORIZATION_FAILED')
 })
 
 const NOBODY: Caller = { principal: 'User:nobody', address: '10.0.0.1' }

@@ -35,22 +35,22 @@ import { mayCreateTopic } from './request/creation-authorization.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 const CHECKS: { readonly [Method in ControllerMethod]: Check<Method> } = {
-  createTopics: (access, topic) => refusalUnless(mayCreateTopic(access, topic), 'TOPIC_AUTHORIZATION_FAILED'),
+  createTopics: (access, topic) => rejectionUnless(mayCreateTopic(access, topic), 'TOPIC_AUTHORIZATION_FAILED'),
   deleteTopics: (access, id) => {
     const name = access.image.topicsById.get(id)?.name
     // An unknown topic passes this check, and the controller reports that it does not exist.
     const isAllowed = name === undefined || onCluster(access, 'delete') || access.authorize('delete', 'topic', name)
-    return refusalUnless(isAllowed, 'TOPIC_AUTHORIZATION_FAILED')
+    return rejectionUnless(isAllowed, 'TOPIC_AUTHORIZATION_FAILED')
   },
   createPartitions: (access, { name }) =>
-    refusalUnless(access.authorize('alter', 'topic', name), 'TOPIC_AUTHORIZATION_FAILED'),
+    rejectionUnless(access.authorize('alter', 'topic', name), 'TOPIC_AUTHORIZATION_FAILED'),
   alterConfigs: (access, { type: kind, name }) => unauthorized(access, 'alterConfigs', { kind, name }),
   createAcls: clusterCheck('alter'),
   deleteAcls: clusterCheck('alter'),
   alterQuotas: clusterCheck('alterConfigs'),
   alterScramUsers: clusterCheck('alter'),
   createToken: (access, { owner, requester }) =>
-    refusalUnless(
+    rejectionUnless(
       owner === requester || access.authorize('createTokens', 'user', owner),
       'DELEGATION_TOKEN_AUTHORIZATION_FAILED',
     ),
@@ -104,12 +104,12 @@ async function outcomeOf(parts: Parts, call: ForwardedCall, sender: number | nul
   const image = parts.image()
   // Only the controller authorizes commands, because another broker may have newer ACLs.
   if (image.controllerId !== parts.brokerId) return failAll(call, notController())
-  const access = { image, authorize: rightsOf(parts, call, sender) }
-  return await carryOutAllowed(parts.localController, call, (command) => refusalOf(call.method, command, access))
+  const access = { image, authorize: authorizerFor(parts, call, sender) }
+  return await carryOutAllowed(parts.localController, call, (command) => rejectionOf(call.method, command, access))
 }
 
 /** `sender` is the broker that forwarded the command, or null if it has not proven its identity. */
-function rightsOf({ authorizer, image }: Parts, { caller }: ForwardedCall, sender: number | null): Authorize {
+function authorizerFor({ authorizer, image }: Parts, { caller }: ForwardedCall, sender: number | null): Authorize {
   const { rules } = authorizer
   if (rules === null) return () => true
   if (caller !== undefined)
@@ -135,18 +135,18 @@ type Check<Method extends ControllerMethod> = (access: Access, command: Command<
  * broker that received the client's request checks them too, and builds its response accordingly, but it may have no authorizer, or
  * different super users than the controller.
  */
-function refusalOf(method: ControllerMethod, command: unknown, access: Access): ProtocolError | null {
+function rejectionOf(method: ControllerMethod, command: unknown, access: Access): ProtocolError | null {
   return (CHECKS[method] as (access: Access, command: unknown) => ProtocolError | null)(access, command)
 }
 
 function clusterCheck(operation: AclOperation): (access: Access) => ProtocolError | null {
-  return (access) => refusalUnless(onCluster(access, operation), 'CLUSTER_AUTHORIZATION_FAILED')
+  return (access) => rejectionUnless(onCluster(access, operation), 'CLUSTER_AUTHORIZATION_FAILED')
 }
 
 function onCluster({ authorize }: Access, operation: AclOperation): boolean {
   return authorize(operation, 'cluster', CLUSTER_RESOURCE_NAME)
 }
 
-function refusalUnless(isAllowed: boolean, error: ErrorName): ProtocolError | null {
+function rejectionUnless(isAllowed: boolean, error: ErrorName): ProtocolError | null {
   return isAllowed ? null : new ProtocolError(error)
 }

@@ -5,7 +5,7 @@ import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-h
 import { LEAVE_EPOCH, STATIC_LEAVE_EPOCH } from '../coordinator/group/consumer/consumer-member.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
-import { callerOf, refuse } from './request/group-requests.ts'
+import { callerOf, rejectWith } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof ConsumerGroupHeartbeat>
@@ -17,8 +17,8 @@ export function consumerGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): Serv
   return serve(
     ConsumerGroupHeartbeat,
     (context, request) => {
-      const error = refusal(parts, context, request)
-      if (error !== null) return refuse(error)
+      const error = rejection(parts, context, request)
+      if (error !== null) return rejectWith(error)
       const caller = callerOf(context)
       return parts.groups.ask(request.groupId, (machine, ticket, nowMs) =>
         machine.consumerHeartbeat({ request, caller, ticket }, nowMs),
@@ -31,7 +31,7 @@ export function consumerGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): Serv
 }
 
 /** The topics that match a regular expression are filtered by permission instead of failing the request. */
-function refusal(
+function rejection(
   { groups }: Pick<BrokerParts, 'groups'>,
   context: RequestContext,
   request: Request,
@@ -82,6 +82,8 @@ function incompleteJoin(request: Request): string | null {
   if (rebalanceTimeoutMs === -1) return 'RebalanceTimeoutMs must be provided in first request.'
   if (topicPartitions === null || topicPartitions.length > 0) return 'TopicPartitions must be empty when (re-)joining.'
   // An empty list of topics is valid. Two null fields are not.
-  const isSilent = subscribedTopicNames === null && subscribedTopicRegex === null
-  return isSilent ? 'Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.' : null
+  const lacksSubscription = subscribedTopicNames === null && subscribedTopicRegex === null
+  return lacksSubscription
+    ? 'Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.'
+    : null
 }

@@ -3,7 +3,7 @@ import { ConsumerGroupDescribe } from '@ottla/protocol/apis/69-consumer-group-de
 import { undescribedGroup } from '../coordinator/group/group-admin.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { describedGroups } from './request/described-groups.ts'
-import { refuse } from './request/group-requests.ts'
+import { rejectWith } from './request/group-requests.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 export function consumerGroupDescribe({
@@ -12,7 +12,7 @@ export function consumerGroupDescribe({
   return serve(
     ConsumerGroupDescribe,
     (context, request) => {
-      if (!groups.speaksConsumerProtocol) return refuse('UNSUPPORTED_VERSION')
+      if (!groups.speaksConsumerProtocol) return rejectWith('UNSUPPORTED_VERSION')
       const described = describedGroups(context, request, {
         ask: (groupId) => groups.read(groupId, (machine) => machine.describeConsumer(groupId)),
         topicsOf: ({ members }) =>

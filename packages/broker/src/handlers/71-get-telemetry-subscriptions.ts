@@ -19,18 +19,18 @@ export function getTelemetrySubscriptions(
     GetTelemetrySubscriptions,
     (context, { clientInstanceId: named }) => {
       const clientInstanceId = named === ZERO_UUID ? randomUuid(parts.random) : named
-      const wish = parts.clientTelemetry.ask(telemetryClient(context, clientInstanceId))
-      if (typeof wish === 'string') return failed(errorCode(wish))
+      const subscription = parts.clientTelemetry.ask(telemetryClient(context, clientInstanceId))
+      if (typeof subscription === 'string') return failed(errorCode(subscription))
       return {
         errorCode: 0,
         clientInstanceId,
-        subscriptionId: wish.id,
+        subscriptionId: subscription.id,
         acceptedCompressionTypes: CODECS,
-        pushIntervalMs: wish.intervalMs,
+        pushIntervalMs: subscription.intervalMs,
         telemetryMaxBytes: parts.config().int('telemetry.max.bytes'),
         // Cumulative counters need no state from earlier pushes, which another broker may have received.
         deltaTemporality: false,
-        requestedMetrics: wish.metrics,
+        requestedMetrics: subscription.metrics,
       }
     },
     (_, { code }) => failed(code),

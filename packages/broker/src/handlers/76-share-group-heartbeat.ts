@@ -5,7 +5,7 @@ import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbe
 import { LEAVE_EPOCH } from '../coordinator/group/share/share-member.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
-import { callerOf, refuse } from './request/group-requests.ts'
+import { callerOf, rejectWith } from './request/group-requests.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof ShareGroupHeartbeat>
@@ -17,8 +17,8 @@ export function shareGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): ServedA
   return serve(
     ShareGroupHeartbeat,
     (context, request) => {
-      const error = refusal(parts, context, request)
-      if (error !== null) return refuse(error)
+      const error = rejection(parts, context, request)
+      if (error !== null) return rejectWith(error)
       const caller = callerOf(context)
       return parts.groups.ask(request.groupId, (machine, ticket) => machine.shareHeartbeat({ request, caller, ticket }))
     },
@@ -27,7 +27,7 @@ export function shareGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): ServedA
   )
 }
 
-function refusal(
+function rejection(
   { groups }: Pick<BrokerParts, 'groups'>,
   context: RequestContext,
   request: Request,

@@ -3,14 +3,14 @@ import { ShareGroupDescribe } from '@ottla/protocol/apis/77-share-group-describe
 import { undescribedGroup } from '../coordinator/group/group-admin.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { describedGroups } from './request/described-groups.ts'
-import { refuse } from './request/group-requests.ts'
+import { rejectWith } from './request/group-requests.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 export function shareGroupDescribe({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<typeof ShareGroupDescribe> {
   return serve(
     ShareGroupDescribe,
     (context, request) => {
-      if (!groups.hasShareGroups) return refuse('UNSUPPORTED_VERSION')
+      if (!groups.hasShareGroups) return rejectWith('UNSUPPORTED_VERSION')
       const described = describedGroups(context, request, {
         ask: (groupId) => groups.read(groupId, (machine) => machine.describeShare(groupId)),
         topicsOf: ({ members }) =>

@@ -22,7 +22,7 @@ import type { BrokerParts } from './request/broker-parts.ts'
 import type { Draft, Handled, RequestContext } from './request/context.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 import { type AcknowledgeResult, acknowledgeAll } from './share/acknowledgements.ts'
-import { NO_LEADER, refusalOf, replyOf } from './share/share-requests.ts'
+import { NO_LEADER, rejectionOf, replyOf } from './share/share-requests.ts'
 
 type Parts = Pick<
   BrokerParts,
@@ -39,8 +39,8 @@ export function shareFetch(parts: Parts): ServedApi<typeof ShareFetch> {
   const served = serve(
     ShareFetch,
     (context, request) => {
-      const refusal = refusalOf(parts, context, request) ?? renewalProblem(request)
-      return refusal === null ? fetch(parts, context, request) : failed(refusal)
+      const rejection = rejectionOf(parts, context, request) ?? renewalProblem(request)
+      return rejection === null ? fetch(parts, context, request) : failed(rejection)
     },
     (_, { code }) => ({ errorCode: code, acquisitionLockTimeoutMs: 0, responses: [], nodeEndpoints: [] }),
     neverLogged,

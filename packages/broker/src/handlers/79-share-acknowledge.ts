@@ -10,7 +10,7 @@ import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 import { acknowledgeAll } from './share/acknowledgements.ts'
-import { NO_LEADER, refusalOf, replyOf } from './share/share-requests.ts'
+import { NO_LEADER, rejectionOf, replyOf } from './share/share-requests.ts'
 
 type Parts = Pick<BrokerParts, 'image' | 'shareDelivery'>
 type Response = ResponseInputOf<typeof ShareAcknowledge>
@@ -19,8 +19,8 @@ export function shareAcknowledge(parts: Parts): ServedApi<typeof ShareAcknowledg
   return serve(
     ShareAcknowledge,
     (context, request) => {
-      const refusal = refusalOf(parts, context, request)
-      return refusal === null ? acknowledge(parts, context, request) : failed(refusal)
+      const rejection = rejectionOf(parts, context, request)
+      return rejection === null ? acknowledge(parts, context, request) : failed(rejection)
     },
     (_, { code }) => ({ errorCode: code, responses: [], nodeEndpoints: [] }),
     neverLogged,

@@ -17,7 +17,7 @@ import { namedTopics } from '../coordinator/group/streams/topology.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { mayCreateTopic } from './request/creation-authorization.ts'
-import { callerOf, refuse } from './request/group-requests.ts'
+import { callerOf, rejectWith } from './request/group-requests.ts'
 import { payerOf } from './request/quota-entity.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
@@ -25,7 +25,7 @@ import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 const CREATED_AT_ONCE_MAX = 100
 /** The maximum number of cached failures. */
 const FAILURES_MAX = 1000
-const FAILURES_TOLD_MAX = 3
+const LISTED_FAILURES_MAX = 3
 
 type Parts = Pick<BrokerParts, 'groups' | 'controllerAs' | 'clock' | 'logger'>
 
@@ -34,8 +34,8 @@ export function streamsGroupHeartbeat(parts: Parts): ServedApi<typeof StreamsGro
   return serve(
     StreamsGroupHeartbeat,
     (context, request) => {
-      const error = refusal(parts, context, request)
-      return error === null ? beat(parts, internalTopics, { context, request }) : refuse(error)
+      const error = rejection(parts, context, request)
+      return error === null ? beat(parts, internalTopics, { context, request }) : rejectWith(error)
     },
     (_, { code, message }) => ({
       errorCode: code,
@@ -72,7 +72,7 @@ async function beat(
   return { ...reply, status }
 }
 
-function refusal(
+function rejection(
   { groups }: Parts,
   context: RequestContext,
   request: StreamsRequest,
@@ -105,7 +105,7 @@ interface Failure {
  */
 class InternalTopics {
   readonly #parts: TopicParts
-  readonly #underWay = new Set<string>()
+  readonly #inFlight = new Set<string>()
   readonly #failures = new Map<string, Failure>()
 
   constructor(parts: TopicParts) {
@@ -120,14 +120,14 @@ class InternalTopics {
     if (denied.length > 0) return `Unauthorized to CREATE on topics ${summary(denied)}.`
     const nowMs = this.#parts.clock.monotonicMs()
     const failed = topics.filter(({ name }) => (this.#failures.get(name)?.untilMs ?? 0) > nowMs)
-    const due = topics.filter((topic) => !this.#underWay.has(topic.name) && !failed.includes(topic))
+    const due = topics.filter((topic) => !this.#inFlight.has(topic.name) && !failed.includes(topic))
     if (due.length > 0) void this.#make(due, context, retryMs)
     if (failed.length === 0) return null
     return `Creation failed: ${summary(failed.map(({ name }) => `${name} (${this.#failures.get(name)!.message})`))}.`
   }
 
   async #make(topics: readonly CreateTopic[], context: RequestContext, retryMs: number): Promise<void> {
-    for (const { name } of topics) this.#underWay.add(name)
+    for (const { name } of topics) this.#inFlight.add(name)
     try {
       const controller = this.#parts.controllerAs(context)
       const payer = payerOf(context, { strictSince: 0 })
@@ -137,7 +137,7 @@ class InternalTopics {
         for (const [at, outcome] of outcomes.entries()) this.#note(some[at]!.name, outcome, retryMs)
       }
     } finally {
-      for (const { name } of topics) this.#underWay.delete(name)
+      for (const { name } of topics) this.#inFlight.delete(name)
     }
   }
 
@@ -155,8 +155,8 @@ class InternalTopics {
 }
 
 function summary(texts: readonly string[]): string {
-  const told = texts.slice(0, FAILURES_TOLD_MAX).join(', ')
-  return texts.length > FAILURES_TOLD_MAX ? `${told} and ${texts.length - FAILURES_TOLD_MAX} more` : told
+  const listed = texts.slice(0, LISTED_FAILURES_MAX).join(', ')
+  return texts.length > LISTED_FAILURES_MAX ? `${listed} and ${texts.length - LISTED_FAILURES_MAX} more` : listed
 }
 
 type TopicParts = Pick<BrokerParts, 'controllerAs' | 'logger'> & { readonly clock: Pick<Clock, 'monotonicMs'> }

@@ -5,14 +5,14 @@ import { describeStreamsGroup } from '../coordinator/group/streams/describe-stre
 import { namedTopics } from '../coordinator/group/streams/topology.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { describedGroups } from './request/described-groups.ts'
-import { refuse } from './request/group-requests.ts'
+import { rejectWith } from './request/group-requests.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 export function streamsGroupDescribe({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<typeof StreamsGroupDescribe> {
   return serve(
     StreamsGroupDescribe,
     (context, request) => {
-      if (!groups.hasStreamsGroups) return refuse('UNSUPPORTED_VERSION')
+      if (!groups.hasStreamsGroups) return rejectWith('UNSUPPORTED_VERSION')
       const described = describedGroups(context, request, {
         ask: (groupId) => groups.read(groupId, (machine) => machine.describeStreams(groupId, describeStreamsGroup)),
         topicsOf: ({ topology }) => namedTopics({ subtopologies: topology?.subtopologies ?? [] }),

@@ -183,7 +183,7 @@ test('quotas survive a restart of the broker, including the largest value', asyn
   assert.deepEqual(await described(await again.connect(), []), [[{ user: 'a' }, limits]])
 })
 
-const REFUSED: readonly (readonly [Entity, Limits, RegExp])[] = [
+const REJECTED: readonly (readonly [Entity, Limits, RegExp])[] = [
   [{}, { producer_byte_rate: 1 }, /empty client quota entity/],
   [{ planet: 'a' }, { producer_byte_rate: 1 }, /entity type: planet/],
   [{ user: '' }, { producer_byte_rate: 1 }, /Empty user/],
@@ -246,9 +246,9 @@ test('a non-finite quota is still invalid when it reaches the controller, and re
 test('an invalid quota is rejected with the reason, and the other quotas in the request are set', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
-  for (const [entity, limits, told] of REFUSED) {
-    const [refused, good] = await alter(client, [entity, limits], [{ user: 'good' }, { producer_byte_rate: 1 }])
-    assert.match(refused!, told)
+  for (const [entity, limits, told] of REJECTED) {
+    const [rejected, good] = await alter(client, [entity, limits], [{ user: 'good' }, { producer_byte_rate: 1 }])
+    assert.match(rejected!, told)
     assert.equal(good, 'ok')
   }
   const twice = [{ user: 'b' }, { producer_byte_rate: 1 }] as const

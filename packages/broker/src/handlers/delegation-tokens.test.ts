@@ -154,9 +154,9 @@ test('ACLs determine who can create and describe the tokens of other users', asy
     await connect(fixture, 'root'),
   ]
   const forAnn = { ownerPrincipalType: 'User', ownerPrincipalName: 'ann' }
-  const refused = await create(bob, forAnn)
+  const rejected = await create(bob, forAnn)
   assert.deepEqual(
-    [errorName(refused.errorCode), refused.principalName, refused.issueTimestampMs, refused.tokenId],
+    [errorName(rejected.errorCode), rejected.principalName, rejected.issueTimestampMs, rejected.tokenId],
     ['DELEGATION_TOKEN_AUTHORIZATION_FAILED', 'ann', -1, ''],
   )
   const { tokenId, tokenRequesterPrincipalName } = await create(root, { ...forAnn, renewers: [renewer('cid')] })

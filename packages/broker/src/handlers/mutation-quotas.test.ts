@@ -10,7 +10,7 @@ import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.t
 import { BrokerFixture } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 
-const REFUSED = 'THROTTLING_QUOTA_EXCEEDED'
+const REJECTED = 'THROTTLING_QUOTA_EXCEEDED'
 
 /** One partition per second, with a burst of 11. */
 async function limited(fixture: BrokerFixture): Promise<RawClient> {
@@ -51,7 +51,7 @@ test('topics beyond the quota are rejected individually, and the client is throt
     ['a/b', 1],
     ['b', 1],
   ])
-  assert.deepEqual(errors, ['NONE', 'INVALID_TOPIC_EXCEPTION', REFUSED])
+  assert.deepEqual(errors, ['NONE', 'INVALID_TOPIC_EXCEPTION', REJECTED])
   about(throttleTimeMs, 5000)
 
   client.send(ApiVersions, 3, { clientSoftwareName: 'c', clientSoftwareVersion: '1' })
@@ -81,7 +81,7 @@ test('a validate-only request is charged too', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await limited(fixture)
   assert.deepEqual((await create(client, [['a', 20]], { validateOnly: true })).errors, ['NONE'])
-  assert.deepEqual((await create(client, [['a', 1]])).errors, [REFUSED])
+  assert.deepEqual((await create(client, [['a', 1]])).errors, [REJECTED])
 })
 
 test('deleted and added partitions are charged, and requests rejected for other reasons are not', async () => {
@@ -108,7 +108,7 @@ test('deleted and added partitions are charged, and requests rejected for other 
   )
   assert.equal(await grow(13), 'NONE')
   assert.equal(await remove('b'), 'NONE')
-  assert.equal(await remove('a'), REFUSED)
+  assert.equal(await remove('a'), REJECTED)
   await fixture.time.run(3000)
   assert.equal(await grow(14), 'NONE')
 })

@@ -18,7 +18,7 @@ import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-sc
 import { UpdateFeatures } from '@ottla/protocol/apis/57-update-features.ts'
 import { UnregisterBroker } from '@ottla/protocol/apis/64-unregister-broker.ts'
 import { Broker } from '../broker.ts'
-import { refusalsIn } from '../handlers/dispatch/rejection-log.ts'
+import { rejectionsIn } from '../handlers/dispatch/rejection-log.ts'
 import { minimalRequest } from '../testing/minimal-requests.ts'
 import { RawClient } from '../testing/raw-client.ts'
 
@@ -67,7 +67,7 @@ test('a broker without an authorizer does not let clients bypass authorization o
   for (const api of COMMANDS) {
     const version = api.versions[1]
     const reply = await client.ask(api, version, minimalRequest(api.key, version, { topics: true }))
-    const errors = refusalsIn(reply).map(({ code }) => errorName(code))
+    const errors = rejectionsIn(reply).map(({ code }) => errorName(code))
     assert.match(errors.join(), /^(TOPIC|CLUSTER)_AUTHORIZATION_FAILED/, api.name)
   }
 })

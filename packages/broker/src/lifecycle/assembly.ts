@@ -20,13 +20,13 @@ import { SessionRevocation } from '../cluster/membership/session-revocation.ts'
 import { SilentLeaders } from '../cluster/membership/unresponsive-leaders.ts'
 import { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
 import { ShareOffsets } from '../coordinator/group/share/share-offsets.ts'
-import { BrokerLines } from '../coordinator/runtime/broker-connections.ts'
+import { BrokerConnections } from '../coordinator/runtime/broker-connections.ts'
 import { LeaderOffsets } from '../coordinator/runtime/leader-offsets.ts'
 import { ShareCoordinator } from '../coordinator/share/share-coordinator.ts'
 import { ShareStates } from '../coordinator/share/share-states.ts'
 import { Transactions } from '../coordinator/transaction/broker-transactions.ts'
 import { RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
-import { type LateParts, lateParts } from '../handlers/dispatch/lazy-parts.ts'
+import { type LazyParts, lazyParts } from '../handlers/dispatch/lazy-parts.ts'
 import { servedApis } from '../handlers/dispatch/served.ts'
 import { FetchSessions } from '../handlers/fetch-session/fetch-sessions.ts'
 import { answerOnceOpened } from '../handlers/request/usable-topics.ts'
@@ -75,12 +75,12 @@ interface Handling {
   readonly shareStates: ShareStates
   readonly shareOffsets: ShareOffsets
   /** By which the coordinators and the leaders of partitions ask other brokers. */
-  readonly lines: BrokerLines
+  readonly lines: BrokerConnections
   readonly leaders: LeaderOffsets
   readonly links: BrokerLinks
   readonly fetchSessions: FetchSessions
   readonly deletedTopics: DeletedTopics
-  readonly late: LateParts
+  readonly late: LazyParts
   readonly frames: ByteBudget
 }
 
@@ -383,7 +383,7 @@ function makeHandling(
     ...shared,
     initializeShares: (initialization) => shareOffsets.initialize(initialization),
   })
-  const lines = new BrokerLines({
+  const lines = new BrokerConnections({
     ...ports,
     network,
     clientId: `broker-${brokerId}-coordinators`,
@@ -399,7 +399,7 @@ function makeHandling(
   const leaders = new LeaderOffsets({ ...shared, lines })
   const shareOffsets: ShareOffsets = new ShareOffsets({ ...shared, groups, states: shareStates, leaders })
   const newestImage = () => forwarding.caughtUp().then(image)
-  const late = lateParts({ ...shared, persister: shareStates, lines, newestImage })
+  const late = lazyParts({ ...shared, persister: shareStates, lines, newestImage })
   const served = servedApis({
     ...shared,
     late,

@@ -12,7 +12,7 @@ import type { Journal } from '@ottla/storage/journal'
 import type { PartitionChangeCounters } from '../cluster/controller/partition-change-counters.ts'
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
 import type { RequestCounters, RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
-import type { LateParts } from '../handlers/dispatch/lazy-parts.ts'
+import type { LazyParts } from '../handlers/dispatch/lazy-parts.ts'
 import type { FetchSessions } from '../handlers/fetch-session/fetch-sessions.ts'
 import type { DescribedMirror } from '../link/links.ts'
 import type { LogCleaner } from '../partition/maintenance/log-cleaner.ts'
@@ -36,7 +36,7 @@ export interface MetricSources {
   readonly groups: GroupCoordinator
   readonly mirrors: () => Iterable<DescribedMirror>
   readonly health: TaskHealth
-  readonly late: LateParts
+  readonly late: LazyParts
   readonly shares: readonly ByteBudget[]
   readonly tail: TailBudget
   readonly syncs: SyncQueue

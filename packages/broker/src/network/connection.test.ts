@@ -70,7 +70,7 @@ class Fixture {
         versions: api.versions,
         failedReply: () => EMPTY_REPLY,
         handle: (context) => fixture.#called(context),
-        mayHaveRefusals: () => false,
+        mayHaveRejections: () => false,
       }),
     )
     const requests = new RequestDispatcher({ served, clock: time, timers: time, logger, clusterPartitions: () => 0 })

@@ -51,7 +51,7 @@ const PRECEDENCE: readonly (readonly [user: true | null | undefined, clientId: t
   ] as const),
 ]
 /** The number of cached rates and resolved limits above which unused ones are evicted. Clients choose their ids, so there may be many. */
-const KEPT_MAX = 10_000
+const CACHED_MAX = 10_000
 /** If more clients than this are active within a few seconds, the usage of the earliest ones is dropped. */
 const RATES_MAX = 50_000
 /** Longer names are stored as their hash. */
@@ -66,7 +66,7 @@ export class ClientQuotas {
   readonly #limits = new Map<string, Limit | null>()
   readonly #rates = new Map<string, SampledRate>()
   /** The number of rates at which unused ones are evicted. */
-  #ratesMax = KEPT_MAX
+  #ratesMax = CACHED_MAX
 
   constructor(options: { readonly windows: () => RateWindows }) {
     this.#windows = options.windows
@@ -131,7 +131,7 @@ export class ClientQuotas {
     const key = keyOf(name, client.user, client.clientId)
     const known = this.#limits.get(key)
     if (known !== undefined) return known
-    if (this.#limits.size >= KEPT_MAX) this.#limits.clear()
+    if (this.#limits.size >= CACHED_MAX) this.#limits.clear()
     const found = this.#findLimit(name, client)
     this.#limits.set(key, found)
     return found
@@ -165,7 +165,7 @@ export class ClientQuotas {
     const tooMany = this.#rates.size - RATES_MAX / 2
     if (tooMany > 0) for (const key of this.#rates.keys().take(tooMany)) this.#rates.delete(key)
     // If most rates are in use, the next eviction waits until their number has doubled, so that its amortized cost stays small.
-    this.#ratesMax = Math.max(KEPT_MAX, 2 * this.#rates.size)
+    this.#ratesMax = Math.max(CACHED_MAX, 2 * this.#rates.size)
   }
 }
 

@@ -70,7 +70,7 @@ interface MutationBillOptions {
 /** The mutations that one request charges to its client. */
 class MutationBill {
   readonly #options: MutationBillOptions
-  #paidMs = Number.NEGATIVE_INFINITY
+  #throttledUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(options: MutationBillOptions) {
     this.#options = options
@@ -80,13 +80,13 @@ class MutationBill {
   take(partitions: number): boolean {
     const { clock, isStrict, take } = this.#options
     const owedMs = take(partitions)
-    if (owedMs > 0) this.#paidMs = clock.monotonicMs() + owedMs
+    if (owedMs > 0) this.#throttledUntilMs = clock.monotonicMs() + owedMs
     return owedMs === 0 || !isStrict
   }
 
   /** The remaining throttle time. The time that the request itself has taken is deducted. */
   get pauseMs(): number {
-    return Math.max(0, Math.round(this.#paidMs - this.#options.clock.monotonicMs()))
+    return Math.max(0, Math.round(this.#throttledUntilMs - this.#options.clock.monotonicMs()))
   }
 }
 

@@ -8,7 +8,7 @@ const PARTITIONS_MAX = 4_000
 const ALL_PARTITIONS_MAX = 100_000
 const ALL_PER_PARTITION = 50
 
-export class SessionRoom {
+export class SessionCapacity {
   readonly #clusterPartitions: () => number
   #taken = 0
 

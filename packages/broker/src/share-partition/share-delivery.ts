@@ -2,7 +2,7 @@
 import type { Clock } from '@ottla/base/time'
 import { type BrokerConfig, TopicConfig } from '@ottla/config'
 import { type MetadataImage, partitionCounter } from '@ottla/metadata'
-import { SessionRoom } from '../quotas/session-capacity.ts'
+import { SessionCapacity } from '../quotas/session-capacity.ts'
 import { type DeadLetterParts, DeadLetters } from './dead-letters.ts'
 import { ShareCounters } from './share-counters.ts'
 import { SharePartitions } from './share-partitions.ts'
@@ -36,7 +36,7 @@ export class ShareDelivery {
     })
     this.sessions = new ShareSessions({
       sessionsMax: () => options.config().int('group.share.max.share.sessions'),
-      room: new SessionRoom(partitionCounter(options.image)),
+      room: new SessionCapacity(partitionCounter(options.image)),
       onEnded: ({ groupId, memberId }, isLast) => {
         options.probes?.reach('share.session-ended')
         this.partitions.release(groupId, memberId)

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { SessionRoom } from '../quotas/session-capacity.ts'
+import { SessionCapacity } from '../quotas/session-capacity.ts'
 import { partitionsInTurn, ShareSessions } from './share-sessions.ts'
 
 test('the sessions of share consumers have a bounded number of partitions', () => {
   const ended: string[] = []
-  const room = new SessionRoom(() => 0)
+  const room = new SessionCapacity(() => 0)
   const onEnded = ({ memberId }: { readonly memberId: string }): unknown => ended.push(memberId)
   const sessions = new ShareSessions({ sessionsMax: () => 100, room, onEnded })
   const { signal: closed } = new AbortController()
@@ -25,7 +25,11 @@ test('the sessions of share consumers have a bounded number of partitions', () =
 })
 
 test('the first partition rotates with each fetch, even if each fetch is followed by an acknowledgement', () => {
-  const sessions = new ShareSessions({ sessionsMax: () => 1, room: new SessionRoom(() => 0), onEnded: () => undefined })
+  const sessions = new ShareSessions({
+    sessionsMax: () => 1,
+    room: new SessionCapacity(() => 0),
+    onEnded: () => undefined,
+  })
   const added = [0, 1].map((partition) => ({ topicId: 't', partition }))
   const { signal: closed } = new AbortController()
   const first: number[] = []

@@ -5,7 +5,7 @@
  * This file manages sessions and their epochs, not records.
  */
 import type { ErrorName } from '@ottla/protocol'
-import type { SessionRoom } from '../quotas/session-capacity.ts'
+import type { SessionCapacity } from '../quotas/session-capacity.ts'
 
 const INT32_MAX = 0x7fff_ffff
 /** A request with this epoch creates a session, replacing the consumer's existing one. */
@@ -44,7 +44,7 @@ export interface ShareSessionRequest {
 export interface ShareSessionsOptions {
   /** `group.share.max.share.sessions` */
   readonly sessionsMax: () => number
-  readonly room: SessionRoom
+  readonly room: SessionCapacity
   /**
    * Called when the consumer has left and its records can be released. `isLast` is true if the group has no other consumer on this broker.
    */

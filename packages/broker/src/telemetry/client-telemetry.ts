@@ -16,10 +16,10 @@ import { PushedMetrics } from './pushed-metrics.ts'
 const CLIENTS_MAX = 16_384
 /** The maximum number of pushes that are decoded concurrently. Each has up to `telemetry.max.bytes`. */
 const READING_MAX = 64
-const SILENCE_MS_MIN = 60_000
+const EXPIRY_MS_MIN = 60_000
 /** A client expires after this many push intervals without a request. */
-const SILENT_INTERVALS = 3
-const LOOK_MS = 10_000
+const EXPIRY_INTERVALS = 3
+const EXPIRY_CHECK_MS = 10_000
 /** Errors after which a client may request its subscription again immediately. */
 const ASKED_AT_ONCE: ReadonlySet<ErrorName | null> = new Set<ErrorName | null>([
   'UNKNOWN_SUBSCRIPTION_ID',
@@ -52,7 +52,7 @@ export interface ClientTelemetryOptions {
 }
 
 interface Instance {
-  readonly wish: Wish
+  readonly effective: EffectiveSubscription
   /** The version of the subscriptions from which the client's effective subscription was computed. */
   readonly version: number
   askedMs: number
@@ -78,7 +78,7 @@ export class ClientTelemetry {
   #revisions = ''
   #subscriptions: readonly Subscription[] = []
   #version = 0
-  #nextLookMs = -Infinity
+  #nextExpiryCheckMs = -Infinity
 
   constructor(options: ClientTelemetryOptions) {
     this.#options = options
@@ -91,15 +91,15 @@ export class ClientTelemetry {
   }
 
   /** Returns the client's effective subscription, or an error. */
-  ask(client: TelemetryClient): Wish | ErrorName {
+  ask(client: TelemetryClient): EffectiveSubscription | ErrorName {
     const nowMs = this.#options.clock.monotonicMs()
     const instance = this.#instanceOf(client, nowMs)
-    const { askedMs, pushedMs, lastError, wish } = instance
-    const isEarly = nowMs - Math.max(askedMs, pushedMs) < wish.intervalMs
+    const { askedMs, pushedMs, lastError, effective } = instance
+    const isEarly = nowMs - Math.max(askedMs, pushedMs) < effective.intervalMs
     if (isEarly && !ASKED_AT_ONCE.has(lastError)) return 'THROTTLING_QUOTA_EXCEEDED'
     if (!isEarly) instance.askedMs = nowMs
     instance.lastError = null
-    return wish
+    return effective
   }
 
   /** Returns the error, or null. The request's bytes are not used after this function has returned. */
@@ -116,19 +116,19 @@ export class ClientTelemetry {
     }
     instance.lastError = null
     // A client without a subscription has nothing to push, but any client can still send data.
-    const isWanted = unpacked.length > 0 && instance.wish.metrics.length > 0
+    const isWanted = unpacked.length > 0 && instance.effective.metrics.length > 0
     return isWanted ? this.#store(client, instance, unpacked) : null
   }
 
   /** The checks run in Kafka's order. */
   #refusal(instance: Instance, { subscriptionId, terminating, metrics }: Push, nowMs: number): ErrorName | null {
     if (instance.isTerminating) return 'INVALID_REQUEST'
-    const { askedMs, pushedMs, wish } = instance
+    const { askedMs, pushedMs, effective } = instance
     // The first push after GetTelemetrySubscriptions may come early, because clients add jitter to it.
-    const isInTime = askedMs > pushedMs || nowMs - pushedMs >= wish.intervalMs
+    const isInTime = askedMs > pushedMs || nowMs - pushedMs >= effective.intervalMs
     if (isInTime) instance.pushedMs = nowMs
     else if (!terminating) return 'THROTTLING_QUOTA_EXCEEDED'
-    if (subscriptionId !== wish.id) return 'UNKNOWN_SUBSCRIPTION_ID'
+    if (subscriptionId !== effective.id) return 'UNKNOWN_SUBSCRIPTION_ID'
     if (metrics.length > this.#options.bytesMax()) return 'TELEMETRY_TOO_LARGE'
     return this.#readingCount >= READING_MAX ? 'THROTTLING_QUOTA_EXCEEDED' : null
   }
@@ -173,7 +173,7 @@ export class ClientTelemetry {
     const id = client.facts.client_instance_id
     const known = this.#instances.get(id)
     const instance = known?.version === this.#version ? known : this.#begin(client)
-    instance.endMs = nowMs + Math.max(SILENCE_MS_MIN, SILENT_INTERVALS * instance.wish.intervalMs)
+    instance.endMs = nowMs + Math.max(EXPIRY_MS_MIN, EXPIRY_INTERVALS * instance.effective.intervalMs)
     this.#instances.delete(id)
     this.#instances.set(id, instance)
     this.#watch(client)
@@ -184,8 +184,8 @@ export class ClientTelemetry {
   /** Registers a client that is new, or whose subscriptions have changed. */
   #begin({ facts }: TelemetryClient): Instance {
     const times = { askedMs: -Infinity, pushedMs: -Infinity, endMs: Infinity }
-    const wish = wishFor(facts, this.#subscriptions)
-    return { ...times, wish, version: this.#version, isTerminating: false, lastError: null }
+    const effective = effectiveSubscription(facts, this.#subscriptions)
+    return { ...times, effective, version: this.#version, isTerminating: false, lastError: null }
   }
 
   /** Adds one listener per connection, however many client instances use it. */
@@ -204,8 +204,8 @@ export class ClientTelemetry {
 
   /** Scans all clients, so it runs periodically instead of on each request. */
   #forgetOld(nowMs: number): void {
-    if (nowMs < this.#nextLookMs) return
-    this.#nextLookMs = nowMs + LOOK_MS
+    if (nowMs < this.#nextExpiryCheckMs) return
+    this.#nextExpiryCheckMs = nowMs + EXPIRY_CHECK_MS
     this.pushed.forgetOld(nowMs)
     for (const [id, { endMs }] of this.#instances) if (endMs <= nowMs) this.#instances.delete(id)
   }
@@ -249,7 +249,7 @@ interface Subscription {
 }
 
 /** The effective subscription of one client. */
-interface Wish {
+interface EffectiveSubscription {
   /** The same on every broker. A client that sends a different id has to request its subscription again. */
   readonly id: number
   /** Metric name prefixes: `*` alone for all metrics, and an empty list for none. */
@@ -283,7 +283,7 @@ function patternsOf(matches: readonly string[]): Subscription['match'] {
  * Computes a client's effective subscription: the union of the configured subscriptions that match the client. As in Kafka, the interval is
  * never longer than the default.
  */
-function wishFor(client: ClientFacts, subscriptions: Iterable<Subscription>): Wish {
+function effectiveSubscription(client: ClientFacts, subscriptions: Iterable<Subscription>): EffectiveSubscription {
   let intervalMs = Number(CLIENT_METRICS_RESOURCE_KEYS.get('interval.ms')!.defaultValue)
   const named = new Set<string>()
   for (const subscription of subscriptions) {

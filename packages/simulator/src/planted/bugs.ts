@@ -336,7 +336,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/coordinator/runtime/machine-runner.ts',
-        from: 'if (this.#mayBeTold(step)) this.#committed.send',
+        from: 'if (this.#mayRespond(step)) this.#committed.send',
         to: 'this.#committed.send',
       },
       {
@@ -485,7 +485,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/coordinator/group/stale-requests.ts',
-        from: 'mayHarm && refuseOnce(known.refused, connectionId)',
+        from: 'mayHarm && rejectOnce(known.rejected, connectionId)',
         to: 'false',
       },
     ],
@@ -509,8 +509,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/coordinator/transaction/decisions.ts',
-        from: "if (!isOwned(present, { producerId, epoch })) return refused('PRODUCER_FENCED')\n  if (present.state",
-        to: "if (producerId !== present.producerId) return refused('PRODUCER_FENCED')\n  if (present.state",
+        from: "if (!isOwned(present, { producerId, epoch })) return rejected('PRODUCER_FENCED')\n  if (present.state",
+        to: "if (producerId !== present.producerId) return rejected('PRODUCER_FENCED')\n  if (present.state",
       },
     ],
   },

@@ -103,7 +103,7 @@ test('rejected tombstones are retried in the next pass', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.transcript.advance(WEEK_MS - 1)
-  fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   fixture.transcript.advance(1)
   assert.deepEqual(fixture.fetch(), ['t-0=5'])
   fixture.transcript.advance(CHECK_INTERVAL_MS)

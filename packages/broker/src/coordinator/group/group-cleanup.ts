@@ -79,7 +79,7 @@ export class Cleanup {
         ends.push(step(end))
       }
     }
-    const passed = step({ records: tombstones.records, refused: () => this.nextPass() })
+    const passed = step({ records: tombstones.records, rejected: () => this.nextPass() })
     return together([passed, ...ends, this.#unseen.length === 0 ? this.nextPass() : this.#nextSlice()])
   }
 
@@ -99,15 +99,15 @@ export class Cleanup {
     const tombstones = new TombstoneBatch()
     tombstones.take(this.#options.offsets.tombstonesOfTopics(this.#deletedTopics))
     if (tombstones.isFull) {
-      return step({ records: tombstones.records, timers: [this.#topicsTimer(0)], refused: () => this.#retryTopics() })
+      return step({ records: tombstones.records, timers: [this.#topicsTimer(0)], rejected: () => this.#retryTopics() })
     }
     const offered = [...this.#deletedTopics]
     this.#deletedTopics.clear()
-    const refused = () => {
+    const rejected = () => {
       for (const [name, sequence] of offered) this.#deletedTopics.set(name, sequence)
       return this.#retryTopics()
     }
-    return step({ records: tombstones.records, refused })
+    return step({ records: tombstones.records, rejected })
   }
 
   #retryTopics(): Step {

@@ -10,7 +10,7 @@ import type { ListFilters } from './group-admin.ts'
 import { GroupMachine, type GroupProgress } from './group-machine.ts'
 import { type GroupSettings, GroupSettingsReader } from './group-settings.ts'
 import type { Initialization } from './share/share-group-context.ts'
-import { LateCopies } from './stale-requests.ts'
+import { StaleRequests } from './stale-requests.ts'
 
 export const OFFSETS_TOPIC = '__consumer_offsets'
 
@@ -30,11 +30,11 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
     const settings = (groupId: string) => reader.of(groupId)
     const environment = { image, settings, newUuid: () => javaUuid(random) }
     const expiryCheckIntervalMs = () => config().int('offsets.retention.check.interval.ms')
-    const lateCopies = new LateCopies()
+    const staleRequests = new StaleRequests()
     super({
       ...parts,
       topicName: OFFSETS_TOPIC,
-      makeMachine: () => new GroupMachine({ environment, expiryCheckIntervalMs, initializeShares, lateCopies }),
+      makeMachine: () => new GroupMachine({ environment, expiryCheckIntervalMs, initializeShares, staleRequests }),
       settings: () => ({
         commitTimeoutMs: config().int('offsets.commit.timeout.ms'),
         codec: codecOf(config().int('offsets.topic.compression.codec')) ?? 'none',

@@ -100,7 +100,7 @@ test('a deleted group from an older Apache Kafka does not reappear after compact
 
 test('the first join creates a group, unless its record is rejected', () => {
   const fixture = new GroupMachineFixture()
-  fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   fixture.join()
   assert.equal(fixture.machine.groups.size, 0)
   assert.deepEqual(types(fixture.written(() => fixture.join())), ['+groupMetadata'])
@@ -129,7 +129,7 @@ test('an empty consumer group remains if the log rejects its tombstones', () => 
   const fixture = new GroupMachineFixture()
   fixture.consumerHeartbeat()
   fixture.consumerHeartbeat({ memberEpoch: -1 })
-  fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   fixture.join()
   assert.deepEqual(fixture.list(), ['g consumer Empty "consumer"'])
   assert.equal(fixture.consumerHeartbeat().reply.memberEpoch! > 0, true)
@@ -153,7 +153,7 @@ test('a rejected heartbeat neither creates nor removes a group', () => {
   fixture.commit()
   assert.equal(fixture.consumerHeartbeat({ memberEpoch: 3 }).error, 'GROUP_ID_NOT_FOUND')
   assert.equal(fixture.consumerHeartbeat({ groupId: 'none', memberEpoch: -1 }).error, 'GROUP_ID_NOT_FOUND')
-  fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   fixture.consumerHeartbeat()
   assert.deepEqual([fixture.list(), fixture.machine.groups.size], [['g classic Empty ""'], 1])
 })

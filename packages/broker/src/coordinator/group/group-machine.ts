@@ -30,10 +30,10 @@ import { heartbeat } from './classic/classic-heartbeat.ts'
 import {
   type HeartbeatCall,
   type JoinCall,
-  joinRefusal,
+  joinRejection,
   type LeaveCall,
   type SyncCall,
-  syncRefusal,
+  syncRejection,
 } from './classic/classic-replies.ts'
 import type { DescribedGroup } from './classic/describe-classic-group.ts'
 import { whenReplaced } from './classic/group-conversion.ts'
@@ -77,7 +77,7 @@ import type { DescribedShareGroup } from './share/describe-share-group.ts'
 import type { ShareGroup } from './share/share-group.ts'
 import type { Initialization } from './share/share-group-context.ts'
 import type { ShareHeartbeatCall } from './share/share-heartbeat.ts'
-import { LateCopies } from './stale-requests.ts'
+import { StaleRequests } from './stale-requests.ts'
 import type { DescribedStreamsGroup } from './streams/describe-streams-group.ts'
 import type { HandleHeartbeat, StreamsContext } from './streams/streams-group-context.ts'
 import type { StreamsHeartbeatCall } from './streams/streams-heartbeat-request.ts'
@@ -99,7 +99,7 @@ export interface GroupMachineOptions {
    * Shared by the machines of a broker, because a stale request can arrive after its partition was reloaded. By default, the machine
    * creates its own.
    */
-  readonly lateCopies?: LateCopies
+  readonly staleRequests?: StaleRequests
 }
 
 export class GroupMachine implements Machine {
@@ -108,11 +108,11 @@ export class GroupMachine implements Machine {
   readonly #groups: Groups
   readonly #offsets = new GroupOffsets()
   readonly #cleanup: Cleanup
-  readonly #lateCopies: LateCopies
+  readonly #staleRequests: StaleRequests
 
   constructor(options: GroupMachineOptions) {
     const { environment } = options
-    this.#lateCopies = options.lateCopies ?? new LateCopies()
+    this.#staleRequests = options.staleRequests ?? new StaleRequests()
     this.#environment = {
       image: () => environment.image(),
       settings: (groupId) => environment.settings(groupId),
@@ -194,10 +194,10 @@ export class GroupMachine implements Machine {
     if (group?.kind === 'classic') return joinGroup(group, call, nowMs)
     if (group?.kind === 'consumer' && !group.isEmpty()) return group.join(call, nowMs)
     if (group?.kind === 'share' || group?.isEmpty() === false) {
-      return replied(ticket, joinRefusal(caller.apiVersion, 'INCONSISTENT_GROUP_PROTOCOL'))
+      return replied(ticket, joinRejection(caller.apiVersion, 'INCONSISTENT_GROUP_PROTOCOL'))
     }
     // A group that does not exist has not issued any member id.
-    if (memberId !== '') return replied(ticket, joinRefusal(caller.apiVersion, 'UNKNOWN_MEMBER_ID', memberId))
+    if (memberId !== '') return replied(ticket, joinRejection(caller.apiVersion, 'UNKNOWN_MEMBER_ID', memberId))
     const created = new ClassicGroup(groupId, this.#environment)
     return this.#withNewGroup(created, createGroup(created, call, nowMs), group)
   }
@@ -206,7 +206,7 @@ export class GroupMachine implements Machine {
   sync(call: SyncCall, nowMs: number): Step {
     const group = this.#groups.get(call.request.groupId)
     if (group?.kind === 'classic') return syncGroup(group, call, nowMs)
-    return group?.kind === 'consumer' ? group.sync(call) : replied(call.ticket, syncRefusal('UNKNOWN_MEMBER_ID'))
+    return group?.kind === 'consumer' ? group.sync(call) : replied(call.ticket, syncRejection('UNKNOWN_MEMBER_ID'))
   }
 
   heartbeat(call: HeartbeatCall, nowMs: number): Step {
@@ -235,9 +235,9 @@ export class GroupMachine implements Machine {
     const group = this.#groups.get(groupId)
     if (group?.kind === 'consumer') return group.heartbeat(call, nowMs)
     if (group !== undefined && (group.kind !== 'classic' || memberEpoch !== 0)) {
-      return refusal(call.ticket, `Group ${groupId} is not a consumer group.`)
+      return rejection(call.ticket, `Group ${groupId} is not a consumer group.`)
     }
-    if (memberEpoch !== 0) return refusal(call.ticket, `Consumer group ${groupId} not found.`)
+    if (memberEpoch !== 0) return rejection(call.ticket, `Consumer group ${groupId} not found.`)
     const parts = this.#groups.partsOf(groupId)
     if (group?.isEmpty() === false) {
       return answeringErrors(call.ticket, () => {
@@ -266,9 +266,9 @@ export class GroupMachine implements Machine {
     const group = this.#groups.get(groupId)
     if (group?.kind === 'streams') return group.heartbeat(call, handle)
     if (group !== undefined && (group.kind !== 'classic' || !group.isEmpty())) {
-      return refusal(call.ticket, `Group ${groupId} is not a streams group.`)
+      return rejection(call.ticket, `Group ${groupId} is not a streams group.`)
     }
-    if (memberEpoch !== 0) return refusal(call.ticket, `Streams group ${groupId} not found.`)
+    if (memberEpoch !== 0) return rejection(call.ticket, `Streams group ${groupId} not found.`)
     const created = this.#groups.newStreamsGroup(groupId)
     return this.#withNewGroup(created, created.heartbeat(call, handle), group)
   }
@@ -286,7 +286,7 @@ export class GroupMachine implements Machine {
     const group = this.#groups.get(groupId)
     if (group?.kind === 'share') return act(group)
     const reason = group === undefined ? `Share group ${groupId} not found.` : `Group ${groupId} is not a share group.`
-    return refusal(ticket, reason)
+    return rejection(ticket, reason)
   }
 
   commitInTransaction(call: TransactionalCommitCall, nowMs: number): Step {
@@ -363,7 +363,7 @@ export class GroupMachine implements Machine {
 
   get #owner() {
     const [groups, offsets] = [this.#groups.all, this.#offsets]
-    return { groups, offsets, environment: this.#environment, lateCopies: this.#lateCopies }
+    return { groups, offsets, environment: this.#environment, staleRequests: this.#staleRequests }
   }
 }
 
@@ -371,7 +371,7 @@ function replied<Reply>(ticket: Ticket<Reply>, reply: Reply): Step {
   return step({ answers: [answer(ticket, reply)] })
 }
 
-function refusal(ticket: Ticket<never>, message: string): Step {
+function rejection(ticket: Ticket<never>, message: string): Step {
   return step({ answers: [answerError(ticket, new ProtocolError('GROUP_ID_NOT_FOUND', message))] })
 }
 

@@ -99,7 +99,7 @@ export class MemberConnections {
    * one only when the old one breaks, so a request on an older connection reflects an earlier state. A partition that the request omits had
    * not been assigned yet; the member has not revoked it. Kafka cannot distinguish such a request from a current one.
    */
-  isLateCopy(
+  isStaleRequest(
     memberId: string,
     { connectionId }: Pick<Caller, 'connectionId'>,
     members: ReadonlyMap<string, unknown>,

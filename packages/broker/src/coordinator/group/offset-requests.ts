@@ -12,7 +12,7 @@ import {
   answer,
   answerError,
   type CoordinatorRecord,
-  refusedAlive,
+  rejectedAlive,
   type StateRead,
   type Step,
   type StepTransaction,
@@ -28,7 +28,7 @@ import {
   type GroupOffsets,
   isSubscribed,
 } from './offsets-of-groups.ts'
-import type { LateCopies } from './stale-requests.ts'
+import type { StaleRequests } from './stale-requests.ts'
 
 export interface FetchGroupRequest {
   readonly groupId: string
@@ -51,7 +51,7 @@ interface OffsetOwner {
   readonly groups: ReadonlyMap<string, Group>
   readonly offsets: GroupOffsets
   readonly environment: GroupEnvironment
-  readonly lateCopies: LateCopies
+  readonly staleRequests: StaleRequests
 }
 
 /** Every topic in the request has a name, even if the client sent topic ids. */
@@ -79,12 +79,12 @@ export function commitOffsets(owner: OffsetOwner, { request, caller, ticket }: C
     : checkCommit(group, commitRequest(request, caller), nowMs)
   const { error, timers } = check
   const by = memberId === '' ? [caller.clientId, caller.clientHost] : [memberId]
-  const refusal = error ?? lateness(owner, { groupId, topics, by, caller })
-  if (refusal !== null) return step({ answers: [answer(ticket, refusedCommit(request, refusal))] })
+  const rejection = error ?? staleCommitError(owner, { groupId, topics, by, caller })
+  if (rejection !== null) return step({ answers: [answer(ticket, rejectedCommit(request, rejection))] })
   const metadataLengthMax = owner.environment.settings(groupId).offsetMetadataBytesMax
   const { records, reply } = owner.offsets.commit({ groupId, topics, retentionTimeMs, metadataLengthMax, check }, nowMs)
   const answers = [answer(ticket, reply)]
-  return step({ records, timers, answers, refused: refusedAlive({ answers }, timers) })
+  return step({ records, timers, answers, rejected: rejectedAlive({ answers }, timers) })
 }
 
 interface Sent {
@@ -98,11 +98,11 @@ interface Sent {
 }
 
 /** Rejects a stale duplicate of a commit, which would rewind the group's offsets. Clients retry a commit that fails with this error. */
-function lateness({ lateCopies, offsets }: OffsetOwner, sent: Sent): ErrorName | null {
+function staleCommitError({ staleRequests, offsets }: OffsetOwner, sent: Sent): ErrorName | null {
   const { groupId, topics, by, caller, producerId } = sent
   const wouldGoBack = offsets.wouldGoBack(groupId, topics, producerId)
-  const isRefused = lateCopies.isRefused(JSON.stringify(['commit', groupId, ...by]), caller, wouldGoBack)
-  return isRefused ? 'COORDINATOR_LOAD_IN_PROGRESS' : null
+  const isRejected = staleRequests.isRejected(JSON.stringify(['commit', groupId, ...by]), caller, wouldGoBack)
+  return isRejected ? 'COORDINATOR_LOAD_IN_PROGRESS' : null
 }
 
 /** Handles TxnOffsetCommit. The offsets take effect when the producer's transaction commits. */
@@ -116,18 +116,18 @@ export function commitInTransaction(
   const commitRequest = { ...identity, apiVersion: caller.apiVersion, isTransactional: true }
   const check = checkCommit(owner.groups.get(groupId), commitRequest, nowMs)
   const { error, timers } = check
-  const refusal = error ?? lateness(owner, { groupId, topics, by: [producerId], caller, producerId })
-  if (refusal !== null) return step({ answers: [answerError(ticket as Ticket<never>, new ProtocolError(refusal))] })
+  const rejection = error ?? staleCommitError(owner, { groupId, topics, by: [producerId], caller, producerId })
+  if (rejection !== null) return step({ answers: [answerError(ticket as Ticket<never>, new ProtocolError(rejection))] })
   const metadataLengthMax = owner.environment.settings(groupId).offsetMetadataBytesMax
   const commit = { groupId, topics, retentionTimeMs: -1, metadataLengthMax, check }
   const { records, reply } = owner.offsets.commit(commit, nowMs)
   const answers = [answer(ticket, reply)]
   const transaction = { producerId, epoch: producerEpoch, guard }
-  return step({ records, transaction, timers, answers, refused: refusedAlive({ answers }, timers) })
+  return step({ records, transaction, timers, answers, rejected: rejectedAlive({ answers }, timers) })
 }
 
 /** Returns a response with the same error for all partitions. */
-function refusedCommit({ topics }: OffsetCommitRequest, error: ErrorName): CommitReply {
+function rejectedCommit({ topics }: OffsetCommitRequest, error: ErrorName): CommitReply {
   return {
     topics: topics.map(({ name, topicId, partitions }) => ({
       name,

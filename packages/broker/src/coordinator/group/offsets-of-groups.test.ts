@@ -84,7 +84,7 @@ test('members commit in their generation; other clients cannot commit while ther
 
 test('a commit that the log rejects fails and changes nothing', () => {
   const fixture = new GroupMachineFixture()
-  fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   const ticket = fixture.commitTicket()
   assert.equal(ticket.error, 'COORDINATOR_NOT_AVAILABLE')
   assert.deepEqual([fixture.fetch({ partitions: [0] }), fixture.list()], [['t-0=-1'], []])
@@ -212,7 +212,7 @@ test('deleting a topic removes its offsets in all groups, also those of open tra
 test('the tombstones for the offsets of a deleted topic are retried if the log rejects them', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
-  fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   fixture.change(imageWith({ u: 4 }, 2))
   assert.deepEqual(fixture.fetch(), ['t-0=5'])
   fixture.transcript.advance(1000)
@@ -223,7 +223,7 @@ test('the offsets of a new topic are retained when those of a deleted topic with
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.commit({ partition: 1 })
-  fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   fixture.change(imageWith({ u: 4 }, 2))
   fixture.change(imageWith({ t: 4, u: 4 }, 3))
   fixture.commit({ partition: 1, offset: 7 })

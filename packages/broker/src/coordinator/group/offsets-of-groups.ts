@@ -188,12 +188,12 @@ export class GroupOffsets {
     return [...this.#readAll(groupId, this.reading(groupId, requireStable))].flatMap(([name, partitions]) => {
       const topicId = topicIdOf(name)
       const own = [...partitions].filter(([, committed]) => !isOfAnother(committed, topicId))
-      const told = own.map(([partitionIndex, committed]) =>
+      const visible = own.map(([partitionIndex, committed]) =>
         requireStable && this.isUnstable(groupId, name, partitionIndex)
           ? unstable(partitionIndex)
           : fetched(partitionIndex, committed),
       )
-      return told.length === 0 ? [] : [{ name, partitions: told }]
+      return visible.length === 0 ? [] : [{ name, partitions: visible }]
     })
   }
 
@@ -223,11 +223,11 @@ export class GroupOffsets {
     for (const [topic, partition] of places(this.#committed, groupId)) {
       yield groupTombstone('offsetCommit', { group: groupId, topic, partition })
     }
-    const told = new OffsetTable()
+    const visible = new OffsetTable()
     for (const pending of this.#pendingOf(groupId)) {
       for (const [topic, partition] of places(pending, groupId)) {
-        if (this.has(groupId, topic, partition) || told.get(groupId, topic, partition)) continue
-        told.set(groupId, topic, partition, pending.get(groupId, topic, partition)!)
+        if (this.has(groupId, topic, partition) || visible.get(groupId, topic, partition)) continue
+        visible.set(groupId, topic, partition, pending.get(groupId, topic, partition)!)
         yield groupTombstone('offsetCommit', { group: groupId, topic, partition })
       }
     }

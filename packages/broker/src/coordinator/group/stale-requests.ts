@@ -9,15 +9,15 @@ import type { Caller } from './group.ts'
 
 /** Only recent requests can be overtaken, so a bounded number of clients is tracked. */
 const CLIENTS_MAX = 10_000
-const REFUSED_CONNECTIONS_MAX = 8
+const REJECTED_CONNECTIONS_MAX = 8
 
 interface Client {
   readonly newest: number
   /** Older connections on which a request was rejected since the last request on the newest connection. */
-  readonly refused: number[]
+  readonly rejected: number[]
 }
 
-export class LateCopies {
+export class StaleRequests {
   /** Ordered by the time of each client's last request. */
   readonly #clients = new Map<string, Client>()
 
@@ -25,20 +25,20 @@ export class LateCopies {
    * Whether to reject the request. `client` identifies the sender and the subject of its request. `mayHarm` is true if a stale duplicate
    * would undo a change.
    */
-  isRefused(client: string, { connectionId }: Pick<Caller, 'connectionId'>, mayHarm: boolean): boolean {
+  isRejected(client: string, { connectionId }: Pick<Caller, 'connectionId'>, mayHarm: boolean): boolean {
     const known = this.#clients.get(client)
-    if (known !== undefined && connectionId < known.newest) return mayHarm && refuseOnce(known.refused, connectionId)
+    if (known !== undefined && connectionId < known.newest) return mayHarm && rejectOnce(known.rejected, connectionId)
     this.#clients.delete(client)
-    this.#clients.set(client, { newest: connectionId, refused: [] })
+    this.#clients.set(client, { newest: connectionId, rejected: [] })
     if (this.#clients.size > CLIENTS_MAX) this.#clients.delete(this.#clients.keys().next().value!)
     return false
   }
 }
 
 /** Each connection is rejected once, because stale duplicates from several connections may arrive in succession. */
-function refuseOnce(refused: number[], connectionId: number): boolean {
-  const at = refused.indexOf(connectionId)
-  if (at >= 0) refused.splice(at, 1)
-  else if (refused.push(connectionId) > REFUSED_CONNECTIONS_MAX) refused.shift()
+function rejectOnce(rejected: number[], connectionId: number): boolean {
+  const at = rejected.indexOf(connectionId)
+  if (at >= 0) rejected.splice(at, 1)
+  else if (rejected.push(connectionId) > REJECTED_CONNECTIONS_MAX) rejected.shift()
   return at < 0
 }

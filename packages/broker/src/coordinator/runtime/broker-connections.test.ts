@@ -9,12 +9,12 @@ import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 import { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
 import { MARKER_TIMEOUT_MS } from '../../partition/partition-transactions.ts'
-import { BrokerLines } from './broker-connections.ts'
+import { BrokerConnections } from './broker-connections.ts'
 
 const PLACE = { host: 'other', port: 9092, incarnation: 'a' }
 
-function linesOf(time: FakeTime, network: MemoryNetwork, addressOf = () => PLACE): BrokerLines {
-  return new BrokerLines({
+function linesOf(time: FakeTime, network: MemoryNetwork, addressOf = () => PLACE): BrokerConnections {
+  return new BrokerConnections({
     network: network.join('this'),
     clock: time,
     timers: time,

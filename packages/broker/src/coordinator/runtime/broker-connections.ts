@@ -34,16 +34,16 @@ interface Place {
  */
 const REQUEST_TIMEOUT_MS = MARKER_TIMEOUT_MS + 5_000
 
-interface Line {
+interface CachedConnection {
   readonly address: string
   readonly opened: Promise<BrokerConnection>
   readonly end: AbortController
 }
 
-export class BrokerLines implements AsyncDisposable {
+export class BrokerConnections implements AsyncDisposable {
   readonly #options: BrokerLinesOptions
-  /** Keyed by `lineKey`. */
-  readonly #lines = new Map<string, Line>()
+  /** Keyed by `connectionKey`. */
+  readonly #connections = new Map<string, CachedConnection>()
   #isDisposed = false
 
   constructor(options: BrokerLinesOptions) {
@@ -52,8 +52,8 @@ export class BrokerLines implements AsyncDisposable {
 
   /** Rejects if no response arrives in time. The broker may still have executed the request. */
   async ask<A extends AnyApi>(brokerId: number, api: A, request: RequestInputOf<A>): Promise<ResponseOf<A>> {
-    const key = lineKey(brokerId, api)
-    const line = this.#lineTo(brokerId, key)
+    const key = connectionKey(brokerId, api)
+    const line = this.#connectionTo(brokerId, key)
     try {
       const connection = await line.opened
       const answer = await connection.request(api, request, { timeoutMs: REQUEST_TIMEOUT_MS })
@@ -68,15 +68,15 @@ export class BrokerLines implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isDisposed = true
-    await Promise.all([...this.#lines].map(([key, line]) => this.#drop(key, line)))
+    await Promise.all([...this.#connections].map(([key, line]) => this.#drop(key, line)))
   }
 
-  #lineTo(brokerId: number, key: string): Line {
+  #connectionTo(brokerId: number, key: string): CachedConnection {
     const { addressOf, network, clock, timers, clientId } = this.#options
     const place = addressOf(brokerId)
     if (place === undefined || this.#isDisposed) throw new Error(`Broker ${brokerId} is currently unreachable`)
     const address = `${place.host}:${place.port} ${place.incarnation}`
-    const known = this.#lines.get(key)
+    const known = this.#connections.get(key)
     if (known?.address === address) return known
     if (known !== undefined) void this.#drop(key, known)
     const end = new AbortController()
@@ -92,14 +92,14 @@ export class BrokerLines implements AsyncDisposable {
       resetsOnClose: true,
     })
     const line = { address, opened, end }
-    this.#lines.set(key, line)
+    this.#connections.set(key, line)
     const drop = (): Promise<void> => this.#drop(key, line)
     opened.then(({ closed }) => closed).then(drop, drop)
     return line
   }
 
-  async #drop(key: string, line: Line): Promise<void> {
-    if (this.#lines.get(key) === line) this.#lines.delete(key)
+  async #drop(key: string, line: CachedConnection): Promise<void> {
+    if (this.#connections.get(key) === line) this.#connections.delete(key)
     line.end.abort()
     const connection = await line.opened.catch(() => null)
     await connection?.[Symbol.asyncDispose]()
@@ -114,6 +114,6 @@ function isTakenForClient(answer: object): boolean {
   return 'errorCode' in answer && answer.errorCode === errorCode('CLUSTER_AUTHORIZATION_FAILED')
 }
 
-function lineKey(brokerId: number, { name }: AnyApi): string {
+function connectionKey(brokerId: number, { name }: AnyApi): string {
   return `${brokerId} ${name}`
 }

@@ -14,7 +14,7 @@ import type { Answer } from './state-machine.ts'
 /** The maximum number of responses that one step, or one follower fetch, sends in one event loop turn. */
 export const GIVEN_AT_ONCE_MAX = 200
 /** The interval at which follower fetches are checked while responses wait for them. */
-const LOOK_MS = 20
+const CHECK_INTERVAL_MS = 20
 
 export interface CommittedAnswersOptions {
   readonly partition: Pick<Partition, 'leaderRole'>
@@ -44,7 +44,7 @@ export class CommittedAnswers {
     if (this.#wasLeaderAt(decidedMs)) return this.#give(answers)
     if (this.#doubtful.length >= PARKED_STEPS_MAX) return rejectAnswers(answers, 'COORDINATOR_NOT_AVAILABLE')
     this.#doubtful.push({ answers, decidedMs })
-    this.#timer ??= this.#options.timers.after(LOOK_MS, this.#look)
+    this.#timer ??= this.#options.timers.after(CHECK_INTERVAL_MS, this.#check)
   }
 
   /** Whether a response decided now would be sent immediately. */
@@ -60,7 +60,7 @@ export class CommittedAnswers {
     for (const { answers } of rejected) rejectAnswers(answers, 'NOT_COORDINATOR')
   }
 
-  readonly #look = (): void => {
+  readonly #check = (): void => {
     this.#timer = null
     const lateMs = this.#options.clock.monotonicMs() - SILENT_FOLLOWER_MS
     const waiting = this.#doubtful
@@ -71,7 +71,7 @@ export class CommittedAnswers {
       else if (each.decidedMs <= lateMs) rejectAnswers(each.answers, 'NOT_COORDINATOR')
       else this.#doubtful.push(each)
     }
-    if (this.#doubtful.length > 0) this.#timer = this.#options.timers.after(LOOK_MS, this.#look)
+    if (this.#doubtful.length > 0) this.#timer = this.#options.timers.after(CHECK_INTERVAL_MS, this.#check)
     this.#give(sure)
   }
 

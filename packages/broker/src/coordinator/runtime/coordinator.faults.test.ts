@@ -75,7 +75,7 @@ test('the coordinator also stops if the log fails during an append', async () =>
     step({
       records: [recordOf('b', 'x'.repeat(1500))],
       answers: [answer(ticket, 'written')],
-      refused: () => assert.fail('An unloaded machine is not called'),
+      rejected: () => assert.fail('An unloaded machine is not called'),
     }),
   )
   await fixture.settle()

@@ -243,7 +243,7 @@ test('a machine can return a fallback step after a rejection', async () => {
       records: [recordOf('a', RANDOM_TEXT)],
       answers: [answer(ticket, 'dropped')],
       timers: [{ key: 'dropped', afterMs: 1, fire: () => fail('A rejected step starts no timer') }],
-      refused: (error) => step({ records: [recordOf('refused', error)], answers: [answer(ticket, error)] }),
+      rejected: (error) => step({ records: [recordOf('refused', error)], answers: [answer(ticket, error)] }),
     }),
   )
   await fixture.time.run(10)
@@ -480,17 +480,17 @@ test('a machine that fails right after loading is not reloaded in a loop', async
 
 test('a machine that endlessly retries rejected records is unloaded', async () => {
   const fixture = await CoordinatorFixture.open({ configs: { 'max.message.bytes': '1000' } })
-  let refusals = 0
+  let rejections = 0
   const asked = fixture.submit<string>((_machine, ticket) => {
     const insist = () => {
-      refusals++
-      return step({ records: [recordOf('a', RANDOM_TEXT)], answers: [answer(ticket, 'done')], refused: insist })
+      rejections++
+      return step({ records: [recordOf('a', RANDOM_TEXT)], answers: [answer(ticket, 'done')], rejected: insist })
     }
     return insist()
   })
   await fixture.settle()
   assert.deepEqual([asked.outcome, fixture.coordinator.isLoading(0)], ['UNKNOWN_SERVER_ERROR', true])
-  assert.ok(refusals < 10)
+  assert.ok(rejections < 10)
 })
 
 test('an error during unloading does not affect other pending requests', async () => {
@@ -534,16 +534,16 @@ test('while too many responses are parked, a request still keeps its member aliv
     step({ answers: [answer(ticket, 'alive')], requiredHighWatermark: 0 }),
   )
   const { logEndOffset } = fixture.partition()
-  const refused: string[] = []
+  const rejected: string[] = []
   const written = fixture.submit<string>((_machine, ticket) => {
-    const onRefusal = (error: string): ReturnType<typeof step> => {
-      refused.push(error)
+    const onRejection = (error: string): ReturnType<typeof step> => {
+      rejected.push(error)
       return step({ answers: [answer(ticket, 'refused')], requiredHighWatermark: 0 })
     }
-    return step({ records: [recordOf('a', '2')], answers: [answer(ticket, 'written')], refused: onRefusal })
+    return step({ records: [recordOf('a', '2')], answers: [answer(ticket, 'written')], rejected: onRejection })
   })
   await fixture.settle()
-  assert.deepEqual([alive.outcome, written.outcome, refused], ['alive', 'refused', ['COORDINATOR_NOT_AVAILABLE']])
+  assert.deepEqual([alive.outcome, written.outcome, rejected], ['alive', 'refused', ['COORDINATOR_NOT_AVAILABLE']])
   assert.equal(fixture.partition().logEndOffset, logEndOffset)
 })
 

@@ -127,7 +127,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     const runner = this.#options.probes?.buggify('coordinator.not-coordinator')
       ? 'NOT_COORDINATOR'
       : this.#runnerOf(key)
-    return typeof runner === 'string' ? refused(runner) : runner.ask(operation, key)
+    return typeof runner === 'string' ? rejected(runner) : runner.ask(operation, key)
   }
 
   /** Like `ask`, for a read-only request. */
@@ -146,7 +146,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
       .filter(isThere)
       .map((index) => {
         const runner = this.#runnerAt(index)
-        const reply = typeof runner === 'string' ? refused(runner) : runner.ask(reading(look))
+        const reply = typeof runner === 'string' ? rejected(runner) : runner.ask(reading(look))
         return reply.catch((error: unknown): Reply[] => {
           if (error instanceof ProtocolError && error.error === 'NOT_COORDINATOR') return []
           throw error
@@ -161,7 +161,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
    */
   endTransaction(partitionIndex: number, marker: TransactionMarker): Promise<null> {
     const runner = this.#runnerAt(partitionIndex)
-    return typeof runner === 'string' ? refused(runner) : runner.endTransaction(marker)
+    return typeof runner === 'string' ? rejected(runner) : runner.endTransaction(marker)
   }
 
   /**
@@ -336,7 +336,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   }
 }
 
-function refused(error: ErrorName): Promise<never> {
+function rejected(error: ErrorName): Promise<never> {
   return Promise.reject(new ProtocolError(error))
 }
 

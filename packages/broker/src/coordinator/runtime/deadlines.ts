@@ -131,7 +131,7 @@ export class Deadlines {
       const first = this.#heap[0]
       if (first === undefined || first.orderMs > nowMs) return
       if (nowMs - startedMs >= TURN_MS_MAX) return this.#askForTurn()
-      if (first.dueMs > first.orderMs) this.#settle(first)
+      if (first.dueMs > first.orderMs) this.#reposition(first)
       else {
         this.#remove(first)
         onDue(first.timer)
@@ -140,7 +140,7 @@ export class Deadlines {
   }
 
   /** Moves the first entry of the heap to the position for its new time. */
-  #settle(deadline: Deadline): void {
+  #reposition(deadline: Deadline): void {
     deadline.orderMs = deadline.dueMs
     this.#down(deadline)
   }

@@ -4,19 +4,19 @@ import { type MetadataImage, NO_LEADER, type Uuid } from '@ottla/metadata'
 import { type ErrorName, errorName } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import type { Partition } from '../../partition/partition.ts'
-import type { BrokerLines } from './broker-connections.ts'
+import type { BrokerConnections } from './broker-connections.ts'
 
 export interface LeaderOffsetsOptions {
   readonly brokerId: number
   readonly partitions: { find(topicId: Uuid, index: number): Partition | undefined }
-  readonly lines: Pick<BrokerLines, 'ask'>
+  readonly lines: Pick<BrokerConnections, 'ask'>
   readonly image: () => MetadataImage
 }
 
 /** The offset, or the error that explains why it is unknown. */
 export type LeaderOffset = number | ErrorName
 
-interface Question {
+interface PartitionCheck {
   /** One of the special timestamps of ListOffsets. */
   readonly timestamp: number
   /** Whether to include all records, not only those visible to consumers. */
@@ -24,11 +24,11 @@ interface Question {
   readonly own: (partition: Partition) => number
 }
 
-const QUESTIONS = {
+const QUERIES = {
   'high watermark': { timestamp: -1, isReplica: false, own: ({ highWatermark }) => highWatermark },
   'log end': { timestamp: -1, isReplica: true, own: ({ logEndOffset }) => logEndOffset },
   'local start': { timestamp: -4, isReplica: true, own: ({ log }) => log.logStartOffset },
-} as const satisfies { readonly [name: string]: Question }
+} as const satisfies { readonly [name: string]: PartitionCheck }
 
 export class LeaderOffsets {
   readonly #options: LeaderOffsetsOptions
@@ -40,10 +40,10 @@ export class LeaderOffsets {
   /** Returns the offsets by topic id and partition. */
   async of(
     places: ReadonlyMap<Uuid, Iterable<number>>,
-    which: keyof typeof QUESTIONS,
+    which: keyof typeof QUERIES,
   ): Promise<(topicId: Uuid, index: number) => LeaderOffset> {
     const { brokerId, partitions, image } = this.#options
-    const question = QUESTIONS[which]
+    const question = QUERIES[which]
     const known = new Map<string, LeaderOffset>()
     const remote = new Map<number, { readonly topicId: Uuid; readonly index: number }[]>()
     for (const [topicId, indexes] of places) {
@@ -64,7 +64,7 @@ export class LeaderOffsets {
 
   async #ask(
     leader: number,
-    { timestamp, isReplica }: Question,
+    { timestamp, isReplica }: PartitionCheck,
     asked: readonly { readonly topicId: Uuid; readonly index: number }[],
     known: Map<string, LeaderOffset>,
   ): Promise<void> {

@@ -50,16 +50,16 @@ import {
  * The step that a machine returns after a rejection may contain records that are rejected too. More consecutive rejections than this
  * indicate a bug.
  */
-const REFUSALS_MAX = 3
+const REJECTIONS_MAX = 3
 /** The codec for batches that are too large uncompressed. Member records compress well, so groups with thousands of members fit. */
 const CODEC_OF_LARGE: Codec = 'zstd'
 /** Kafka's backoff before the coordinator retries one of its own writes. */
-const DUE_AGAIN_MS = 500
+const RETRY_BACKOFF_MS = 500
 
 /** Larger than any sensible `max.message.bytes`. The log rejects batches above the limit of its topic. */
 const BATCH_BYTES_MAX = 64 * 1024 * 1024
 /** The maximum buffer size that is retained between batches. Larger batches are rare, so their memory is freed. */
-const KEPT_BUILDER_BYTES_MAX = 64 * 1024
+const RETAINED_BUILDER_BYTES_MAX = 64 * 1024
 
 /**
  * `resigned`: the runtime ended the runner. `lost`: the log is offline, or another broker leads the partition.
@@ -121,7 +121,7 @@ export class MachineRunner<M extends Machine> {
 
   imageChanged(change: ImageChange): void {
     this.#handle('image', () => this.machine.imageChanged(change, this.#nowMs()))
-    if (this.#refusesWaiting) this.#parked.rejectAll('COORDINATOR_NOT_AVAILABLE')
+    if (this.#rejectsWaiting) this.#parked.rejectAll('COORDINATOR_NOT_AVAILABLE')
   }
 
   notify(event: (machine: M, nowMs: number) => Step): void {
@@ -140,7 +140,7 @@ export class MachineRunner<M extends Machine> {
       const decided = operation(this.machine, ticket, this.#nowMs())
       if (decided.records.length > 0) {
         // While nothing is committed, parked responses accumulate. Members whose requests are rejected are still treated as alive.
-        return this.#parked.isFull ? refusalOf(decided, 'COORDINATOR_NOT_AVAILABLE') : decided
+        return this.#parked.isFull ? rejectionOf(decided, 'COORDINATOR_NOT_AVAILABLE') : decided
       }
       if (key === undefined || decided.requiredHighWatermark !== null) return decided
       return { ...decided, requiredHighWatermark: this.machine.requiredHighWatermark?.(key) ?? null }
@@ -193,12 +193,12 @@ export class MachineRunner<M extends Machine> {
    */
   #execute(first: Step): void {
     let next = first
-    for (let refusals = 0; next.records.length > 0; refusals++) {
+    for (let rejections = 0; next.records.length > 0; rejections++) {
       const error = this.#writeOrReject(next)
       if (error === null) break
       if (isLoss(error)) return this.#lose(next)
-      assert(refusals < REFUSALS_MAX, 'A machine writes new records after a rejection only a few times in a row')
-      next = refusalOf(next, mappedWriteError(error))
+      assert(rejections < REJECTIONS_MAX, 'A machine writes new records after a rejection only a few times in a row')
+      next = rejectionOf(next, mappedWriteError(error))
     }
     for (const key of next.cancelled) this.#cancelTimer(key)
     for (const timer of next.timers) this.#startTimer(timer, next)
@@ -218,13 +218,13 @@ export class MachineRunner<M extends Machine> {
 
   #write(step: Step, codec = this.#options.settings().codec): ErrorName | null {
     const { records, transaction, areRecordsRepeatable } = step
-    if (this.#refusesWaiting) return 'NOT_ENOUGH_REPLICAS'
+    if (this.#rejectsWaiting) return 'NOT_ENOUGH_REPLICAS'
     const timestampMs = this.#nowMs()
     const batch = this.#batchBuilder.build(records, { timestampMs, codec, transaction })
     if (batch === null) return 'MESSAGE_TOO_LARGE'
     const forgotten = transaction && this.#partition.transactions.forgotten(transaction)
-    const refusal = forgotten && this.#mark(forgotten)
-    if (refusal !== null) return refusal
+    const rejection = forgotten && this.#mark(forgotten)
+    if (rejection !== null) return rejection
     const place = { buffer: batch, at: 0, end: batch.length }
     const guard = transaction?.guard === undefined ? {} : { guard: transaction.guard }
     // `internal` requests an fsync as `acks=all` does, but returns no promise: `wake` is called when the records are committed.
@@ -258,16 +258,16 @@ export class MachineRunner<M extends Machine> {
    * Called when the log has rejected the records permanently. This step's tickets are rejected here; the machine completes its other
    * tickets when it is unloaded.
    */
-  #lose(refused: Step): void {
+  #lose(rejected: Step): void {
     // If the log failed during the append, it has already ended this runner. An unloaded machine must not decide anything.
-    const last = (this.#hasEnded ? null : refused.refused?.('NOT_COORDINATOR')) ?? step()
-    for (const { ticket } of [...refused.answers, ...last.answers]) ticket.reject(new ProtocolError('NOT_COORDINATOR'))
+    const last = (this.#hasEnded ? null : rejected.rejected?.('NOT_COORDINATOR')) ?? step()
+    for (const { ticket } of [...rejected.answers, ...last.answers]) ticket.reject(new ProtocolError('NOT_COORDINATOR'))
     this.end('lost')
   }
 
   #startTimer(timer: TimerStart, step: Step): void {
     this.#parkedTimers.cancel(timer.key)
-    if (timer.startsOnceCommitted !== true || this.#mayBeTold(step)) return this.#deadlines.start(timer)
+    if (timer.startsOnceCommitted !== true || this.#mayRespond(step)) return this.#deadlines.start(timer)
     this.#deadlines.cancel(timer.key)
     this.#parkedTimers.park(timer, this.#stateEndOffset)
   }
@@ -280,13 +280,13 @@ export class MachineRunner<M extends Machine> {
   #answer(step: Step): void {
     const { answers } = step
     if (answers.length === 0) return
-    if (this.#refusesWaiting && !this.#mayBeTold(step)) return rejectAnswers(answers, 'COORDINATOR_NOT_AVAILABLE')
-    if (this.#mayBeTold(step)) this.#committed.send(answers)
+    if (this.#rejectsWaiting && !this.#mayRespond(step)) return rejectAnswers(answers, 'COORDINATOR_NOT_AVAILABLE')
+    if (this.#mayRespond(step)) this.#committed.send(answers)
     else this.#parked.park(answers, this.#stateEndOffset, this.#options.settings().commitTimeoutMs)
   }
 
   /** Whether all state that the step's responses reflect is committed. */
-  #mayBeTold({ records, requiredHighWatermark }: Step): boolean {
+  #mayRespond({ records, requiredHighWatermark }: Step): boolean {
     const neededOffset =
       records.length > 0 || requiredHighWatermark === null ? this.#stateEndOffset : requiredHighWatermark
     return this.#partition.highWatermark >= neededOffset
@@ -321,7 +321,7 @@ export class MachineRunner<M extends Machine> {
   }
 
   /** Whether nothing can be committed now, and requests fail immediately instead of waiting. */
-  get #refusesWaiting(): boolean {
+  get #rejectsWaiting(): boolean {
     return this.#partition.leaderRole?.isUnderMinIsr === true && !this.#options.settings().appendsUnderMinIsr
   }
 
@@ -371,19 +371,19 @@ export class MachineRunner<M extends Machine> {
  * while the partition is under min ISR would keep its partitions indefinitely.
  */
 export function dueAgain(due: Step, timer: TimerStart): Step {
-  if (due.records.length === 0 || due.refused !== null) return due
+  if (due.records.length === 0 || due.rejected !== null) return due
   return {
     ...due,
-    refused: (error) => ({
-      ...refusalOf(due, error),
-      timers: [{ ...timer, afterMs: DUE_AGAIN_MS, startsOnceCommitted: false }],
+    rejected: (error) => ({
+      ...rejectionOf(due, error),
+      timers: [{ ...timer, afterMs: RETRY_BACKOFF_MS, startsOnceCommitted: false }],
     }),
   }
 }
 
 /** Returns the step to execute after the log has rejected the records of a step. */
-function refusalOf({ refused, answers }: Step, error: ErrorName): Step {
-  if (refused !== null) return refused(error)
+function rejectionOf({ rejected, answers }: Step, error: ErrorName): Step {
+  if (rejected !== null) return rejected(error)
   for (const { ticket } of answers) ticket.reject(new ProtocolError(error))
   return step()
 }
@@ -437,7 +437,7 @@ class ReusableBatchBuilder {
             producerEpoch: transaction.epoch,
             transactional: true,
           })
-    if (builder.sizeBytes > KEPT_BUILDER_BYTES_MAX) this.#builder = null
+    if (builder.sizeBytes > RETAINED_BUILDER_BYTES_MAX) this.#builder = null
     return batch
   }
 

@@ -92,15 +92,15 @@ async function replayUpTo(endOffset: number, options: ReplayOptions): Promise<Re
 /** Resolves when the log accepts appends, or when it is clear that it never will; in that case the next read throws the cause. */
 async function usable(partition: Partition, signal: AbortSignal): Promise<void> {
   const { promise, resolve } = deferred<void>()
-  const look = (): void => {
+  const check = (): void => {
     if (partition.log.isUsable || partition.isOffline || signal.aborted) resolve()
   }
-  const waiter: PartitionListener = { wake: look, changed: look }
+  const waiter: PartitionListener = { wake: check, changed: check }
   partition.waiters.add(waiter)
-  signal.addEventListener('abort', look)
-  look()
+  signal.addEventListener('abort', check)
+  check()
   await promise
-  signal.removeEventListener('abort', look)
+  signal.removeEventListener('abort', check)
   partition.waiters.remove(waiter)
 }
 

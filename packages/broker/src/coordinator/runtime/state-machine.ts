@@ -7,8 +7,8 @@
  * uncommitted records of earlier steps. A failover therefore never reverts state that a client has seen. The exception is a classic group
  * in a rebalance, whose members rejoin.
  *
- * The log may reject the records of a step. Then nothing is applied, and `refused` returns the step to execute instead. For example, the
- * first member joins a new group, and the log rejects the group's first record. `refused` returns a step that sends the error to the
+ * The log may reject the records of a step. Then nothing is applied, and `rejected` returns the step to execute instead. For example, the
+ * first member joins a new group, and the log rejects the group's first record. `rejected` returns a step that sends the error to the
  * member. The group was never applied, so it does not exist.
  *
  * All offsets here are offsets in the partition. A batch is committed when the high watermark has reached its `endOffset`.
@@ -101,7 +101,7 @@ export interface Step {
    * Called if the log rejects the records. Nothing was applied, and the responses, timers and work of this step are discarded. If null,
    * every ticket in `answers` is rejected with the error.
    */
-  readonly refused: ((error: ErrorName) => Step) | null
+  readonly rejected: ((error: ErrorName) => Step) | null
   /**
    * For a step without records, the high watermark that its responses and its `startsOnceCommitted` timers wait for. If null, they wait
    * until everything that the machine has applied is committed.
@@ -154,7 +154,7 @@ const NOTHING: Step = {
   timers: [],
   cancelled: [],
   work: [],
-  refused: null,
+  rejected: null,
   requiredHighWatermark: null,
 }
 
@@ -173,16 +173,16 @@ export function answerError(ticket: Ticket<never>, error: ProtocolError): Answer
 }
 
 /**
- * A value for `refused` that sends the error to the callers but still starts the timers, because the request proved that its member is
+ * A value for `rejected` that sends the error to the callers but still starts the timers, because the request proved that its member is
  * alive.
  */
-export function refusedAlive({ answers }: Pick<Step, 'answers'>, timers: readonly TimerStart[]): Step['refused'] {
+export function rejectedAlive({ answers }: Pick<Step, 'answers'>, timers: readonly TimerStart[]): Step['rejected'] {
   return (error) =>
     step({ answers: answers.map(({ ticket }) => answerError(ticket, new ProtocolError(error))), timers })
 }
 
 /**
- * Merges several steps into one. If two steps use the same timer, the later step takes precedence. `refused` comes from the first step that
+ * Merges several steps into one. If two steps use the same timer, the later step takes precedence. `rejected` comes from the first step that
  * sets it. The parameter is an array, because a machine may have more groups than a function call can take arguments.
  */
 export function together(steps: readonly Step[]): Step {
@@ -206,7 +206,7 @@ export function together(steps: readonly Step[]): Step {
     timers: [...timers.values()],
     cancelled: [...cancelled],
     work: steps.flatMap(({ work }) => work),
-    refused: steps.find(({ refused }) => refused !== null)?.refused ?? null,
+    rejected: steps.find(({ rejected }) => rejected !== null)?.rejected ?? null,
     requiredHighWatermark: highestRequired(
       steps.filter(({ answers, timers }) => answers.length > 0 || timers.some(startsOnceCommitted)),
     ),

@@ -170,13 +170,13 @@ export class ShareMachine implements Machine {
 
   initialize({ id, stateEpoch, startOffset }: InitializeRequest, ticket: Ticket<null>, nowMs: number): Step {
     const negative = negativeNumber(id, { stateEpoch })
-    if (negative !== null) return refused(ticket, 'INVALID_REQUEST', negative)
+    if (negative !== null) return rejected(ticket, 'INVALID_REQUEST', negative)
     const known = this.#entries.get(coordinatorKey(id))
-    if (known !== undefined && stateEpoch < known.stateEpoch) return refused(ticket, 'FENCED_STATE_EPOCH')
-    if (!this.#exists(id)) return refused(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
+    if (known !== undefined && stateEpoch < known.stateEpoch) return rejected(ticket, 'FENCED_STATE_EPOCH')
+    if (!this.#exists(id)) return rejected(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
     // Detect a duplicate of the request that created the state. A leader may have set the start offset since then.
-    const isCopy = known !== undefined && stateEpoch === known.stateEpoch && startOffset === UNKNOWN
-    if (isCopy) return step({ answers: [answer(ticket, null)] })
+    const isDuplicate = known !== undefined && stateEpoch === known.stateEpoch && startOffset === UNKNOWN
+    if (isDuplicate) return step({ answers: [answer(ticket, null)] })
     const record = snapshotRecord(id, {
       ...NO_STATE,
       snapshotEpoch: known === undefined ? 0 : known.state.snapshotEpoch + 1,
@@ -198,11 +198,11 @@ export class ShareMachine implements Machine {
     nowMs: number,
   ): Step {
     const negative = negativeNumber(id, { leaderEpoch })
-    if (negative !== null) return refused(ticket, 'INVALID_REQUEST', negative)
+    if (negative !== null) return rejected(ticket, 'INVALID_REQUEST', negative)
     const known = this.#entries.get(coordinatorKey(id))
-    if (known === undefined) return refused(ticket, 'INVALID_REQUEST', NOT_INITIALIZED)
-    if (leaderEpoch < known.leaderEpoch) return refused(ticket, 'FENCED_LEADER_EPOCH')
-    if (!this.#exists(id)) return refused(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
+    if (known === undefined) return rejected(ticket, 'INVALID_REQUEST', NOT_INITIALIZED)
+    if (leaderEpoch < known.leaderEpoch) return rejected(ticket, 'FENCED_LEADER_EPOCH')
+    if (!this.#exists(id)) return rejected(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
     const { state } = known
     const answers = [answer(ticket, state)]
     if (leaderEpoch === known.leaderEpoch) return step({ answers })
@@ -214,15 +214,15 @@ export class ShareMachine implements Machine {
   write(request: WriteRequest, ticket: Ticket<null>, nowMs: number): Step {
     const { id, stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount, batches, dueIndex = null } = request
     const negative = negativeNumber(id, { leaderEpoch, stateEpoch })
-    if (negative !== null) return refused(ticket, 'INVALID_REQUEST', negative)
+    if (negative !== null) return rejected(ticket, 'INVALID_REQUEST', negative)
     const known = this.#entries.get(coordinatorKey(id))
-    if (known === undefined) return refused(ticket, 'INVALID_REQUEST', NOT_INITIALIZED)
-    if (leaderEpoch < known.leaderEpoch) return refused(ticket, 'FENCED_LEADER_EPOCH')
-    if (stateEpoch < known.stateEpoch) return refused(ticket, 'FENCED_STATE_EPOCH')
-    if (!this.#exists(id)) return refused(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
+    if (known === undefined) return rejected(ticket, 'INVALID_REQUEST', NOT_INITIALIZED)
+    if (leaderEpoch < known.leaderEpoch) return rejected(ticket, 'FENCED_LEADER_EPOCH')
+    if (stateEpoch < known.stateEpoch) return rejected(ticket, 'FENCED_STATE_EPOCH')
+    if (!this.#exists(id)) return rejected(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
     const isValid = batches.every(({ firstOffset, lastOffset }) => firstOffset >= 0 && firstOffset <= lastOffset)
     if (!isValid)
-      return refused(
+      return rejected(
         ticket,
         'INVALID_REQUEST',
         'A state batch has a negative first offset, or ends before its first offset.',
@@ -241,15 +241,15 @@ export class ShareMachine implements Machine {
   /** Responds with NO_STATE if the share-partition has no state. */
   summary(id: SharePartitionId, ticket: Ticket<SharePartitionState>): Step {
     const negative = negativeNumber(id)
-    if (negative !== null) return refused(ticket, 'INVALID_REQUEST', negative)
-    if (!this.#exists(id)) return refused(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
+    if (negative !== null) return rejected(ticket, 'INVALID_REQUEST', negative)
+    if (!this.#exists(id)) return rejected(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
     return step({ answers: [answer(ticket, this.#entries.get(coordinatorKey(id))?.state ?? NO_STATE)] })
   }
 
   delete(id: SharePartitionId, ticket: Ticket<null>): Step {
     const negative = negativeNumber(id)
-    if (negative !== null) return refused(ticket, 'INVALID_REQUEST', negative)
-    if (!this.#exists(id)) return refused(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
+    if (negative !== null) return rejected(ticket, 'INVALID_REQUEST', negative)
+    if (!this.#exists(id)) return rejected(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
     const records = this.#entries.has(coordinatorKey(id)) ? [stateTombstone(id)] : []
     return step({ records, answers: [answer(ticket, null)] })
   }
@@ -302,7 +302,7 @@ export class ShareMachine implements Machine {
     return step({
       records: records.taken,
       timers: [this.#nextColdSnapshots(records.nextMs)],
-      refused: () => step({ timers: [this.#nextColdSnapshots()] }),
+      rejected: () => step({ timers: [this.#nextColdSnapshots()] }),
     })
   }
 
@@ -316,8 +316,8 @@ export class ShareMachine implements Machine {
     const fire = (): Step => {
       const neededOffset = this.#neededOffset
       // Modelled as a response, because responses are sent only once the snapshots that supersede the records are replicated.
-      const tell = { resolve: () => this.#options.onOldRecords(neededOffset), reject: () => undefined }
-      return step({ answers: [answer(tell, null)], timers: [this.#nextDeletion()] })
+      const notification = { resolve: () => this.#options.onOldRecords(neededOffset), reject: () => undefined }
+      return step({ answers: [answer(notification, null)], timers: [this.#nextDeletion()] })
     }
     return { key: 'old records', afterMs: this.#options.settings().deletionMs, fire }
   }
@@ -335,6 +335,6 @@ function negativeNumber(
   return stateEpoch < 0 ? 'The state epoch cannot be a negative number.' : null
 }
 
-function refused(ticket: Ticket<never>, error: ErrorName, message?: string): Step {
+function rejected(ticket: Ticket<never>, error: ErrorName, message?: string): Step {
   return step({ answers: [answerError(ticket, new ProtocolError(error, message))] })
 }

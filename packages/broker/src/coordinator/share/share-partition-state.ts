@@ -95,7 +95,7 @@ export function updated(
   update: StateUpdate,
   runsMax = PLAIN_RUNS_MAX,
 ): SharePartitionState {
-  const isLate = update.startOffset !== UNKNOWN && update.startOffset < state.startOffset
+  const isStale = update.startOffset !== UNKNOWN && update.startOffset < state.startOffset
   const startOffset = Math.max(state.startOffset, update.startOffset)
   const records = withBatches(state, update.batches, { startOffset, runsMax })
   return {
@@ -103,8 +103,8 @@ export function updated(
     ...records,
     leaderEpoch: update.leaderEpoch === UNKNOWN ? state.leaderEpoch : update.leaderEpoch,
     startOffset,
-    deliveryCompleteCount: isLate ? state.deliveryCompleteCount : update.deliveryCompleteCount,
-    writerEpoch: isLate ? state.writerEpoch : update.writerEpoch,
+    deliveryCompleteCount: isStale ? state.deliveryCompleteCount : update.deliveryCompleteCount,
+    writerEpoch: isStale ? state.writerEpoch : update.writerEpoch,
     dueIndex: update.dueIndex ?? state.dueIndex,
   }
 }

@@ -94,11 +94,11 @@ test('the operations of a group in one event loop turn share one request, and ea
 
 test('a non-retriable error is not retried', async () => {
   const { time, asked, states } = fixture([2], ['FENCED_STATE_EPOCH'])
-  const refused = assert.rejects(states.initialize(ID, { stateEpoch: 1, startOffset: 0 }), {
+  const rejected = assert.rejects(states.initialize(ID, { stateEpoch: 1, startOffset: 0 }), {
     error: 'FENCED_STATE_EPOCH',
   })
   await time.run(1000)
-  await refused
+  await rejected
   assert.equal(asked.length, 1)
 })
 

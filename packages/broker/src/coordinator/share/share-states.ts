@@ -17,7 +17,7 @@ import { ReadShareGroupState } from '@ottla/protocol/apis/84-read-share-group-st
 import { WriteShareGroupState } from '@ottla/protocol/apis/85-write-share-group-state.ts'
 import { DeleteShareGroupState } from '@ottla/protocol/apis/86-delete-share-group-state.ts'
 import { ReadShareGroupStateSummary } from '@ottla/protocol/apis/87-read-share-group-state-summary.ts'
-import type { BrokerLines } from '../runtime/broker-connections.ts'
+import type { BrokerConnections } from '../runtime/broker-connections.ts'
 import type { ShareCoordinator } from './share-coordinator.ts'
 import type { WriteRequest } from './share-machine.ts'
 import { coordinatorKey, type SharePartitionId, type SharePartitionState } from './share-partition-state.ts'
@@ -33,7 +33,7 @@ import {
 export interface ShareStatesOptions extends WithProbes {
   readonly brokerId: number
   readonly coordinator: ShareCoordinator
-  readonly lines: Pick<BrokerLines, 'ask'>
+  readonly lines: Pick<BrokerConnections, 'ask'>
   readonly timers: Timers
 }
 

@@ -13,7 +13,7 @@ import { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
 import type { ProducerIds } from '../../cluster/commands/producer-ids.ts'
 import type { GroupCoordinator } from '../group/group-coordinator.ts'
-import type { BrokerLines } from '../runtime/broker-connections.ts'
+import type { BrokerConnections } from '../runtime/broker-connections.ts'
 import { enlist } from './add-partitions.ts'
 import { Enlistments } from './enlistments.ts'
 import { LeaderTransactions } from './leader-transactions.ts'
@@ -29,7 +29,7 @@ export interface TransactionsOptions extends WithProbes {
   /** Return the latest settings and image. */
   readonly config: () => BrokerConfig
   readonly image: () => MetadataImage
-  readonly lines: BrokerLines
+  readonly lines: BrokerConnections
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger

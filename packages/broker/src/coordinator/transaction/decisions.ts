@@ -75,7 +75,7 @@ export function decideInitProducerId(
     return { kind: 'changed', next, reply: identityOf(next) }
   }
   if (isPrepared(present)) return { kind: 'markers under way' }
-  if (expected !== null && !isKnown(present, expected)) return refused('PRODUCER_FENCED')
+  if (expected !== null && !isKnown(present, expected)) return rejected('PRODUCER_FENCED')
   if (present.state === 'Ongoing') return fenceAndAbort(present, expected, context)
   return nextProducer(present, { timeoutMs, expected }, context)
 }
@@ -101,10 +101,10 @@ function nextProducer(
     updatedMs: nowMs,
     previousProducerId: producerId,
   }
-  const isRepeat = expected !== null && expected.epoch !== epoch
-  if (isRepeat && expected.epoch !== lastEpoch) return refused('PRODUCER_FENCED')
+  const isRetry = expected !== null && expected.epoch !== epoch
+  if (isRetry && expected.epoch !== lastEpoch) return rejected('PRODUCER_FENCED')
   // No client owns the epoch that fenced a producer at EPOCH_MAX, not even for a retry.
-  if (isRepeat && epoch <= EPOCH_MAX) {
+  if (isRetry && epoch <= EPOCH_MAX) {
     // The response to the request that bumped the epoch was lost, or this is a stale duplicate of that request, and the producer has
     // committed since. Kafka forgets the commit, and returns INVALID_TXN_STATE when the producer retries it.
     if (present.state === 'CompleteCommit') return { kind: 'answered', reply: identityOf(present) }
@@ -131,7 +131,7 @@ function fenceAndAbort(
   context: DecisionContext,
 ): Decision<never> {
   const isOwner = expected !== null && isOwned(present, expected)
-  if (expected !== null && !isOwner) return refused('PRODUCER_FENCED')
+  if (expected !== null && !isOwner) return rejected('PRODUCER_FENCED')
   const next = raisedAbort(present, { ...context, lastEpoch: isOwner ? present.epoch : NO_EPOCH })
   return { kind: 'changed', next, reply: { error: 'CONCURRENT_TRANSACTIONS' } }
 }
@@ -171,11 +171,11 @@ export function decideAddPartitions(
   { producerId, epoch, partitions, version }: AddPartitionsRequest,
   { nowMs }: Pick<DecisionContext, 'nowMs'>,
 ): Decision<null> {
-  if (present === undefined) return refused('INVALID_PRODUCER_ID_MAPPING')
+  if (present === undefined) return rejected('INVALID_PRODUCER_ID_MAPPING')
   // This check precedes that of the producer id, because the client already has the next id if the epochs were exhausted.
   if (isPrepared(present)) return { kind: 'markers under way' }
-  if (producerId !== present.producerId) return refused('INVALID_PRODUCER_ID_MAPPING')
-  if (!isOwned(present, { producerId, epoch })) return refused('PRODUCER_FENCED')
+  if (producerId !== present.producerId) return rejected('INVALID_PRODUCER_ID_MAPPING')
+  if (!isOwned(present, { producerId, epoch })) return rejected('PRODUCER_FENCED')
   const isOngoing = present.state === 'Ongoing'
   if (isOngoing && hasAll(present.partitions, partitions)) return { kind: 'answered', reply: null }
   const next: Transaction = {
@@ -218,7 +218,7 @@ export function decideEnd(
   request: EndRequest,
   context: DecisionContext,
 ): Decision<ProducerIdAndEpoch> {
-  if (present === undefined) return refused('INVALID_PRODUCER_ID_MAPPING')
+  if (present === undefined) return rejected('INVALID_PRODUCER_ID_MAPPING')
   return request.version === 2
     ? decideEndByEpoch(present, request, context)
     : decideEndByState(present, request, context)
@@ -230,12 +230,12 @@ function decideEndByState(
   { producerId, epoch, outcome, version }: EndRequest,
   { nowMs }: DecisionContext,
 ): Decision<ProducerIdAndEpoch> {
-  if (producerId !== present.producerId) return refused('INVALID_PRODUCER_ID_MAPPING')
-  if (epoch !== present.epoch) return refused('PRODUCER_FENCED')
+  if (producerId !== present.producerId) return rejected('INVALID_PRODUCER_ID_MAPPING')
+  if (epoch !== present.epoch) return rejected('PRODUCER_FENCED')
   if (present.state === prepared(outcome)) return { kind: 'answered', reply: nextIdentity(present) }
-  if (isPrepared(present)) return refused('CONCURRENT_TRANSACTIONS')
+  if (isPrepared(present)) return rejected('CONCURRENT_TRANSACTIONS')
   if (present.state === completed(outcome)) return { kind: 'answered', reply: identityOf(present) }
-  if (present.state !== 'Ongoing') return refused('INVALID_TXN_STATE')
+  if (present.state !== 'Ongoing') return rejected('INVALID_TXN_STATE')
   const next: Transaction = {
     ...present,
     previousProducerId: producerId,
@@ -252,37 +252,37 @@ function decideEndByEpoch(
   { producerId, epoch, outcome }: EndRequest,
   context: DecisionContext,
 ): Decision<ProducerIdAndEpoch> {
-  if (isPrepared(present)) return decidePreparedRepeat(present, { producerId, epoch }, outcome)
+  if (isPrepared(present)) return decidePreparedRetry(present, { producerId, epoch }, outcome)
   const hasRotated = producerId === present.previousProducerId && epoch === EPOCH_MAX && present.epoch === 0
-  if (producerId !== present.producerId && !hasRotated) return refused('INVALID_PRODUCER_ID_MAPPING')
+  if (producerId !== present.producerId && !hasRotated) return rejected('INVALID_PRODUCER_ID_MAPPING')
   // The epoch below the current one may also belong to a fenced producer. Kafka treats that producer's abort as a retry, and gives it its
   // successor's epoch. A transaction of an older client has kept its epoch, so its retries do not use the previous one.
-  const isRepeat = epoch === present.lastEpoch && present.version === 2
-  if (isRepeat && isComplete(present)) return decideRepeat(present, outcome, context)
-  if (!isOwned(present, { producerId, epoch })) return refused('PRODUCER_FENCED')
-  if (present.state !== 'Ongoing' && outcome === 'commit') return refused('INVALID_TXN_STATE')
+  const isRetry = epoch === present.lastEpoch && present.version === 2
+  if (isRetry && isComplete(present)) return decideRetry(present, outcome, context)
+  if (!isOwned(present, { producerId, epoch })) return rejected('PRODUCER_FENCED')
+  if (present.state !== 'Ongoing' && outcome === 'commit') return rejected('INVALID_TXN_STATE')
   return endAndRaise(present, outcome, context)
 }
 
-function decidePreparedRepeat(
+function decidePreparedRetry(
   present: Transaction,
   { producerId, epoch }: ProducerIdAndEpoch,
   outcome: EndRequest['outcome'],
 ): Decision<ProducerIdAndEpoch> {
-  const isRepeat = producerId === present.producerId && epoch === present.lastEpoch && present.version === 2
+  const isRetry = producerId === present.producerId && epoch === present.lastEpoch && present.version === 2
   const next = nextIdentity(present)
-  // No client owns the epoch that fenced a producer at EPOCH_MAX: `decideRepeat` finds another id.
-  if (!isRepeat || next.epoch > EPOCH_MAX) return refused('CONCURRENT_TRANSACTIONS')
-  return present.state === prepared(outcome) ? { kind: 'answered', reply: next } : refused(otherwiseEnded(outcome))
+  // No client owns the epoch that fenced a producer at EPOCH_MAX: `decideRetry` finds another id.
+  if (!isRetry || next.epoch > EPOCH_MAX) return rejected('CONCURRENT_TRANSACTIONS')
+  return present.state === prepared(outcome) ? { kind: 'answered', reply: next } : rejected(otherwiseEnded(outcome))
 }
 
-function decideRepeat(
+function decideRetry(
   present: Transaction,
   outcome: EndRequest['outcome'],
   { newProducerId, nowMs }: DecisionContext,
 ): Decision<ProducerIdAndEpoch> {
   if (present.state !== completed(outcome)) {
-    return refused(otherwiseEnded(outcome))
+    return rejected(otherwiseEnded(outcome))
   }
   if (present.epoch <= EPOCH_MAX) return { kind: 'answered', reply: identityOf(present) }
   // No client owns the epoch that fenced the producer (KAFKA-20090), so the next transaction needs a new producer id.
@@ -405,6 +405,6 @@ function union(left: TransactionPartitions, right: TransactionPartitions): Trans
   return all
 }
 
-function refused(error: ErrorName): { readonly kind: 'refused'; readonly error: ErrorName } {
+function rejected(error: ErrorName): { readonly kind: 'refused'; readonly error: ErrorName } {
   return { kind: 'refused', error }
 }

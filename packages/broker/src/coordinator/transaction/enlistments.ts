@@ -14,7 +14,7 @@ import type { ProducerIdAndEpoch } from './decisions.ts'
 export type EnlistmentRequest = RequestInputOf<typeof AddPartitionsToTxn>
 export type EnlistmentResponse = Pick<ResponseOf<typeof AddPartitionsToTxn>, 'errorCode' | 'resultsByTransaction'>
 
-export interface Question extends ProducerIdAndEpoch {
+export interface PartitionCheck extends ProducerIdAndEpoch {
   readonly transactionalId: string
   readonly topic: string
   readonly index: number
@@ -34,7 +34,7 @@ const TRANSACTIONS_MAX = 1_000
 /** The maximum number of requests in flight to one coordinator. */
 const REQUESTS_MAX = 10
 
-interface Entry extends Omit<Question, 'topic' | 'index'> {
+interface Entry extends Omit<PartitionCheck, 'topic' | 'index'> {
   /** The partitions to check, each with the callers that wait for its result. */
   readonly topics: Map<string, Map<number, ((error: ErrorName) => void)[]>>
 }
@@ -57,7 +57,7 @@ export class Enlistments {
   }
 
   /** Resolves with the coordinator's result, or with COORDINATOR_NOT_AVAILABLE or NETWORK_EXCEPTION if there is none. Never rejects. */
-  ask(question: Question): Promise<ErrorName> {
+  ask(question: PartitionCheck): Promise<ErrorName> {
     const coordinator = this.#options.coordinatorOf(question.transactionalId)
     if (coordinator === null) return Promise.resolve('COORDINATOR_NOT_AVAILABLE')
     const { promise, resolve } = deferred<ErrorName>()
@@ -65,7 +65,7 @@ export class Enlistments {
     return promise
   }
 
-  #enqueue(coordinator: number, question: Question, resolve: (error: ErrorName) => void): void {
+  #enqueue(coordinator: number, question: PartitionCheck, resolve: (error: ErrorName) => void): void {
     const destination = this.#destinations.get(coordinator) ?? { waiting: new Map(), requests: 0, isDue: false }
     this.#destinations.set(coordinator, destination)
     const { transactionalId, producerId, epoch, verifyOnly, topic, index } = question

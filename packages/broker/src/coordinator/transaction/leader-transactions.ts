@@ -6,7 +6,7 @@ import type { Timers } from '@ottla/base/time'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { TransactionGuard } from '../../partition/leader/transaction-guards.ts'
 import type { Partition } from '../../partition/partition.ts'
-import type { Enlistments, Question } from './enlistments.ts'
+import type { Enlistments, PartitionCheck } from './enlistments.ts'
 
 /**
  * The client's protocol, as its request shows. `added`: the producer has added the partition at the coordinator itself, and does not
@@ -27,7 +27,7 @@ export interface TransactionalWrite {
 export interface LeaderTransactionsOptions {
   readonly enlistments: Pick<Enlistments, 'ask'>
   /** Whether this broker coordinates the transaction itself, and can confirm synchronously that it includes the partition. */
-  readonly isKnownIn: (question: Question) => boolean
+  readonly isKnownIn: (question: PartitionCheck) => boolean
   /** The latest epoch of the transaction's coordinator that this broker knows. */
   readonly coordinatorEpochOf: (transactionalId: string) => number
   readonly timers: Timers
@@ -57,7 +57,9 @@ export class LeaderTransactions {
   enlistAtOnce(partition: Partition, write: TransactionalWrite): TransactionGuard | 'none needed' | null {
     if (this.#needsNone(write)) return 'none needed'
     if (this.#hasNewerCoordinator(partition, write)) return null
-    return this.#options.isKnownIn(questionOf(partition, write)) ? partition.transactions.guard(guardOf(write)) : null
+    return this.#options.isKnownIn(partitionCheckOf(partition, write))
+      ? partition.transactions.guard(guardOf(write))
+      : null
   }
 
   /**
@@ -70,7 +72,7 @@ export class LeaderTransactions {
     const isByLeader = write.protocol === 'by leader'
     const guard = partition.transactions.guard(guardOf(write))
     if (this.#hasNewerCoordinator(partition, write)) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE')
-    const question = questionOf(partition, write)
+    const question = partitionCheckOf(partition, write)
     let error = await this.#options.enlistments.ask(question)
     // The markers of the previous transaction are still being written. This usually takes a few milliseconds.
     let waitMs = Math.min(FIRST_RETRY_MS, retryMs)
@@ -101,10 +103,10 @@ function guardOf({ producerId, epoch, baseSequence, protocol }: TransactionalWri
   return { producerId, epoch, raisesEpoch: protocol === 'by leader', lowestSequence: baseSequence }
 }
 
-function questionOf(
+function partitionCheckOf(
   { topicName: topic, index }: Partition,
   { transactionalId, producerId, epoch, protocol }: TransactionalWrite,
-): Question {
+): PartitionCheck {
   return { transactionalId, producerId, epoch, topic, index, verifyOnly: protocol !== 'by leader' }
 }
 

@@ -152,7 +152,7 @@ export class MarkerDelivery implements Disposable {
     this.#options.timers.after(RETRY_MS, () => {
       if (delivery.isOver) return
       // The partitions may be unavailable for a long time, and so would never report that the coordinator has changed.
-      if (!this.#options.isCoordinator(delivery.transaction.transactionalId)) return this.#giveUp(delivery)
+      if (!this.#options.isCoordinator(delivery.transaction.transactionalId)) return this.#abandon(delivery)
       this.#route(delivery, partitions)
     })
   }
@@ -192,11 +192,11 @@ export class MarkerDelivery implements Disposable {
       })
     }
     if (this.#options.probes?.buggify('transaction.marker-response-lost')) response = null
-    for (const [i, marker] of markers.entries()) this.#heed(marker, response?.markers[i])
+    for (const [i, marker] of markers.entries()) this.#handleResult(marker, response?.markers[i])
   }
 
   /** Handles the result for one marker. The response lists the results in request order. */
-  #heed({ delivery, topics }: Marker, answer: MarkersResponse['markers'][number] | undefined): void {
+  #handleResult({ delivery, topics }: Marker, answer: MarkersResponse['markers'][number] | undefined): void {
     if (delivery.isOver) return
     const rows = new Map<string, { readonly errorCode: number; readonly hasNextBegun?: boolean | undefined }>()
     for (const { name, partitions } of answer?.topics ?? []) {
@@ -207,7 +207,7 @@ export class MarkerDelivery implements Disposable {
       for (const index of indexes) {
         const row = rows.get(partitionKey(topic, index))
         const error = row && errorName(row.errorCode)
-        if (error === 'TRANSACTION_COORDINATOR_FENCED') return this.#giveUp(delivery)
+        if (error === 'TRANSACTION_COORDINATOR_FENCED') return this.#abandon(delivery)
         if (row?.hasNextBegun === true) delivery.nextOpenAt.push({ topic, index })
         if (error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH') this.#marked(delivery, { topic, index })
         else again.push({ topic, index })
@@ -230,7 +230,7 @@ export class MarkerDelivery implements Disposable {
   }
 
   /** Stops the delivery, because another broker has become the coordinator and sends the markers. */
-  #giveUp(delivery: Delivery): void {
+  #abandon(delivery: Delivery): void {
     this.#options.logger.info(
       'Stopped sending transaction markers: another broker is now the transaction coordinator',
       {

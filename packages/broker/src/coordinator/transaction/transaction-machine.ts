@@ -196,7 +196,7 @@ export class TransactionMachine implements Machine {
   #carryOut<Reply>(decision: Decision<Reply>, ticket: Ticket<Reply | Undecided>): Step {
     switch (decision.kind) {
       case 'refused':
-        return step({ answers: [refusal(ticket, decision.error)] })
+        return step({ answers: [rejection(ticket, decision.error)] })
       case 'needs producer id':
       case 'markers under way':
         return step({ answers: [answer(ticket, decision.kind)] })
@@ -205,7 +205,7 @@ export class TransactionMachine implements Machine {
       case 'changed': {
         const { next, reply } = decision
         assertChange(this.#transactions.get(next.transactionalId), next)
-        const given = isError(reply) ? refusal(ticket, reply.error) : answer(ticket, reply)
+        const given = isError(reply) ? rejection(ticket, reply.error) : answer(ticket, reply)
         return this.#change(next, [given])
       }
     }
@@ -282,7 +282,7 @@ export class TransactionMachine implements Machine {
       records: records.taken,
       answers: prepared.map((transaction) => this.#handOn(transaction)),
       timers: [...prepared.map((transaction) => this.#againLater(transaction)), this.#nextTimeouts(records.nextMs)],
-      refused: () => step({ timers: [this.#nextTimeouts()] }),
+      rejected: () => step({ timers: [this.#nextTimeouts()] }),
     })
   }
 
@@ -300,7 +300,7 @@ export class TransactionMachine implements Machine {
     return step({
       records: records.taken,
       timers: [this.#nextExpiry(records.nextMs)],
-      refused: () => step({ timers: [this.#nextExpiry()] }),
+      rejected: () => step({ timers: [this.#nextExpiry()] }),
     })
   }
 
@@ -317,7 +317,7 @@ function againKey({ transactionalId }: Transaction): string {
   return `prepared ${transactionalId}`
 }
 
-function refusal<Reply>(ticket: Ticket<Reply>, error: ErrorName): Answer {
+function rejection<Reply>(ticket: Ticket<Reply>, error: ErrorName): Answer {
   return answerError(ticket as Ticket<never>, new ProtocolError(error))
 }
 

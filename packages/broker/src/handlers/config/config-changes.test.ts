@@ -70,7 +70,7 @@ for (const version of [0, 1, 2]) {
   })
 }
 
-const REFUSED = [
+const REJECTED = [
   ['INVALID_REQUEST', resource(2, 'a', ['flush.ms', '1'], ['flush.ms', '2', 1])],
   ['INVALID_REQUEST', resource(2, 'a', ['flush.ms', null])],
   ['INVALID_REQUEST', resource(2, 'a', ['flush.ms', '1', 9])],
@@ -98,14 +98,14 @@ test('whitespace around a value is trimmed, whatever its type', async () => {
 
 test('changes to read-only settings are rejected', async () => {
   await using broker = await withTopic()
-  for (const [error, refused] of REFUSED)
-    assert.deepEqual(await change(broker, [refused]), [error], JSON.stringify(refused))
+  for (const [error, rejected] of REJECTED)
+    assert.deepEqual(await change(broker, [rejected]), [error], JSON.stringify(rejected))
 })
 
 test('a value that would prevent a broker from starting cannot be set dynamically', async () => {
   await using broker = await controllerFixture()
-  const refused = ['log.retention.ms=0', 'max.connections=0', 'max.connections.per.ip=0', 'log.roll.ms=0']
-  for (const setting of refused) {
+  const rejected = ['log.retention.ms=0', 'max.connections=0', 'max.connections.per.ip=0', 'log.roll.ms=0']
+  for (const setting of rejected) {
     const [name, value] = setting.split('=') as [string, string]
     assert.deepEqual(await change(broker, [resource(4, '', [name, value])]), ['INVALID_REQUEST'], setting)
   }
@@ -116,7 +116,7 @@ test('a value that would prevent a broker from starting cannot be set dynamicall
   assert.deepEqual(await change(broker, [resource(4, '', ...together)]), ['NONE'])
 })
 
-test('a cluster-wide limit of 0 requires cluster-wide overrides', async () => {
+test('a cluster-wide limit of 0 requires overrides that every broker can apply', async () => {
   await using broker = await controllerFixture({ settings: { 'max.connections.per.ip.overrides': '10.0.0.1:5' } })
   const limit = ['max.connections.per.ip', '0'] as const
   assert.deepEqual(await change(broker, [resource(4, '', limit)]), ['INVALID_REQUEST'])

@@ -9,7 +9,7 @@ import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import { ACL_OPERATIONS, ACL_PERMISSIONS } from '@ottla/protocol'
 import type { ClientIdentity } from '../request/client-identity.ts'
-import { LimitedLines } from './limited-lines.ts'
+import { RateLimitedLog } from './limited-lines.ts'
 import { fieldsOf } from './rejection-log.ts'
 
 /** One request may change thousands of resources. */
@@ -100,10 +100,10 @@ export function isChange(api: string): boolean {
 }
 
 export class ChangeLog {
-  readonly #lines: LimitedLines
+  readonly #lines: RateLimitedLog
 
   constructor(ports: { readonly logger: Logger; readonly clock: Clock }) {
-    this.#lines = new LimitedLines(ports, 'changes')
+    this.#lines = new RateLimitedLog(ports, 'changes')
   }
 
   /** `isChange` must be true for `api`. */

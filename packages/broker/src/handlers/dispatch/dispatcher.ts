@@ -27,12 +27,12 @@ import { unsupportedApiVersions } from '../18-api-versions.ts'
 import { type ClientIdentity, ClientRequestContext } from '../request/client-identity.ts'
 import { ConnectionCloseError } from '../request/connection-close.ts'
 import type { Handled } from '../request/context.ts'
-import type { LateApi, ServedApi } from '../request/served-api.ts'
+import type { LazyApi, ServedApi } from '../request/served-api.ts'
 import { ChangeLog, isChange } from './change-log.ts'
 import { DividedRequests, requestElementsMax, WHOLE_MAX } from './divided-requests.ts'
-import { LimitedLines } from './limited-lines.ts'
+import { RateLimitedLog } from './limited-lines.ts'
 import { PIPELINED, type Pipelining } from './pipelined-requests.ts'
-import { RefusalLog, type TopicNameOf } from './rejection-log.ts'
+import { RejectionLog, type TopicNameOf } from './rejection-log.ts'
 import { RequestQuotas } from './request-quotas.ts'
 
 const API_VERSIONS_KEY = 18
@@ -94,11 +94,11 @@ interface Call {
   /** The number of array elements in the request. */
   readonly elements: number
   /** The monotonic time in ms at which the throttle for the bytes that the client has sent ends. */
-  readonly paidMs: number
+  readonly throttledUntilMs: number
   /** The event loop time spent until the handler returned, or 0 if no quota was configured then. Null while the handler runs. */
   busyMs: number | null
   /** Whether this request has already been logged. */
-  isTold: boolean
+  isLogged: boolean
 }
 
 interface Done {
@@ -108,7 +108,7 @@ interface Done {
 }
 
 export interface DispatcherOptions {
-  readonly served: readonly (ServedApi | LateApi)[]
+  readonly served: readonly (ServedApi | LazyApi)[]
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger
@@ -122,9 +122,9 @@ export interface DispatcherOptions {
 export class RequestDispatcher {
   readonly #clock: Clock
   readonly #logger: Logger
-  readonly #refusals: RefusalLog
+  readonly #rejections: RejectionLog
   /** Logs unexpected errors. Rate-limited, because a malformed request may cause one. */
-  readonly #mistakes: LimitedLines
+  readonly #errorLog: RateLimitedLog
   readonly #changes: ChangeLog
   /** Null if quotas are not enforced. */
   readonly #quotas: RequestQuotas | null
@@ -138,23 +138,23 @@ export class RequestDispatcher {
   constructor(options: DispatcherOptions) {
     this.#clock = options.clock
     this.#logger = options.logger
-    this.#refusals = new RefusalLog(options)
-    this.#mistakes = new LimitedLines(options, 'failed requests')
+    this.#rejections = new RejectionLog(options)
+    this.#errorLog = new RateLimitedLog(options, 'failed requests')
     this.#changes = new ChangeLog(options)
     this.#quotas = options.quotas === undefined ? null : new RequestQuotas(options.quotas)
     this.#divided = new DividedRequests(options)
     this.#clusterPartitions = options.clusterPartitions
     for (const served of options.served) {
       const { api, versions } = served
-      const isLate = 'load' in served
+      const isLazy = 'load' in served
       this.#routes[api.key] = {
         api,
         isChange: isChange(api.name),
         pipelining: PIPELINED[api.name] ?? null,
         versions,
-        served: isLate ? null : served,
+        served: isLazy ? null : served,
         loading: null,
-        load: isLate ? () => served.load() : null,
+        load: isLazy ? () => served.load() : null,
         requests: new Counter(),
         failures: new Counter(),
         throttled: new Counter(),
@@ -192,10 +192,10 @@ export class RequestDispatcher {
     route.requests.add()
     const isCounted = this.#quotas?.areAny === true
     if (!isCounted) client.uncountedMs = 0
-    const paidMs = isCounted ? this.#chargeSent(route, client, { request, frame }) : 0
+    const throttledUntilMs = isCounted ? this.#chargeSent(route, client, { request, frame }) : 0
     return this.#run(route, context, {
-      ...{ header, client, request, elements, paidMs },
-      isTold: false,
+      ...{ header, client, request, elements, throttledUntilMs },
+      isLogged: false,
       busyMs: null,
     })
   }
@@ -318,8 +318,8 @@ export class RequestDispatcher {
       return null
     }
     const { apiVersion, correlationId } = call.header
-    if (!call.isTold && (done.context.wasDenied || route.served.mayHaveRefusals(done.reply))) {
-      this.#refusals.note(route.api.name, call.client, done.reply)
+    if (!call.isLogged && (done.context.wasDenied || route.served.mayHaveRejections(done.reply))) {
+      this.#rejections.note(route.api.name, call.client, done.reply)
     }
     if (route.isChange) this.#changes.note(route.api.name, call.client, { request: call.request, reply: done.reply })
     try {
@@ -360,7 +360,7 @@ export class RequestDispatcher {
   /** Charges the request to the client's quotas. If the client exceeds a quota, its connection is throttled for the returned time. */
   #chargeAnswered(
     route: LoadedRoute,
-    { client, request, paidMs, busyMs }: Call,
+    { client, request, throttledUntilMs, busyMs }: Call,
     { replyBytes, done, nowMs }: { replyBytes: number; done: Done; nowMs: number },
   ): number {
     if (!this.#quotas?.areAny) return 0
@@ -371,7 +371,7 @@ export class RequestDispatcher {
       request,
       replyBytes,
       busyMs: (busyMs ?? nowMs - done.context.receivedMs) + uncountedMs,
-      owedMs: Math.max(done.context.pauseMs, Math.round(paidMs - nowMs)),
+      owedMs: Math.max(done.context.pauseMs, Math.round(throttledUntilMs - nowMs)),
     }
     const pauseMs = this.#quotas.charge(client, answered, nowMs)
     if (pauseMs === 0) return 0
@@ -390,8 +390,8 @@ export class RequestDispatcher {
         version: call.header.apiVersion,
       })
     }
-    call.isTold = true
-    this.#mistakes.error(
+    call.isLogged = true
+    this.#errorLog.error(
       `Unexpected error while handling ${route.api.name}; the client received UNKNOWN_SERVER_ERROR. If this recurs, please report this error`,
       {
         event: 'request.failed',

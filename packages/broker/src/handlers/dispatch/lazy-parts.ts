@@ -7,7 +7,7 @@ import type { ClientTelemetry, ClientTelemetryOptions } from '../../telemetry/cl
 import type { BrokerParts } from '../request/broker-parts.ts'
 
 /** A part that is created on first use. */
-export class LatePart<T> {
+export class LazyPart<T> {
   readonly #make: () => Promise<T>
   #making: Promise<T> | null = null
   #made: T | null = null
@@ -30,24 +30,24 @@ export class LatePart<T> {
   }
 }
 
-export interface LateParts {
+export interface LazyParts {
   /** For share consumers. */
-  readonly shareDelivery: LatePart<ShareDelivery>
+  readonly shareDelivery: LazyPart<ShareDelivery>
   /** For clients that push metrics. */
-  readonly clientTelemetry: LatePart<ClientTelemetry>
+  readonly clientTelemetry: LazyPart<ClientTelemetry>
 }
 
 type Options = ShareDeliveryOptions & Pick<ClientTelemetryOptions, 'image' | 'clock'> & Pick<BrokerParts, 'config'>
 
-export function lateParts(options: Options): LateParts {
+export function lazyParts(options: Options): LazyParts {
   return {
-    shareDelivery: new LatePart(async () => {
+    shareDelivery: new LazyPart(async () => {
       const { ShareDelivery } = await import('../../share-partition/share-delivery.ts')
       return new ShareDelivery(options)
     }),
-    clientTelemetry: new LatePart(async () => {
+    clientTelemetry: new LazyPart(async () => {
       const { ClientTelemetry } = await import('../../telemetry/client-telemetry.ts')
-      const reader = new LatePart(async () => new (await import('../../telemetry/otlp-metrics.ts')).OtlpReader())
+      const reader = new LazyPart(async () => new (await import('../../telemetry/otlp-metrics.ts')).OtlpReader())
       return new ClientTelemetry({
         ...options,
         bytesMax: () => options.config().int('telemetry.max.bytes'),

@@ -6,7 +6,7 @@ import type { Clock } from '@ottla/base/time'
 export const LINES_MAX = 100
 const LINES_PER_SECOND = 10
 
-export class LimitedLines {
+export class RateLimitedLog {
   readonly #logger: Logger
   readonly #clock: Clock
   /** The subject of the lines, for the message that reports the suppressed count. */

@@ -5,7 +5,7 @@ import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { allowAll } from '../../security/authorizer.ts'
 import { ClientIdentity } from '../request/client-identity.ts'
 import { LINES_MAX } from './limited-lines.ts'
-import { RefusalLog, refusalsIn } from './rejection-log.ts'
+import { RejectionLog, rejectionsIn } from './rejection-log.ts'
 
 const client = new ClientIdentity({
   listener: 'PLAINTEXT',
@@ -15,8 +15,8 @@ const client = new ClientIdentity({
 })
 
 test('errors are found at every level of a response, with the topic or resource that they concern', () => {
-  assert.deepEqual(refusalsIn({ errorCode: 0, topics: [{ name: 'a', errorCode: 0 }] }), [])
-  assert.deepEqual(refusalsIn({ errorCode: 42, apiKeys: [] }), [{ subject: '', code: 42, message: null }])
+  assert.deepEqual(rejectionsIn({ errorCode: 0, topics: [{ name: 'a', errorCode: 0 }] }), [])
+  assert.deepEqual(rejectionsIn({ errorCode: 42, apiKeys: [] }), [{ subject: '', code: 42, message: null }])
   const produce = {
     responses: [
       {
@@ -28,13 +28,13 @@ test('errors are found at every level of a response, with the topic or resource 
       },
     ],
   }
-  assert.deepEqual(refusalsIn(produce), [{ subject: 't-3', code: 2, message: 'bad' }])
+  assert.deepEqual(rejectionsIn(produce), [{ subject: 't-3', code: 2, message: 'bad' }])
 })
 
 test('a topic is logged by name, even if the response has only its id', () => {
   const logger = new MemoryLogger()
   const topicName = (id: string) => (id === 'V5oZNrKddKHZeIPcRL9rnQ' ? 'orders' : null)
-  const log = new RefusalLog({ logger, clock: new FakeTime(), topicName })
+  const log = new RejectionLog({ logger, clock: new FakeTime(), topicName })
   const partitions = [{ partitionIndex: 2, errorCode: 29 }]
   for (const topicId of ['V5oZNrKddKHZeIPcRL9rnQ', 'gone'])
     log.note('Fetch', client, { responses: [{ topicId, partitions }] })
@@ -45,7 +45,7 @@ test('a topic is logged by name, even if the response has only its id', () => {
 
 test('a rejected request is logged in one line, however many errors it has', () => {
   const logger = new MemoryLogger()
-  const log = new RefusalLog({ logger, clock: new FakeTime() })
+  const log = new RejectionLog({ logger, clock: new FakeTime() })
   log.note('CreateTopics', client, {
     topics: [
       { name: 'a', errorCode: 17 },
@@ -67,7 +67,7 @@ test('only the first errors of a request for very many topics are examined', () 
     },
   }))
   const logger = new MemoryLogger()
-  new RefusalLog({ logger, clock: new FakeTime() }).note('Metadata', client, { topics })
+  new RejectionLog({ logger, clock: new FakeTime() }).note('Metadata', client, { topics })
   assert.match(logger.lines[0]!.message, /"t0"/)
   assert.ok(looked <= 1000, `${looked}`)
 })
@@ -77,14 +77,14 @@ test('client-supplied names are truncated', () => {
   const named = new ClientIdentity({ listener: 'SSL', address: '10.0.0.1', connectionId: 1, authorizer: allowAll })
   named.clientId = 'c'.repeat(32_000)
   const topics = [{ name: '\x01'.repeat(32_000), errorCode: 29 }]
-  new RefusalLog({ logger, clock: new FakeTime() }).note('Metadata', named, { topics })
+  new RejectionLog({ logger, clock: new FakeTime() }).note('Metadata', named, { topics })
   assert.ok(JSON.stringify(logger.lines).length < 1000)
 })
 
 test('rejections beyond the rate limit are counted, and the count is logged later', () => {
   const logger = new MemoryLogger()
   const time = new FakeTime()
-  const log = new RefusalLog({ logger, clock: time })
+  const log = new RejectionLog({ logger, clock: time })
   for (let i = 0; i < LINES_MAX + 5; i++) log.note('Produce', client, { errorCode: 3 })
   assert.equal(logger.lines.length, LINES_MAX)
   time.advance(1000)
@@ -100,7 +100,7 @@ test('the principal of an authenticated client is logged', () => {
   const logger = new MemoryLogger()
   const alice = new ClientIdentity({ listener: 'SSL', address: '10.0.0.1', connectionId: 1, authorizer: allowAll })
   alice.principal = 'User:alice'
-  new RefusalLog({ logger, clock: new FakeTime() }).note('CreateTopics', alice, {
+  new RejectionLog({ logger, clock: new FakeTime() }).note('CreateTopics', alice, {
     topics: [{ name: 'a', errorCode: 29 }],
   })
   assert.match(JSON.stringify(logger.lines), /TOPIC_AUTHORIZATION_FAILED.*User:alice/)

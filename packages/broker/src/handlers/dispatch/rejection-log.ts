@@ -5,10 +5,10 @@ import type { LogFields, Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import { errorName } from '@ottla/protocol'
 import { ANONYMOUS, type ClientIdentity } from '../request/client-identity.ts'
-import { LimitedLines } from './limited-lines.ts'
+import { RateLimitedLog } from './limited-lines.ts'
 
 /** A request may list thousands of topics, so the search stops after this many errors, or after this many objects of the response. */
-const REFUSALS_MAX = 100
+const REJECTIONS_MAX = 100
 const PARTS_MAX = 10_000
 /** The maximum logged length of a client-supplied name. Kafka's topic names are never longer. */
 const NAME_LENGTH_MAX = 249
@@ -19,7 +19,7 @@ const SUBJECT_FIELDS = ['name', 'topic', 'resourceName', 'topicId', 'key', 'grou
 const INDEX_FIELDS = ['index', 'partitionIndex', 'partition'] as const
 const MESSAGE_FIELDS = ['errorMessage', 'message'] as const
 
-export interface Refusal {
+export interface Rejection {
   /** Empty if the whole request was rejected. */
   readonly subject: string
   readonly code: number
@@ -29,21 +29,21 @@ export interface Refusal {
 /** Returns null if no topic has this id. */
 export type TopicNameOf = (topicId: string) => string | null
 
-export class RefusalLog {
-  readonly #lines: LimitedLines
+export class RejectionLog {
+  readonly #lines: RateLimitedLog
   readonly #topicName: TopicNameOf
 
   constructor({ topicName, ...ports }: { logger: Logger; clock: Clock; topicName?: TopicNameOf }) {
-    this.#lines = new LimitedLines(ports, 'rejected requests')
+    this.#lines = new RateLimitedLog(ports, 'rejected requests')
     this.#topicName = topicName ?? (() => null)
   }
 
   note(api: string, client: ClientIdentity, reply: object): void {
-    const refusals = refusalsIn(reply, this.#topicName)
-    if (refusals.length === 0) return
-    const [{ subject, code, message }] = refusals as [Refusal]
+    const rejections = rejectionsIn(reply, this.#topicName)
+    if (rejections.length === 0) return
+    const [{ subject, code, message }] = rejections as [Rejection]
     const about = subject === '' ? api : `${api} for "${shortened(subject, NAME_LENGTH_MAX)}"`
-    const others = refusals.length > 1 ? { others: refusals.length - 1 } : {}
+    const others = rejections.length > 1 ? { others: rejections.length - 1 } : {}
     const why = message === null ? '' : `: ${message}`
     this.#lines.info(`Rejected ${about}: ${errorName(code)}${why}`, {
       event: 'request.rejected',
@@ -63,14 +63,14 @@ export function fieldsOf({ address, principal, clientId }: ClientIdentity): LogF
 }
 
 /** Returns the first errors in a response, with their subjects. */
-export function refusalsIn(reply: object, topicName: TopicNameOf = () => null): Refusal[] {
-  const walk: Walk = { refusals: [], parts: 0, topicName }
+export function rejectionsIn(reply: object, topicName: TopicNameOf = () => null): Rejection[] {
+  const walk: Walk = { rejections: [], parts: 0, topicName }
   collect(walk, reply as Readonly<Record<string, unknown>>, { above: '', depth: 0 })
-  return walk.refusals
+  return walk.rejections
 }
 
 interface Walk {
-  readonly refusals: Refusal[]
+  readonly rejections: Rejection[]
   /** The number of response objects visited so far. */
   parts: number
   /** Responses to newer clients contain only topic ids. */
@@ -80,9 +80,9 @@ interface Walk {
 function collect(walk: Walk, node: Readonly<Record<string, unknown>>, at: { above: string; depth: number }): void {
   walk.parts++
   const code = node['errorCode']
-  const isRefused = typeof code === 'number' && code !== 0
-  if (isRefused)
-    walk.refusals.push({ subject: subjectOf(walk, node, at.above), code, message: textAt(node, MESSAGE_FIELDS) })
+  const isRejected = typeof code === 'number' && code !== 0
+  if (isRejected)
+    walk.rejections.push({ subject: subjectOf(walk, node, at.above), code, message: textAt(node, MESSAGE_FIELDS) })
   if (at.depth === DEPTH_MAX) return
   for (const name in node) {
     const value = node[name]
@@ -91,7 +91,7 @@ function collect(walk: Walk, node: Readonly<Record<string, unknown>>, at: { abov
     for (const item of value) {
       // If this element is a primitive, so are the others.
       if (typeof item !== 'object' || item === null || ArrayBuffer.isView(item)) break
-      if (walk.refusals.length >= REFUSALS_MAX || walk.parts >= PARTS_MAX) return
+      if (walk.rejections.length >= REJECTIONS_MAX || walk.parts >= PARTS_MAX) return
       collect(walk, item, below)
     }
   }

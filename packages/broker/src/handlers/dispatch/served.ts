@@ -86,16 +86,16 @@ import { txnOffsetCommit } from '../28-txn-offset-commit.ts'
 import { saslAuthenticate } from '../36-sasl-authenticate.ts'
 import { consumerGroupHeartbeat } from '../68-consumer-group-heartbeat.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
-import { type LateApi, late, type ServedApi } from '../request/served-api.ts'
-import type { LateParts } from './lazy-parts.ts'
+import { type LazyApi, late, type ServedApi } from '../request/served-api.ts'
+import type { LazyParts } from './lazy-parts.ts'
 
-type PartsAtStart = Omit<BrokerParts, keyof LateParts> & { readonly late: LateParts }
+type PartsAtStart = Omit<BrokerParts, keyof LazyParts> & { readonly late: LazyParts }
 
-export function servedApis(parts: PartsAtStart): (ServedApi | LateApi)[] {
-  const { late: lateParts } = parts
-  const delivering = async () => ({ ...parts, shareDelivery: await lateParts.shareDelivery.use() })
-  const telling = async () => ({ ...parts, clientTelemetry: await lateParts.clientTelemetry.use() })
-  const all: (ServedApi | LateApi)[] = [
+export function servedApis(parts: PartsAtStart): (ServedApi | LazyApi)[] {
+  const { late: lazyParts } = parts
+  const delivering = async () => ({ ...parts, shareDelivery: await lazyParts.shareDelivery.use() })
+  const telling = async () => ({ ...parts, clientTelemetry: await lazyParts.clientTelemetry.use() })
+  const all: (ServedApi | LazyApi)[] = [
     produce(parts),
     fetch(parts),
     listOffsets(parts),
@@ -234,7 +234,7 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LateApi)[] {
 }
 
 /** Kafka does not serve an unstable version unless `unstable.api.versions.enable` is set. */
-function withoutUnstable(served: ServedApi | LateApi): ServedApi | LateApi {
+function withoutUnstable(served: ServedApi | LazyApi): ServedApi | LazyApi {
   const [first, last] = served.versions
   return served.api.unstableLast ? { ...served, versions: [first, last - 1] } : served
 }

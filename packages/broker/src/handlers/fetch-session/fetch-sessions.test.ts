@@ -37,7 +37,7 @@ function started(start: SessionStart) {
   return start
 }
 
-function refusal(start: SessionStart): string {
+function rejection(start: SessionStart): string {
   return start.kind === 'refused' ? start.error : 'started'
 }
 
@@ -68,7 +68,7 @@ test('a request with the final epoch creates no session, and closes the one whos
   const last = started(start(sessionId, -1, { partitions: [partition(5)] }))
   assert.deepEqual([last.sessionId, last.incremental, indexesOf(last)], [0, false, [5]])
   assert.equal(sessions.count, 0)
-  assert.equal(refusal(start(sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
+  assert.equal(rejection(start(sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
 })
 
 test('a full request with a session id closes that session and creates another', () => {
@@ -77,20 +77,20 @@ test('a full request with a session id closes that session and creates another',
   const second = started(start(sessionId, 0, { partitions: [partition(1)] }))
   assert.notEqual(second.sessionId, sessionId)
   assert.equal(sessions.count, 1)
-  assert.equal(refusal(start(sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
+  assert.equal(rejection(start(sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
 })
 
 test('an unknown session, the previous epoch, a later epoch and a switch between topic names and ids are rejected', () => {
   const { start, begin } = fixture()
-  assert.equal(refusal(start(12_345, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
-  assert.equal(refusal(start(0, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
+  assert.equal(rejection(start(12_345, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
+  assert.equal(rejection(start(0, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
   const { sessionId } = begin(0)
   started(start(sessionId, 1))
-  assert.equal(refusal(start(sessionId, 1)), 'INVALID_FETCH_SESSION_EPOCH')
-  assert.equal(refusal(start(sessionId, 3)), 'INVALID_FETCH_SESSION_EPOCH')
-  assert.equal(refusal(start(sessionId, -2)), 'INVALID_FETCH_SESSION_EPOCH')
-  assert.equal(refusal(start(sessionId, 2, { usesTopicIds: true })), 'FETCH_SESSION_TOPIC_ID_ERROR')
-  assert.equal(refusal(start(sessionId, 3, { usesTopicIds: true })), 'INVALID_FETCH_SESSION_EPOCH')
+  assert.equal(rejection(start(sessionId, 1)), 'INVALID_FETCH_SESSION_EPOCH')
+  assert.equal(rejection(start(sessionId, 3)), 'INVALID_FETCH_SESSION_EPOCH')
+  assert.equal(rejection(start(sessionId, -2)), 'INVALID_FETCH_SESSION_EPOCH')
+  assert.equal(rejection(start(sessionId, 2, { usesTopicIds: true })), 'FETCH_SESSION_TOPIC_ID_ERROR')
+  assert.equal(rejection(start(sessionId, 3, { usesTopicIds: true })), 'INVALID_FETCH_SESSION_EPOCH')
   started(start(sessionId, 2))
 })
 
@@ -164,7 +164,7 @@ test('without a free slot, no session is created while all others are young, and
   const third = begin(0)
   assert.ok(third.sessionId > 0)
   assert.equal(sessions.count, 2)
-  assert.equal(refusal(start(second.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
+  assert.equal(rejection(start(second.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
   started(start(first.sessionId, 2))
 })
 
@@ -179,7 +179,7 @@ test('a used session is evicted for a larger one once it is old, but not for an 
   }
   assert.equal(begin(5).sessionId, 0)
   assert.ok(begin(5, 6).sessionId > 0)
-  assert.equal(refusal(start(small.sessionId, 4)), 'FETCH_SESSION_ID_NOT_FOUND')
+  assert.equal(rejection(start(small.sessionId, 4)), 'FETCH_SESSION_ID_NOT_FOUND')
   started(start(large.sessionId, 4))
 })
 
@@ -190,11 +190,11 @@ test('a follower’s session immediately evicts the smallest consumer session, a
   const [large, small, middle] = [begin(0, 1, 2), begin(0), begin(0, 1)]
   const first = follow(0)
   assert.ok(first.sessionId > 0)
-  assert.equal(refusal(start(small.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
+  assert.equal(rejection(start(small.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
   const second = follow(0, 1)
-  assert.equal(refusal(start(middle.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
+  assert.equal(rejection(start(middle.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
   const third = follow(0, 1, 2)
-  assert.equal(refusal(start(large.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
+  assert.equal(rejection(start(large.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
   // A follower does not evict another follower's young session; it exceeds the slot limit instead.
   start(follow(0, 1, 2, 3).sessionId, -1)
   for (const epoch of [1, 2]) {
@@ -203,7 +203,7 @@ test('a follower’s session immediately evicts the smallest consumer session, a
   }
   assert.equal(begin(0, 1, 2, 3).sessionId, 0)
   assert.ok(follow(0, 1).sessionId > 0)
-  assert.equal(refusal(start(first.sessionId, 3)), 'FETCH_SESSION_ID_NOT_FOUND')
+  assert.equal(rejection(start(first.sessionId, 3)), 'FETCH_SESSION_ID_NOT_FOUND')
   time.advance(120_001)
   assert.ok(begin(0).sessionId > 0, 'one of the sessions has been idle for long')
 })
@@ -218,8 +218,8 @@ test('a session cannot grow beyond what a client needs in this cluster', () => {
   const { sessions, start } = fixture()
   const some = (from: number, count: number) => Array.from({ length: count }, (_, i) => partition(from + i))
   const { sessionId } = started(start(0, 0, { partitions: some(0, 3_000) }))
-  assert.equal(refusal(start(sessionId, 1, { partitions: some(3_000, 1_000) })), 'started')
-  assert.equal(refusal(start(sessionId, 2, { partitions: some(4_000, 1) })), 'FETCH_SESSION_ID_NOT_FOUND')
+  assert.equal(rejection(start(sessionId, 1, { partitions: some(3_000, 1_000) })), 'started')
+  assert.equal(rejection(start(sessionId, 2, { partitions: some(4_000, 1) })), 'FETCH_SESSION_ID_NOT_FOUND')
   assert.equal(sessions.count, 0)
   assert.equal(started(start(0, 0, { partitions: some(0, 4_001) })).sessionId, 0)
 })

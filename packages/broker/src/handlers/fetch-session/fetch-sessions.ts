@@ -7,7 +7,7 @@
 import { assert, type Random } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
-import { SessionRoom } from '../../quotas/session-capacity.ts'
+import { SessionCapacity } from '../../quotas/session-capacity.ts'
 import { type FetchPartition, type FetchPartitionName, SessionPartitions } from './session-partitions.ts'
 
 const INT32_MAX = 0x7fff_ffff
@@ -69,11 +69,11 @@ export class FetchSessions {
   readonly #options: FetchSessionsOptions
   /** Least recently used first. */
   readonly #sessions = new Map<number, Session>()
-  readonly #room: SessionRoom
+  readonly #capacity: SessionCapacity
 
   constructor(options: FetchSessionsOptions) {
     this.#options = options
-    this.#room = new SessionRoom(options.clusterPartitions)
+    this.#capacity = new SessionCapacity(options.clusterPartitions)
   }
 
   get count(): number {
@@ -96,7 +96,7 @@ export class FetchSessions {
   }
 
   #create(request: FetchSessionRequest): Session | null {
-    if (this.#room.isTooLarge(request.partitions.length) || !this.#makeRoom(request)) return null
+    if (this.#capacity.isTooLarge(request.partitions.length) || !this.#evictFor(request)) return null
     const now = this.#options.clock.monotonicMs()
     const session: Session = {
       id: this.#newId(),
@@ -109,7 +109,7 @@ export class FetchSessions {
     }
     for (const partition of request.partitions) session.partitions.ask(partition)
     assert(this.#sessions.size < Math.max(this.#options.slotsMax, FOLLOWER_SLOTS_MIN), 'A session slot is free')
-    this.#room.change(session.partitions.count)
+    this.#capacity.change(session.partitions.count)
     this.#sessions.set(session.id, session)
     return session
   }
@@ -123,8 +123,8 @@ export class FetchSessions {
     const before = session.partitions.count
     for (const partition of request.partitions) session.partitions.ask(partition)
     for (const partition of request.forgotten) session.partitions.forget(partition)
-    this.#room.change(session.partitions.count - before)
-    if (this.#room.isTooLarge(session.partitions.count) || this.#room.isFull()) {
+    this.#capacity.change(session.partitions.count - before)
+    if (this.#capacity.isTooLarge(session.partitions.count) || this.#capacity.isFull()) {
       this.#end(session)
       return { kind: 'refused', error: 'FETCH_SESSION_ID_NOT_FOUND' }
     }
@@ -135,7 +135,7 @@ export class FetchSessions {
 
   #end(session: Session | undefined): void {
     if (session === undefined) return
-    this.#room.change(-session.partitions.count)
+    this.#capacity.change(-session.partitions.count)
     session.partitions.drop()
     this.#sessions.delete(session.id)
   }
@@ -152,19 +152,19 @@ export class FetchSessions {
    * has been idle for long, and otherwise the lowest-priority session if the new one has a higher priority. Returns false if no session can
    * be evicted.
    */
-  #makeRoom(request: FetchSessionRequest): boolean {
-    while (!this.#hasRoomFor(request, this.#options.slotsMax)) {
+  #evictFor(request: FetchSessionRequest): boolean {
+    while (!this.#hasCapacityFor(request, this.#options.slotsMax)) {
       const [leastUsed] = this.#sessions.values()
       const isStale = leastUsed !== undefined && this.#isPast(leastUsed.lastUsedMs)
       const victim = isStale ? leastUsed : this.#leastImportantFor(request)
-      if (victim === null) return request.isFollower && this.#hasRoomFor(request, FOLLOWER_SLOTS_MIN)
+      if (victim === null) return request.isFollower && this.#hasCapacityFor(request, FOLLOWER_SLOTS_MIN)
       this.#end(victim)
     }
     return true
   }
 
-  #hasRoomFor({ partitions }: FetchSessionRequest, slots: number): boolean {
-    return this.#sessions.size < slots && !this.#room.isFull(partitions.length)
+  #hasCapacityFor({ partitions }: FetchSessionRequest, slots: number): boolean {
+    return this.#sessions.size < slots && !this.#capacity.isFull(partitions.length)
   }
 
   /**

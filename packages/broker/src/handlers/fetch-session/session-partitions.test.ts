@@ -42,7 +42,7 @@ async function fixture() {
     partitions.begin(fetching, { reader, nowMs: time.monotonicMs() })
     for (const one of partitions.due()) {
       one.found(partition)
-      partitions.rest(one)
+      partitions.markIdle(one)
     }
     sessions.verify()
   }

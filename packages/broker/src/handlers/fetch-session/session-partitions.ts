@@ -63,7 +63,7 @@ export class SessionPartition implements PartitionListener, StandingClaim {
   /** The partition that the last fetch has read; null after it has reported a change. */
   #partition: Partition | null = null
   #isListening = false
-  #isResting = false
+  #isIdle = false
   #isForgotten = false
   /** The time at which the reader was last caught up, recorded when the partition stopped being idle. */
   #caughtUpMs = Number.NEGATIVE_INFINITY
@@ -81,11 +81,11 @@ export class SessionPartition implements PartitionListener, StandingClaim {
 
   /** While the partition is idle, each fetch of the session confirms that the reader is caught up. */
   get caughtUpMs(): number {
-    return this.#isResting ? this.#session.lastFetchMs : this.#caughtUpMs
+    return this.#isIdle ? this.#session.lastFetchMs : this.#caughtUpMs
   }
 
   get sentAfterMs(): number {
-    return this.#isResting ? this.#session.sentAfterMs : this.#sentAfterMs
+    return this.#isIdle ? this.#session.sentAfterMs : this.#sentAfterMs
   }
 
   /**
@@ -130,27 +130,27 @@ export class SessionPartition implements PartitionListener, StandingClaim {
   }
 
   forget(): void {
-    this.stopResting()
+    this.endIdle()
     this.leave()
     this.#isForgotten = true
   }
 
   /** Returns false if the partition has changed since it was read. */
-  rest(): boolean {
+  markIdle(): boolean {
     this.listen()
-    this.#isResting = this.#isListening
-    return this.#isResting
+    this.#isIdle = this.#isListening
+    return this.#isIdle
   }
 
-  stopResting(): void {
+  endIdle(): void {
     this.#caughtUpMs = this.caughtUpMs
     this.#sentAfterMs = this.sentAfterMs
-    this.#isResting = false
+    this.#isIdle = false
   }
 
   verify({ isDue }: { readonly isDue: boolean }): void {
-    assert(this.#isResting !== isDue, 'A partition is due if and only if it is not idle')
-    assert(!this.#isResting || this.#isListening, 'An idle partition listens for changes')
+    assert(this.#isIdle !== isDue, 'A partition is due if and only if it is not idle')
+    assert(!this.#isIdle || this.#isListening, 'An idle partition listens for changes')
   }
 }
 
@@ -269,8 +269,8 @@ export class SessionPartitions {
   }
 
   /** Marks the partition as idle, because the reader is caught up. Fetches skip it until it reports a change. */
-  rest(partition: SessionPartition): void {
-    if (!partition.rest()) return
+  markIdle(partition: SessionPartition): void {
+    if (!partition.markIdle()) return
     this.#due ??= new Set(this.#all())
     this.#due.delete(partition)
   }
@@ -298,12 +298,12 @@ export class SessionPartitions {
   }
 
   makeDue(partition: SessionPartition): void {
-    partition.stopResting()
+    partition.endIdle()
     this.#due?.add(partition)
   }
 
   #makeAllDue(): void {
-    for (const partition of this.#all()) partition.stopResting()
+    for (const partition of this.#all()) partition.endIdle()
     this.#due = null
   }
 }

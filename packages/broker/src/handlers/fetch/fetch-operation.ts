@@ -38,7 +38,7 @@ import {
 import {
   extendFetch,
   type FetchRequest,
-  isAtRest,
+  isIdle,
   type PartitionFetch,
   type Reading,
   readPartition,
@@ -203,8 +203,8 @@ export class FetchOperation implements PartitionFetch {
     // As in Kafka, the error of a partition that is not on this broker waits for the other partitions. Otherwise the client would fetch in
     // a tight loop.
     const found = this.#results.filter(isFound)
-    const isAnyAtRest = this.#results.length < this.request.session.partitions.count
-    if (found.length === 0 && !isAnyAtRest) return true
+    const isAnyIdle = this.#results.length < this.request.session.partitions.count
+    if (found.length === 0 && !isAnyIdle) return true
     return found.some((result) => this.#isDue(result))
   }
 
@@ -271,8 +271,8 @@ export class FetchOperation implements PartitionFetch {
     if (this.#readBytes > this.#limitBytes) this.#dropExcess()
     if (this.#hasSkipped) await this.#readSkipped()
     // Only an incremental response may omit partitions, so only there can a partition be skipped.
-    const atRest = incremental ? this.#results.filter((result) => isAtRest(this, result)) : []
-    for (const { target } of atRest) partitions.rest(target)
+    const idle = incremental ? this.#results.filter((result) => isIdle(this, result)) : []
+    for (const { target } of idle) partitions.markIdle(target)
     this.#count(this.#lentBytes)
     if (this.#released) this.#dropResults()
     const isEnough = this.#isSatisfied()
@@ -409,11 +409,15 @@ export class FetchOperation implements PartitionFetch {
 
   #respond(): FetchResponse {
     const { session } = this.request
-    const told = session.incremental ? this.#results.filter(hasNews) : this.#results
-    const response: Draft<FetchResponse> = { errorCode: 0, sessionId: session.sessionId, responses: groupByTopic(told) }
+    const included = session.incremental ? this.#results.filter(hasNews) : this.#results
+    const response: Draft<FetchResponse> = {
+      errorCode: 0,
+      sessionId: session.sessionId,
+      responses: groupByTopic(included),
+    }
     if (this.isFollower) response.isExtensible = true
-    this.#hintLeaders(told, response)
-    for (const { target, partition: from, response: partition, lease } of told) {
+    this.#hintLeaders(included, response)
+    for (const { target, partition: from, response: partition, lease } of included) {
       // −1 (unknown) after an error, or if the reader has to truncate its log first. The next response then includes the value again.
       target.highWatermark = partition.divergingEpoch ? -1 : partition.highWatermark
       target.logStartOffset = partition.logStartOffset ?? -1
@@ -425,11 +429,11 @@ export class FetchOperation implements PartitionFetch {
     return response
   }
 
-  #hintLeaders(told: readonly PartitionResult[], response: Draft<FetchResponse>): void {
+  #hintLeaders(included: readonly PartitionResult[], response: Draft<FetchResponse>): void {
     const { context } = this.request
     if (context.apiVersion < ENDPOINTS_FROM) return
     const hints = new LeaderHints(this.parts.image(), context.listener)
-    for (const { target, partition, response: own } of told) {
+    for (const { target, partition, response: own } of included) {
       if (partition?.leaderRole?.isAbandoned === true) continue
       const leader = HINTED.has(own.errorCode) ? hints.of(target.asked.topicId, own.partitionIndex) : undefined
       if (leader !== undefined) own.currentLeader = leader

@@ -102,8 +102,8 @@ function readFound(fetch: PartitionFetch, found: Partition, target: SessionParti
 /** Returns the result for a reader that may not read from this replica, or from this offset. Returns null if it may read. */
 function answerWithoutRead(fetch: PartitionFetch, found: Partition, target: SessionPartition): PartitionResult | null {
   const { asked } = target
-  const refusal = check(fetch, found, asked)
-  if (refusal) return failedResult(target, found, refusal, asked)
+  const rejection = check(fetch, found, asked)
+  if (rejection) return failedResult(target, found, rejection, asked)
   const nearer = preferredReplica(fetch, found, asked)
   if (nearer !== null) return redirected(fetch, nearer, target, found)
   // There may already be a new leader. Only that leader knows what follows the records that are committed here.
@@ -151,10 +151,10 @@ function readRecords(fetch: PartitionFetch, found: Partition, target: SessionPar
   const grant = (isReadable ? fetch.throttle?.grant(found, wantedBytes) : undefined) ?? wantedBytes
   const minOneBatch = fetch.isEmpty
   // If the quota allows less than a batch, a whole batch is still read, and charged to the quota afterwards.
-  const isCut = grant < wantedBytes
-  const nothingToRead = !isReadable || (grant <= 0 && (isCut || !minOneBatch))
+  const isThrottled = grant < wantedBytes
+  const nothingToRead = !isReadable || (grant <= 0 && (isThrottled || !minOneBatch))
   if (nothingToRead) return resultOf(fetch, target, found, EMPTY_LEASE)
-  const read = { offset: asked.fetchOffset, maxBytes: Math.max(0, grant), minOneBatch: minOneBatch || isCut }
+  const read = { offset: asked.fetchOffset, maxBytes: Math.max(0, grant), minOneBatch: minOneBatch || isThrottled }
   return readLog(fetch, target, found, { ...read, whenFull: fetch.whenFull })
 }
 
@@ -180,13 +180,13 @@ function checkedAgain(
   partition: Partition,
   loaded: { read: ReadRequest; lease: ReadLease },
 ): Reading {
-  const refusal = refusalNow(fetch, partition, target.asked)
-  if (refusal === null) return passEmptied(fetch, target, partition, loaded)
+  const rejection = rejectionNow(fetch, partition, target.asked)
+  if (rejection === null) return passEmptied(fetch, target, partition, loaded)
   loaded.lease.release()
-  return failedResult(target, partition, refusal, target.asked)
+  return failedResult(target, partition, rejection, target.asked)
 }
 
-function refusalNow(fetch: PartitionFetch, partition: Partition, asked: FetchPartition): ErrorName | null {
+function rejectionNow(fetch: PartitionFetch, partition: Partition, asked: FetchPartition): ErrorName | null {
   return check(fetch, partition, asked) ?? (isOutOfRange(partition, asked) ? rangeError(partition) : null)
 }
 
@@ -251,10 +251,10 @@ function withAbortedOf(
   partition: Partition,
   { read, lease, aborted }: { read: ReadRequest; lease: ReadLease; aborted: AbortedTransaction[] | null },
 ): Reading {
-  const refusal = refusalNow(fetch, partition, target.asked)
-  if (refusal === null && aborted !== null) return resultOf(fetch, target, partition, lease, { aborted })
+  const rejection = rejectionNow(fetch, partition, target.asked)
+  if (rejection === null && aborted !== null) return resultOf(fetch, target, partition, lease, { aborted })
   lease.release()
-  if (refusal !== null) return failedResult(target, partition, refusal, target.asked)
+  if (rejection !== null) return failedResult(target, partition, rejection, target.asked)
   return readLog(fetch, target, partition, read)
 }
 
@@ -264,8 +264,13 @@ function readFailed(
   partition: Partition,
   error: unknown,
 ): PartitionResult {
-  const told = readError(partition, error)
-  return failedResult(target, partition, told === 'KAFKA_STORAGE_ERROR' ? storageError(fetch) : told, target.asked)
+  const reported = readError(partition, error)
+  return failedResult(
+    target,
+    partition,
+    reported === 'KAFKA_STORAGE_ERROR' ? storageError(fetch) : reported,
+    target.asked,
+  )
 }
 
 function storageError(fetch: PartitionFetch): ErrorName {
@@ -276,8 +281,8 @@ function storageError(fetch: PartitionFetch): ErrorName {
 function find(fetch: PartitionFetch, asked: FetchPartition): Partition | ErrorName {
   const { isFollower } = fetch
   const { context } = fetch.request
-  const isRefused = isFollower && !context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)
-  if (isRefused) return 'TOPIC_AUTHORIZATION_FAILED'
+  const isRejected = isFollower && !context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)
+  if (isRejected) return 'TOPIC_AUTHORIZATION_FAILED'
   const { topicName: name, topicId } = asked
   const topic = resolveTopic(fetch.parts.image(), { name, topicId }, context.apiVersion >= TOPIC_IDS_FROM)
   if (typeof topic === 'string') {
@@ -361,7 +366,7 @@ function resultOf(
  * Whether the session's next fetches can skip the partition until it reports a change: its reader is caught up, and neither time nor
  * another broker can change the result.
  */
-export function isAtRest(fetch: PartitionFetch, result: PartitionResult): boolean {
+export function isIdle(fetch: PartitionFetch, result: PartitionResult): boolean {
   const { partition, target } = result
   if (partition === null || isUrgent(result)) return false
   // Use the current values, because the partition may have changed since it was read.

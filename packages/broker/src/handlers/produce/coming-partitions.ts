@@ -24,7 +24,7 @@ export interface AskedPartition {
 }
 
 const WAIT_MS_MAX = 1000
-const LOOK_AGAIN_MS = 5
+const CHECK_INTERVAL_MS = 5
 /** The broker-wide limit on the size of waiting batches. Further batches are rejected immediately. */
 const WAITING_BYTES_MAX = 33_554_432
 
@@ -32,8 +32,8 @@ export class ComingPartitions {
   readonly #parts: Parts
   #waitingBytes = 0
   /** The metadata store query in flight, and the next one, which all later calls share. */
-  #look: Promise<unknown> | null = null
-  #nextLook: Promise<unknown> | null = null
+  #query: Promise<unknown> | null = null
+  #nextQuery: Promise<unknown> | null = null
   /** The delay until the image is checked again. All batches share it, because a new topic may have many partitions. */
   #pause: Promise<void> | null = null
 
@@ -62,7 +62,7 @@ export class ComingPartitions {
       timer.cancel()
     }
     while ((clock.monotonicMs() < endMs && this.#isOpening(asked)) || this.#isComparing(asked)) {
-      this.#pause ??= timers.sleep(LOOK_AGAIN_MS).finally(() => {
+      this.#pause ??= timers.sleep(CHECK_INTERVAL_MS).finally(() => {
         this.#pause = null
       })
       await this.#pause
@@ -94,19 +94,19 @@ export class ComingPartitions {
 
   /** Waits for an image that contains everything committed before the call. Concurrent calls share one metadata store query. */
   #newestImage(): Promise<unknown> {
-    if (this.#look === null) return this.#startLook()
-    this.#nextLook ??= this.#look.then(() => this.#startLook())
-    return this.#nextLook
+    if (this.#query === null) return this.#startQuery()
+    this.#nextQuery ??= this.#query.then(() => this.#startQuery())
+    return this.#nextQuery
   }
 
-  #startLook(): Promise<unknown> {
-    this.#nextLook = null
+  #startQuery(): Promise<unknown> {
+    this.#nextQuery = null
     const ended = (): void => {
-      if (this.#look === look) this.#look = null
+      if (this.#query === query) this.#query = null
     }
-    const look: Promise<unknown> = this.#parts.newestImage().then(ended, ended)
-    this.#look = look
-    return look
+    const query: Promise<unknown> = this.#parts.newestImage().then(ended, ended)
+    this.#query = query
+    return query
   }
 }
 

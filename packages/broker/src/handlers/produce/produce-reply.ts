@@ -29,7 +29,7 @@ export const TOPIC_IDS_FROM = 13
 const NOT_LEADER = errorCode('NOT_LEADER_OR_FOLLOWER')
 
 /** Errors for which Kafka sends no log start offset. It sends one with all other append errors. */
-const TELLS_NO_LOG_START: ReadonlySet<ErrorName> = new Set([
+const OMITS_LOG_START: ReadonlySet<ErrorName> = new Set([
   ...(['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR', 'CORRUPT_MESSAGE'] as const),
   ...(['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'] as const),
 ])
@@ -43,7 +43,7 @@ export function rowOf(partition: Partition, result: AppendResult): Row {
     const { error, message, recordErrors } = result
     return {
       ...failedRow(partition.index, error, message),
-      logStartOffset: TELLS_NO_LOG_START.has(error) ? -1 : partition.logStartOffset,
+      logStartOffset: OMITS_LOG_START.has(error) ? -1 : partition.logStartOffset,
       recordErrors: recordErrors.map(({ batchIndex, message }) => ({ batchIndex, batchIndexErrorMessage: message })),
     }
   }

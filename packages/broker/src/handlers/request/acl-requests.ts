@@ -55,7 +55,7 @@ export function checkAclRequest(
 }
 
 /** Kafka closes the connection of a client that sends the code 0 (unknown). */
-export function refuseUnknown(all: readonly AclCodes[]): void {
+export function rejectUnknown(all: readonly AclCodes[]): void {
   const hasUnknown = all.some(({ resourceType, patternType, operation, permissionType }) =>
     [resourceType, patternType, operation, permissionType].includes(0),
   )

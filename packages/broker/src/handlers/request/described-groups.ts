@@ -3,7 +3,7 @@ import { errorCode, ProtocolError } from '@ottla/protocol'
 import { undescribedGroup } from '../../coordinator/group/group-admin.ts'
 import { authorizedOperations } from './admin-replies.ts'
 import type { RequestContext } from './context.ts'
-import { askPermitted, refuse } from './group-requests.ts'
+import { askPermitted, rejectWith } from './group-requests.ts'
 
 const HIDDEN_TOPIC = 'The group has described topic(s) that the client is not authorized to describe.'
 
@@ -26,7 +26,7 @@ export async function describedGroups<Group extends DescribedGroup>(
   { ask, topicsOf }: Kind<Group>,
 ): Promise<{ groups: (Group | ReturnType<typeof undescribedGroup>)[] }> {
   const outcomes = await askPermitted({ context, operation: 'describe' }, request.groupIds, (groupId) =>
-    groupId === '' ? refuse('INVALID_GROUP_ID') : ask(groupId),
+    groupId === '' ? rejectWith('INVALID_GROUP_ID') : ask(groupId),
   )
   const groups = outcomes.map(({ groupId, outcome }) => {
     if (outcome instanceof ProtocolError) return undescribedGroup(groupId, outcome)

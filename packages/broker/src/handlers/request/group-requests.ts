@@ -22,13 +22,13 @@ export function callerOf(context: RequestContext): Caller {
 }
 
 /** Returns the error for a request from a current or prospective member that must not reach the group, or null. */
-export function memberRefusal(context: RequestContext, groupId: string): ErrorName | null {
+export function memberRejection(context: RequestContext, groupId: string): ErrorName | null {
   if (!context.authorize('read', 'group', groupId)) return 'GROUP_AUTHORIZATION_FAILED'
   return groupId === '' ? 'INVALID_GROUP_ID' : null
 }
 
 /** Fails the request as a whole. The dispatcher then responds with the API's `failedReply`. */
-export function refuse(error: ErrorName | ProtocolError): Promise<never> {
+export function rejectWith(error: ErrorName | ProtocolError): Promise<never> {
   return Promise.reject(error instanceof ProtocolError ? error : new ProtocolError(error))
 }
 

@@ -28,17 +28,17 @@ export interface ServedApi<A extends AnyApi = AnyApi> {
    */
   readonly bytesQuota?: (request: RequestOf<A>) => BytesQuota | null | undefined
   /** Whether to search this response for errors to log. This must be fast, because it is called for every response. */
-  mayHaveRefusals(reply: ResponseInputOf<A>): boolean
+  mayHaveRejections(reply: ResponseInputOf<A>): boolean
 }
 
 /** An API whose table is loaded at startup, and whose handler is loaded on the first request. */
-export interface LateApi<A extends AnyApi = AnyApi> {
+export interface LazyApi<A extends AnyApi = AnyApi> {
   readonly api: A
   readonly versions: VersionRange
   load(): Promise<ServedApi<A>>
 }
 
-export function late<A extends AnyApi>(api: A, load: () => Promise<ServedApi<A>>): LateApi<A> {
+export function late<A extends AnyApi>(api: A, load: () => Promise<ServedApi<A>>): LazyApi<A> {
   return { api, versions: api.versions, load }
 }
 
@@ -46,9 +46,9 @@ export function serve<A extends AnyApi>(
   api: A,
   handle: Handler<RequestOf<A>, ResponseInputOf<A>>,
   failedReply: (request: RequestOf<A>, failure: Failure) => ResponseInputOf<A>,
-  mayHaveRefusals: (reply: ResponseInputOf<A>) => boolean = () => true,
+  mayHaveRejections: (reply: ResponseInputOf<A>) => boolean = () => true,
 ): ServedApi<A> {
-  return { api, versions: api.versions, handle, failedReply, mayHaveRefusals }
+  return { api, versions: api.versions, handle, failedReply, mayHaveRejections }
 }
 
 /**

@@ -28,8 +28,8 @@ export function timeOfFailure(code: number): number {
 /** A client may manage tokens only if it has authenticated, and not with a token. Throws DELEGATION_TOKEN_REQUEST_NOT_ALLOWED. */
 export function checkTokenClient(context: RequestContext, config: BrokerConfig): void {
   const listener = config.listeners.find(({ name }) => name === context.listener)
-  const isNobody = listener?.securityProtocol === 'SSL' && context.principal === ANONYMOUS
-  if (context.isTokenAuthenticated || isNobody || listener?.securityProtocol === 'PLAINTEXT') {
+  const isAnonymous = listener?.securityProtocol === 'SSL' && context.principal === ANONYMOUS
+  if (context.isTokenAuthenticated || isAnonymous || listener?.securityProtocol === 'PLAINTEXT') {
     throw new ProtocolError('DELEGATION_TOKEN_REQUEST_NOT_ALLOWED')
   }
 }

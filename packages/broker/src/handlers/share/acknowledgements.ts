@@ -41,10 +41,11 @@ export function acknowledgeAll(
 ): Promise<AcknowledgeResult[]> {
   const results = topics.flatMap(({ topicId, partitions }) =>
     partitions.map(async ({ partitionIndex, acknowledgementBatches: batches }) => {
-      const refusal = refusalOf(parts, asked, { topicId, partitionIndex, batches })
+      const rejection = rejectionOf(parts, asked, { topicId, partitionIndex, batches })
       const error =
-        refusal ?? (batches.length === 0 ? null : await acknowledge(parts, asked, { topicId, partitionIndex, batches }))
-      const message = refusal === null && error !== null ? errorMessage(error) : null
+        rejection ??
+        (batches.length === 0 ? null : await acknowledge(parts, asked, { topicId, partitionIndex, batches }))
+      const message = rejection === null && error !== null ? errorMessage(error) : null
       return { topicId, partitionIndex, errorCode: error === null ? 0 : errorCode(error), errorMessage: message }
     }),
   )
@@ -58,7 +59,7 @@ interface AcknowledgedPartition {
 }
 
 /** The checks run in Kafka's order. */
-function refusalOf(
+function rejectionOf(
   { image }: Parts,
   asked: Acknowledging,
   { topicId, partitionIndex, batches }: AcknowledgedPartition,

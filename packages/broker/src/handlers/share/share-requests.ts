@@ -24,7 +24,7 @@ interface ShareRequest {
   readonly topics: readonly { readonly topicId: string; readonly partitions: readonly unknown[] }[]
 }
 
-export function refusalOf(
+export function rejectionOf(
   { shareDelivery, image }: Pick<BrokerParts, 'shareDelivery' | 'image'>,
   context: RequestContext,
   { groupId, memberId, topics }: ShareRequest,

@@ -17,7 +17,7 @@ import { addTo, type TopicPartitions } from './topic-partitions.ts'
 
 /** Several rounds are needed only for classes that share members. Each round roughly halves the remaining imbalance. */
 const ROUNDS_MAX = 16
-const NOBODY = -1
+const UNASSIGNED = -1
 
 /** Members and partitions are represented as indexes here. The partitions of a topic have consecutive indexes. */
 interface Topic {
@@ -54,7 +54,9 @@ class Distribution {
     this.#memberIds = [...input.members.keys()]
     this.#topics = topicsOf(input)
     this.#classes = classesOf(input, this.#topics)
-    this.#owners = new Int32Array([...this.#topics.values()].reduce((sum, { count }) => sum + count, 0)).fill(NOBODY)
+    this.#owners = new Int32Array([...this.#topics.values()].reduce((sum, { count }) => sum + count, 0)).fill(
+      UNASSIGNED,
+    )
     this.#loads = new Int32Array(this.#memberIds.length)
     this.#changed = new Uint8Array(this.#memberIds.length)
   }
@@ -78,7 +80,7 @@ class Distribution {
       let levels: LoadLevels | null = null
       for (const { first, count } of topics) {
         for (let partition = first; partition < first + count; partition++) {
-          if (this.#owners[partition] !== NOBODY) continue
+          if (this.#owners[partition] !== UNASSIGNED) continue
           levels ??= new LoadLevels(subscribers, this.#loads)
           this.#give(partition, levels.fillLeast())
         }
@@ -116,7 +118,7 @@ class Distribution {
    */
   #keepOne(member: number, topic: Topic | undefined, partition: number): boolean {
     if (topic === undefined || partition >= topic.count) return false
-    if (this.#owners[topic.first + partition] !== NOBODY) return false
+    if (this.#owners[topic.first + partition] !== UNASSIGNED) return false
     this.#owners[topic.first + partition] = member
     this.#loads[member]!++
     return true
@@ -267,13 +269,13 @@ class LoadLevels {
   /** The difference between the largest and the smallest load. */
   spread(): number {
     if (this.#count === 0) return 0
-    this.#settle()
+    this.#skipEmptyLevels()
     return this.#most - this.#least
   }
 
   /** Returns one of the least loaded members and raises its load by one. */
   fillLeast(): number {
-    this.#settle()
+    this.#skipEmptyLevels()
     const level = this.#levels.get(this.#least)!
     const member = level.members[level.head++]!
     this.#put(this.#least + 1, member)
@@ -287,7 +289,7 @@ class LoadLevels {
    */
   mostWith(canGive: (member: number) => boolean): number | null {
     while (this.#count > 0) {
-      this.#settle()
+      this.#skipEmptyLevels()
       const { members } = this.#levels.get(this.#most)!
       if (canGive(members.at(-1)!)) return members.at(-1)!
       members.pop()
@@ -310,7 +312,7 @@ class LoadLevels {
   }
 
   /** Moves the bounds past empty levels. */
-  #settle(): void {
+  #skipEmptyLevels(): void {
     while (this.#isEmpty(this.#least)) this.#least++
     while (this.#isEmpty(this.#most)) this.#most--
   }

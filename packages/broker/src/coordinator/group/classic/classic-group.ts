@@ -13,7 +13,7 @@ import { type GroupRecord, groupTombstone } from '../group-records.ts'
 import { endGroup, loadGroupMetadata } from './classic-group-record.ts'
 import { ClassicGroupState } from './classic-group-state.ts'
 import { checkCommit } from './classic-heartbeat.ts'
-import { refuseWaitingJoin, refuseWaitingSync } from './classic-replies.ts'
+import { rejectWaitingJoin, rejectWaitingSync } from './classic-replies.ts'
 import { buildStep, type ClassicContext, timerKeys } from './classic-step.ts'
 import { CONSUMER_PROTOCOL_TYPE } from './classic-subscriptions.ts'
 import { type DescribedGroup, describeGroup } from './describe-classic-group.ts'
@@ -93,8 +93,8 @@ function dissolve(context: ClassicContext): void {
   const { group, step, nowMs } = context
   for (const key of timerKeys(group)) step.cancel(key)
   for (const member of [...group.members.all()]) {
-    refuseWaitingJoin(context, member, { error: 'NOT_COORDINATOR', memberId: member.memberId })
-    refuseWaitingSync(context, member, 'NOT_COORDINATOR')
+    rejectWaitingJoin(context, member, { error: 'NOT_COORDINATOR', memberId: member.memberId })
+    rejectWaitingSync(context, member, 'NOT_COORDINATOR')
     group.remove(member)
   }
   for (const memberId of group.members.pending) group.members.forget(memberId)

@@ -78,14 +78,14 @@ test('a commit renews the session of a stable member', () => {
 test('a commit from an unknown member, a fenced instance, another generation or a non-member is rejected and renews no session', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({ instanceId: 'i' })
-  const refusals: [Partial<CommitRequest>, string][] = [
+  const rejections: [Partial<CommitRequest>, string][] = [
     [{ memberId: 'x', generationOrEpoch: 1 }, 'UNKNOWN_MEMBER_ID'],
     [{ memberId: 'x', groupInstanceId: 'i', generationOrEpoch: 1 }, 'FENCED_INSTANCE_ID'],
     [{ memberId: memberId!, generationOrEpoch: 2 }, 'ILLEGAL_GENERATION'],
     [{ memberId: memberId!, generationOrEpoch: -1 }, 'ILLEGAL_GENERATION'],
     [{}, 'UNKNOWN_MEMBER_ID'],
   ]
-  for (const [request, error] of refusals) assert.deepEqual(commit(fixture, request), { error, kept: [] })
+  for (const [request, error] of rejections) assert.deepEqual(commit(fixture, request), { error, kept: [] })
   assert.equal(commit(fixture, { isTransactional: true }).error, null)
 })
 

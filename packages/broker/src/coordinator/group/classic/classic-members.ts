@@ -223,7 +223,7 @@ export function newMember(
 }
 
 /** Whether the member is waiting for a response, and so need not send heartbeats. New members can still expire. */
-export function mayBeSilent(member: ClassicMember): boolean {
+export function mayOmitHeartbeats(member: ClassicMember): boolean {
   return !member.isNew && (member.waitingJoin !== null || member.waitingSync !== null)
 }
 

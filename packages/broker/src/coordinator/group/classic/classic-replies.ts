@@ -26,7 +26,7 @@ export type LeaveCall = Call<LeaveRequest, LeaveReply>
 /** In earlier versions the protocol name cannot be null. */
 const JOIN_VERSION_WITH_PROTOCOL_TYPE = 7
 
-export function joinRefusal(apiVersion: number, error: ErrorName, memberId = ''): JoinReply {
+export function joinRejection(apiVersion: number, error: ErrorName, memberId = ''): JoinReply {
   const protocolName = apiVersion < JOIN_VERSION_WITH_PROTOCOL_TYPE ? '' : null
   return { errorCode: errorCode(error), protocolName, leader: '', memberId, members: [] }
 }
@@ -55,7 +55,7 @@ export function membersForLeader(group: ClassicGroupState, members: Iterable<Cla
   })
 }
 
-export function syncRefusal(error: ErrorName): SyncReply {
+export function syncRejection(error: ErrorName): SyncReply {
   return { errorCode: errorCode(error), assignment: NO_BYTES }
 }
 
@@ -64,19 +64,19 @@ export function syncReply(group: ClassicGroupState, assignment: Buffer): SyncRep
   return { errorCode: errorCode('NONE'), protocolType, protocolName: protocol, assignment }
 }
 
-export function refuseWaitingJoin(
+export function rejectWaitingJoin(
   context: ClassicContext,
   member: ClassicMember,
-  refusal: { error: ErrorName; memberId: string },
+  rejection: { error: ErrorName; memberId: string },
 ): void {
   const waiting = context.group.members.endWait(member)
   if (waiting === null) return
-  context.step.answer(waiting.ticket, joinRefusal(waiting.apiVersion, refusal.error, refusal.memberId))
+  context.step.answer(waiting.ticket, joinRejection(waiting.apiVersion, rejection.error, rejection.memberId))
 }
 
-export function refuseWaitingSync(context: ClassicContext, member: ClassicMember, error: ErrorName): void {
+export function rejectWaitingSync(context: ClassicContext, member: ClassicMember, error: ErrorName): void {
   const { waitingSync } = member
   if (waitingSync === null) return
   member.waitingSync = null
-  context.step.answer(waitingSync, syncRefusal(error))
+  context.step.answer(waitingSync, syncRejection(error))
 }

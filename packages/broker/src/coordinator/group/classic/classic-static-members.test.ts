@@ -71,7 +71,7 @@ test('below version 9, a rejoining static leader receives its old id as the lead
 test('if the log rejects the record of a rejoining static member, nothing changes', () => {
   const fixture = new ClassicFixture()
   const [old] = fixture.stable(STATIC, {})
-  fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   const returned = fixture.join(STATIC)
   assert.deepEqual(returned.reply, {
     errorCode: 15,

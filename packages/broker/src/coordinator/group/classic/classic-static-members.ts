@@ -9,11 +9,11 @@ import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, type MemberTerms, newMember, selectProtocol } from './classic-members.ts'
 import {
   type JoinCall,
-  joinRefusal,
+  joinRejection,
   joinReply,
   membersForLeader,
-  refuseWaitingJoin,
-  refuseWaitingSync,
+  rejectWaitingJoin,
+  rejectWaitingSync,
 } from './classic-replies.ts'
 import { type ClassicContext, stopMemberTimer } from './classic-step.ts'
 import { haveSameTopics, isAllAssigned } from './classic-subscriptions.ts'
@@ -75,7 +75,7 @@ function replaceInPlace(
   const members = [...[...group.members.all()].filter((each) => each !== member), successor]
   const leaderId = isLeader ? successor.memberId : group.leaderId!
   const record = groupMetadataRecord(group, { members, leaderId, assignmentOf: ({ assignment }) => assignment })
-  step.write({ record, appended: () => group.replace(member, successor), refused: stay })
+  step.write({ record, appended: () => group.replace(member, successor), rejected: stay })
   step.answer(call.ticket, replyInPlace())
 
   /**
@@ -88,10 +88,10 @@ function replaceInPlace(
     return { ...reply, leader: leaderId, skipAssignment: true, members: membersForLeader(group, members) }
   }
 
-  function stay(refused: ClassicContext, error: ErrorName): void {
+  function stay(rejected: ClassicContext, error: ErrorName): void {
     const { generation, protocolType, protocol } = group
-    refused.step.answer(call.ticket, {
-      ...joinRefusal(apiVersion, error),
+    rejected.step.answer(call.ticket, {
+      ...joinRejection(apiVersion, error),
       generationId: generation,
       protocolType,
       protocolName: protocol,
@@ -101,6 +101,6 @@ function replaceInPlace(
 }
 
 function fence(context: ClassicContext, member: ClassicMember): void {
-  refuseWaitingJoin(context, member, { error: 'FENCED_INSTANCE_ID', memberId: member.memberId })
-  refuseWaitingSync(context, member, 'FENCED_INSTANCE_ID')
+  rejectWaitingJoin(context, member, { error: 'FENCED_INSTANCE_ID', memberId: member.memberId })
+  rejectWaitingSync(context, member, 'FENCED_INSTANCE_ID')
 }

@@ -39,7 +39,7 @@ interface Write {
    * Called if the log rejects the record. The rest of the event's step is discarded, and this function builds a new step. If null, the step
    * is executed without its record.
    */
-  readonly refused: ((context: ClassicContext, error: ErrorName) => void) | null
+  readonly rejected: ((context: ClassicContext, error: ErrorName) => void) | null
 }
 
 /** Collects the parts of a step. For each timer, the last call takes precedence. */
@@ -71,22 +71,22 @@ class StepBuilder {
   finish({ group, nowMs }: ClassicContext): Step {
     // The responses wait only for this group's records to be committed, not for those of all groups in the partition. A step without
     // responses or timers has nothing to wait for.
-    const isSilent = this.#answers.length === 0 && this.#timers.size === 0
+    const hasNoWaiters = this.#answers.length === 0 && this.#timers.size === 0
     const effects = step({
       answers: this.#answers,
       timers: [...this.#timers.values()],
       cancelled: [...this.#cancelled],
-      requiredHighWatermark: isSilent ? null : group.environment.requiredHighWatermark(group.groupId),
+      requiredHighWatermark: hasNoWaiters ? null : group.environment.requiredHighWatermark(group.groupId),
     })
     if (this.#write === null) return effects
-    const { record, appended, refused } = this.#write
+    const { record, appended, rejected } = this.#write
     // `appended` runs when the log has appended the record and the group applies it (`ClassicGroup.apply`).
     group.beginWrite(appended)
-    const onRefused = (error: ErrorName) => {
+    const onRejected = (error: ErrorName) => {
       group.endWrite()
-      return refused === null ? effects : buildStep(group, nowMs, (context) => refused(context, error))
+      return rejected === null ? effects : buildStep(group, nowMs, (context) => rejected(context, error))
     }
-    return { ...effects, records: [record], refused: onRefused }
+    return { ...effects, records: [record], rejected: onRejected }
   }
 }
 

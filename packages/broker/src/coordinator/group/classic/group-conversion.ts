@@ -16,7 +16,7 @@ import {
   newMember,
   selectProtocol,
 } from './classic-members.ts'
-import { joinRefusal, syncRefusal } from './classic-replies.ts'
+import { joinRejection, syncRejection } from './classic-replies.ts'
 import { buildStep, timerKeys } from './classic-step.ts'
 import { CONSUMER_PROTOCOL_TYPE, subscribedTopicsOf } from './classic-subscriptions.ts'
 import { beginJoinPhase, startSession } from './rebalance.ts'
@@ -48,8 +48,9 @@ export function convertibleMembers(group: ClassicGroup): ConvertibleMember[] {
 export function whenReplaced(group: ClassicGroup): Step {
   const answers = [...group.members.all()].flatMap(({ memberId, waitingJoin, waitingSync }) => {
     const join =
-      waitingJoin && answer(waitingJoin.ticket, joinRefusal(waitingJoin.apiVersion, 'REBALANCE_IN_PROGRESS', memberId))
-    const sync = waitingSync && answer(waitingSync, syncRefusal('REBALANCE_IN_PROGRESS'))
+      waitingJoin &&
+      answer(waitingJoin.ticket, joinRejection(waitingJoin.apiVersion, 'REBALANCE_IN_PROGRESS', memberId))
+    const sync = waitingSync && answer(waitingSync, syncRejection('REBALANCE_IN_PROGRESS'))
     return [join, sync].filter((each) => each !== null)
   })
   return step({ answers, cancelled: timerKeys(group) })

@@ -111,7 +111,7 @@ class Life {
       case 'advance':
         return fixture.advance(one.ms)
       case 'refuse':
-        return fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+        return fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
       case 'failOver':
         return this.#failOver()
       case 'settle':

@@ -46,7 +46,7 @@ test('the first join writes the new group, without members', () => {
 test('a group whose first record is rejected does not exist', () => {
   for (const apiVersion of [3, 9]) {
     const fixture = new ClassicFixture()
-    fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+    fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
     const ticket = fixture.join({ apiVersion })
     assert.equal(errorOf(ticket), 'COORDINATOR_NOT_AVAILABLE')
     assert.equal(ticket.reply.memberId, '')
@@ -112,9 +112,9 @@ test('a full group rejects new members and accepts its existing ones', () => {
   const fixture = new ClassicFixture()
   fixture.environment.changedSettings = { maxSize: 2 }
   const [leader, follower] = fixture.stable({}, {})
-  const refused = fixture.join()
-  assert.equal(errorOf(refused), 'GROUP_MAX_SIZE_REACHED')
-  assert.equal(refused.reply.memberId, '')
+  const rejected = fixture.join()
+  assert.equal(errorOf(rejected), 'GROUP_MAX_SIZE_REACHED')
+  assert.equal(rejected.reply.memberId, '')
   fixture.join({ memberId: leader! })
   assert.equal(errorOf(fixture.join()), 'MEMBER_ID_REQUIRED', 'only one member is waiting, so the group is not full')
   fixture.join({ memberId: follower! })

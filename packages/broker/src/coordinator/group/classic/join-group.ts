@@ -8,7 +8,7 @@ import type { Step } from '../../runtime/state-machine.ts'
 import { newGroupRecord } from './classic-group-record.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, type MemberTerms, newMember, protocolsOf, sameProtocols } from './classic-members.ts'
-import { type JoinCall, joinRefusal, joinReply } from './classic-replies.ts'
+import { type JoinCall, joinRejection, joinReply } from './classic-replies.ts'
 import { replaceStaticMember } from './classic-static-members.ts'
 import { buildStep, type ClassicContext, stopMemberTimer } from './classic-step.ts'
 import { endJoinPhaseIfComplete, expiryTimer, rebalance, startSession, unusedIdTimer } from './rebalance.ts'
@@ -41,7 +41,7 @@ export function createGroup(group: ClassicGroupState, call: JoinCall, nowMs: num
     if (group.phaseSinceMs === -1) group.phaseSinceMs = nowMs
     context.step.write({
       record: newGroupRecord(group),
-      refused: ({ step }, error) => step.answer(ticket, joinRefusal(caller.apiVersion, error)),
+      rejected: ({ step }, error) => step.answer(ticket, joinRejection(caller.apiVersion, error)),
     })
   })
 }
@@ -51,7 +51,7 @@ function join(context: ClassicContext, call: JoinCall): void {
   // A rejoining static member reuses its own slot.
   const holder =
     memberId === '' && groupInstanceId !== null ? context.group.members.idOfInstance(groupInstanceId) : null
-  if (!hasRoomFor(context, holder ?? memberId)) turnAway(context, call)
+  if (!hasCapacityFor(context, holder ?? memberId)) rejectAndRemove(context, call)
   else if (memberId === '') joinUnnamed(context, call)
   else joinNamed(context, call)
 }
@@ -60,7 +60,7 @@ function join(context: ClassicContext, call: JoinCall): void {
  * During a join phase, only the members that have joined are counted. If the limit was lowered, the last ones to join are therefore
  * rejected.
  */
-function hasRoomFor({ group }: ClassicContext, memberId: string): boolean {
+function hasCapacityFor({ group }: ClassicContext, memberId: string): boolean {
   const { members, phase } = group
   if (phase === 'Empty') return true
   const { maxSize } = group.environment.settings(group.groupId)
@@ -70,10 +70,10 @@ function hasRoomFor({ group }: ClassicContext, memberId: string): boolean {
 }
 
 /** Rejects the join, and removes the member or its pending id, so that a join phase does not wait for it. */
-function turnAway(context: ClassicContext, call: JoinCall): void {
+function rejectAndRemove(context: ClassicContext, call: JoinCall): void {
   const { members } = context.group
   const { memberId } = call.request
-  refuse(context, call, 'GROUP_MAX_SIZE_REACHED', '')
+  rejectJoin(context, call, 'GROUP_MAX_SIZE_REACHED', '')
   const member = members.get(memberId)
   if (member !== undefined) context.group.remove(member)
   else if (!members.forget(memberId)) return
@@ -85,7 +85,7 @@ function turnAway(context: ClassicContext, call: JoinCall): void {
 function joinUnnamed(context: ClassicContext, call: JoinCall): void {
   const { group } = context
   const { request, caller, ticket } = call
-  if (!fits(context, call)) return refuse(context, call, 'INCONSISTENT_GROUP_PROTOCOL')
+  if (!fits(context, call)) return rejectJoin(context, call, 'INCONSISTENT_GROUP_PROTOCOL')
   const { groupInstanceId, sessionTimeoutMs } = request
   const memberId = `${groupInstanceId ?? caller.clientId}-${group.environment.newUuid()}`
   if (groupInstanceId !== null) {
@@ -94,20 +94,20 @@ function joinUnnamed(context: ClassicContext, call: JoinCall): void {
     return replaceStaticMember(context, call, { member: group.members.get(holder)!, memberId, terms: termsOf(call) })
   }
   if (caller.apiVersion < JOIN_VERSION_THAT_REQUIRES_MEMBER_ID) return addMember(context, call, memberId)
-  if (group.members.pending.size >= PENDING_IDS_MAX) return refuse(context, call, 'GROUP_MAX_SIZE_REACHED')
+  if (group.members.pending.size >= PENDING_IDS_MAX) return rejectJoin(context, call, 'GROUP_MAX_SIZE_REACHED')
   group.members.expect(memberId)
   context.step.start(unusedIdTimer(group, memberId, sessionTimeoutMs))
-  context.step.answer(ticket, joinRefusal(caller.apiVersion, 'MEMBER_ID_REQUIRED', memberId))
+  context.step.answer(ticket, joinRejection(caller.apiVersion, 'MEMBER_ID_REQUIRED', memberId))
 }
 
 /** Handles a new member that received its id with MEMBER_ID_REQUIRED, or a member that rejoins. */
 function joinNamed(context: ClassicContext, call: JoinCall): void {
   const { group } = context
   const { memberId, groupInstanceId } = call.request
-  if (!fits(context, call)) return refuse(context, call, 'INCONSISTENT_GROUP_PROTOCOL')
+  if (!fits(context, call)) return rejectJoin(context, call, 'INCONSISTENT_GROUP_PROTOCOL')
   if (group.members.pending.has(memberId) && groupInstanceId === null) return addMember(context, call, memberId)
   const error = group.members.check(memberId, groupInstanceId)
-  if (error !== null) return refuse(context, call, error)
+  if (error !== null) return rejectJoin(context, call, error)
   const member = group.members.get(memberId)!
   const terms = termsOf(call)
   if (!knowsAll(context, member, terms)) return joinAgain(context, call, { member, terms })
@@ -149,7 +149,7 @@ function joinAgain(
   const before = members.beginWait(member, waitingOf(call))
   // The member no longer waits for its earlier request, whose connection may be closed. The newer request receives the response.
   if (before !== null) {
-    context.step.answer(before.ticket, joinRefusal(before.apiVersion, 'REBALANCE_IN_PROGRESS', member.memberId))
+    context.step.answer(before.ticket, joinRejection(before.apiVersion, 'REBALANCE_IN_PROGRESS', member.memberId))
   }
   rebalance(context)
 }
@@ -174,11 +174,11 @@ function termsOf({ request, caller }: JoinCall): MemberTerms {
   }
 }
 
-function refuse(
+function rejectJoin(
   context: ClassicContext,
   { request, caller, ticket }: JoinCall,
   error: ErrorName,
   memberId = request.memberId,
 ): void {
-  context.step.answer(ticket, joinRefusal(caller.apiVersion, error, memberId))
+  context.step.answer(ticket, joinRejection(caller.apiVersion, error, memberId))
 }

@@ -103,7 +103,7 @@ const act: fc.Arbitrary<Act> = fc.oneof(
 
 function live(fixture: ClassicFixture, consumers: Consumer[], { kind, ...more }: Act): void {
   if (kind === 'time') fixture.advance((more as { ms: number }).ms)
-  else if (kind === 'refuse') fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  else if (kind === 'refuse') fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   else if (kind === 'failOver') fixture.failOver()
   else if (kind === 'come' && consumers.length < 6) consumers.push(new Consumer(fixture))
   else if (kind === 'leave') consumers.at(-1)!.leave()
@@ -118,7 +118,7 @@ test('well-behaved members are never removed, and all converge on one generation
         live(fixture, consumers, each)
         for (const consumer of consumers) consumer.act()
       }
-      fixture.transcript.refuseNext(null)
+      fixture.transcript.rejectNext(null)
       for (let rounds = 0; rounds < 60; rounds++) {
         fixture.advance(3000)
         for (const consumer of consumers) consumer.act()

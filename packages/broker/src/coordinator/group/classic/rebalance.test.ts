@@ -172,7 +172,7 @@ test('a group becomes empty even if the log rejects the record', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   const before = fixture.recordCount
-  fixture.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   assert.deepEqual(
     fixture.leave({ memberId: memberId! }).members?.map(({ errorCode }) => errorCode),
     [0],

@@ -12,8 +12,8 @@ import type { ErrorName } from '@ottla/protocol'
 import type { TimerStart } from '../../runtime/state-machine.ts'
 import { emptyGroupRecord } from './classic-group-record.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
-import { type ClassicMember, mayBeSilent, NO_BYTES, selectProtocol } from './classic-members.ts'
-import { joinReply, refuseWaitingJoin, refuseWaitingSync } from './classic-replies.ts'
+import { type ClassicMember, mayOmitHeartbeats, NO_BYTES, selectProtocol } from './classic-members.ts'
+import { joinReply, rejectWaitingJoin, rejectWaitingSync } from './classic-replies.ts'
 import { type ClassicContext, memberTimer, startGroupTimer, stopGroupTimer, stopMemberTimer } from './classic-step.ts'
 import { subscribedTopicsOf } from './classic-subscriptions.ts'
 
@@ -40,7 +40,7 @@ export function beginJoinPhase(context: ClassicContext): void {
 
 function dropAssignments(context: ClassicContext): void {
   for (const member of context.group.members.all()) member.assignment = NO_BYTES
-  refuseAllSyncs(context, 'REBALANCE_IN_PROGRESS')
+  rejectAllSyncs(context, 'REBALANCE_IN_PROGRESS')
 }
 
 /**
@@ -120,7 +120,7 @@ function beginGeneration(context: ClassicContext): void {
   group.moveTo(choices.length === 0 ? 'Empty' : 'CompletingRebalance', nowMs)
   if (choices.length > 0) return announceGeneration(context)
   // The group is empty even if the log rejects the record. A failover would then restore the last generation, and its members would expire.
-  context.step.write({ record: emptyGroupRecord(group), refused: null })
+  context.step.write({ record: emptyGroupRecord(group), rejected: null })
 }
 
 /** Responds to the JoinGroup of each member. All members must then send SyncGroup before the timeout. */
@@ -151,8 +151,8 @@ function removeUnsynced(context: ClassicContext, generation: number): void {
 
 /** The member may still have pending requests, possibly on another connection. They fail with UNKNOWN_MEMBER_ID. */
 export function removeMember(context: ClassicContext, member: ClassicMember): void {
-  refuseWaitingJoin(context, member, { error: 'UNKNOWN_MEMBER_ID', memberId: '' })
-  refuseWaitingSync(context, member, 'UNKNOWN_MEMBER_ID')
+  rejectWaitingJoin(context, member, { error: 'UNKNOWN_MEMBER_ID', memberId: '' })
+  rejectWaitingSync(context, member, 'UNKNOWN_MEMBER_ID')
   context.group.remove(member)
   stopMemberTimer(context, member.memberId)
 }
@@ -185,7 +185,7 @@ export function unusedIdTimer(group: ClassicGroupState, memberId: string, lifeMs
 function expire(context: ClassicContext, memberId: string): void {
   const { members } = context.group
   const member = members.get(memberId)
-  if (member !== undefined && mayBeSilent(member)) return
+  if (member !== undefined && mayOmitHeartbeats(member)) return
   if (member !== undefined) removeMember(context, member)
   else if (!members.forget(memberId)) return
   if (context.group.phase === 'PreparingRebalance') {
@@ -195,10 +195,10 @@ function expire(context: ClassicContext, memberId: string): void {
 }
 
 /** Fails all pending SyncGroup requests. The members stay in the group and must resume heartbeats. */
-export function refuseAllSyncs(context: ClassicContext, error: ErrorName): void {
+export function rejectAllSyncs(context: ClassicContext, error: ErrorName): void {
   for (const member of context.group.members.all()) {
     if (member.waitingSync === null) continue
-    refuseWaitingSync(context, member, error)
+    rejectWaitingSync(context, member, error)
     startSession(context, member)
   }
 }

@@ -121,7 +121,7 @@ test('if the log rejects the assignment, all waiting members receive the error a
   const { fixture, leader, follower } = joined()
   const before = fixture.recordCount
   const waiting = fixture.sync({ memberId: follower, generation: 1 })
-  fixture.transcript.refuseNext('UNKNOWN_SERVER_ERROR')
+  fixture.transcript.rejectNext('UNKNOWN_SERVER_ERROR')
   const led = fixture.sync({ memberId: leader, generation: 1, assignments: { [leader]: 'a', [follower]: 'b' } })
   assert.deepEqual([led, waiting].map(errorOf), ['UNKNOWN_SERVER_ERROR', 'UNKNOWN_SERVER_ERROR'])
   assert.equal(led.reply.assignment.length, 0)

@@ -9,9 +9,9 @@ import type { Step } from '../../runtime/state-machine.ts'
 import { groupMetadataRecord } from './classic-group-record.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
 import { type ClassicMember, NO_BYTES, ownCopy } from './classic-members.ts'
-import { refuseWaitingSync, type SyncCall, syncRefusal, syncReply } from './classic-replies.ts'
+import { rejectWaitingSync, type SyncCall, syncRejection, syncReply } from './classic-replies.ts'
 import { buildStep, type ClassicContext, stopGroupTimer } from './classic-step.ts'
-import { rebalance, refuseAllSyncs, startSession } from './rebalance.ts'
+import { rebalance, rejectAllSyncs, startSession } from './rebalance.ts'
 
 type Request = SyncCall['request']
 
@@ -22,7 +22,7 @@ export function syncGroup(group: ClassicGroupState, call: SyncCall, nowMs: numbe
 function sync(context: ClassicContext, { request, ticket }: SyncCall): void {
   const { group, step } = context
   const error = memberError(group, request)
-  if (error !== null) return step.answer(ticket, syncRefusal(error))
+  if (error !== null) return step.answer(ticket, syncRejection(error))
   const member = group.members.get(request.memberId)!
   markSynced(context, member)
   if (group.phase === 'Stable') {
@@ -31,7 +31,7 @@ function sync(context: ClassicContext, { request, ticket }: SyncCall): void {
   }
   assert(group.phase === 'CompletingRebalance', 'A member waits for its assignment only until the group is stable')
   // The member no longer waits for its earlier request. The newer request receives the assignment.
-  refuseWaitingSync(context, member, 'REBALANCE_IN_PROGRESS')
+  rejectWaitingSync(context, member, 'REBALANCE_IN_PROGRESS')
   member.waitingSync = ticket
   if (group.leaderId === member.memberId) assign(context, request.assignments)
 }
@@ -68,10 +68,10 @@ function assign(context: ClassicContext, assignments: Request['assignments']): v
     startSession(context, member)
   }
   const record = groupMetadataRecord(group, { members, leaderId: group.leaderId, assignmentOf })
-  step.write({ record, appended: settle, refused: giveUp })
+  step.write({ record, appended: stabilize, rejected: abandonGeneration })
 
-  /** Runs only after the record is appended. If the log rejects the record, `giveUp` responds to the waiting members. */
-  function settle(): void {
+  /** Runs only after the record is appended. If the log rejects the record, `abandonGeneration` responds to the waiting members. */
+  function stabilize(): void {
     for (const member of members) {
       member.assignment = assignmentOf(member)
       member.waitingSync = null
@@ -81,7 +81,7 @@ function assign(context: ClassicContext, assignments: Request['assignments']): v
 }
 
 /** Called if the log rejects the record. All waiting members receive the error and must rejoin. */
-function giveUp(context: ClassicContext, error: ErrorName): void {
-  refuseAllSyncs(context, error)
+function abandonGeneration(context: ClassicContext, error: ErrorName): void {
+  rejectAllSyncs(context, error)
   rebalance(context)
 }

@@ -10,10 +10,10 @@ import { NO_BYTES, protocolsOf } from '../classic/classic-members.ts'
 import {
   type HeartbeatCall,
   type JoinCall,
-  joinRefusal,
+  joinRejection,
   type LeaveCall,
   type SyncCall,
-  syncRefusal,
+  syncRejection,
 } from '../classic/classic-replies.ts'
 import { CONSUMER_PROTOCOL_TYPE } from '../classic/classic-subscriptions.ts'
 import { leaveEach } from '../classic/leave-group.ts'
@@ -37,7 +37,7 @@ export function classicJoin(context: GroupContext, call: JoinCall, nowMs: number
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error
     const memberId = error.error === 'GROUP_MAX_SIZE_REACHED' ? '' : request.memberId
-    return step({ answers: [answer(ticket, joinRefusal(caller.apiVersion, error.error, memberId))] })
+    return step({ answers: [answer(ticket, joinRejection(caller.apiVersion, error.error, memberId))] })
   }
 }
 
@@ -54,7 +54,7 @@ function join(context: GroupContext, call: JoinCall, nowMs: number): Step {
   checkProtocols(context, request)
   const memberId = request.memberId === '' ? context.environment.newUuid() : request.memberId
   if (mustComeBack(call)) {
-    return step({ answers: [answer(ticket, joinRefusal(caller.apiVersion, 'MEMBER_ID_REQUIRED', memberId))] })
+    return step({ answers: [answer(ticket, joinRejection(caller.apiVersion, 'MEMBER_ID_REQUIRED', memberId))] })
   }
   const subscription = subscriptionIn(context, request)
   const draft = new GroupDraft(context.state)
@@ -62,7 +62,7 @@ function join(context: GroupContext, call: JoinCall, nowMs: number): Step {
   const updated = withMetadata(before, call, subscription)
   const update = { before, updated, owned: subscription.owned, isUpToDate: true, caller }
   const { member, work } = updateMember(context, draft, update, nowMs)
-  const joined = step({ records: draft.records, work, ...told(context, call, member) })
+  const joined = step({ records: draft.records, work, ...joinResponse(context, call, member) })
   // The member has replaced the last member that used the consumer protocol.
   const isLast = before.classic === null && draft.members().every(({ classic }) => classic !== null)
   return isLast ? together([joined, downgradeSoon(context)]) : joined
@@ -114,7 +114,7 @@ function withMetadata(before: Member, { request, caller }: JoinCall, subscriptio
   }
 }
 
-function told(context: GroupContext, { request, ticket }: JoinCall, member: Member): Partial<Step> {
+function joinResponse(context: GroupContext, { request, ticket }: JoinCall, member: Member): Partial<Step> {
   context.soft.joinsAwaited.delete(member.memberId)
   const holder = request.groupInstanceId === null ? undefined : context.state.staticMember(request.groupInstanceId)
   const reply = {
@@ -140,7 +140,8 @@ function told(context: GroupContext, { request, ticket }: JoinCall, member: Memb
 
 export function classicSync(context: GroupContext, { request, ticket }: SyncCall): Step {
   const outcome = syncOutcome(context, request)
-  if ('error' in outcome) return step({ answers: [answer(ticket, syncRefusal(outcome.error))], timers: outcome.timers })
+  if ('error' in outcome)
+    return step({ answers: [answer(ticket, syncRejection(outcome.error))], timers: outcome.timers })
   const { member } = outcome
   const { protocolType, protocolName } = request
   const metadata = member.classic?.supportedProtocols[0]?.metadata ?? NO_BYTES

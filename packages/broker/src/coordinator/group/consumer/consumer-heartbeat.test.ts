@@ -288,7 +288,7 @@ test('rejected records change nothing', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   scene.setTopics({ t: 3 })
-  scene.transcript.refuseNext('NOT_ENOUGH_REPLICAS')
+  scene.transcript.rejectNext('NOT_ENOUGH_REPLICAS')
   assert.equal(scene.say('m1', { epoch: 2 }).error, 'NOT_ENOUGH_REPLICAS')
   assert.equal(scene.told('m1', { epoch: 2 }).epoch, 3)
 })
@@ -299,7 +299,7 @@ test('a member that keeps sending heartbeats stays in the group, whether or not 
   scene.setTopics({ t: 3 })
   for (let beats = 0; beats < 15; beats++) {
     scene.transcript.advance(4000)
-    scene.transcript.refuseNext('MESSAGE_TOO_LARGE')
+    scene.transcript.rejectNext('MESSAGE_TOO_LARGE')
     assert.equal(scene.say('m1', { epoch: 2 }).error, 'MESSAGE_TOO_LARGE')
   }
   assert.equal(scene.group.memberCount(), 1)

@@ -6,7 +6,7 @@
 
 import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import { answer, refusedAlive, type Step, step } from '../../runtime/state-machine.ts'
+import { answer, rejectedAlive, type Step, step } from '../../runtime/state-machine.ts'
 import { areSame, fromList, toList } from '../assignors/topic-partitions.ts'
 import type { Call, Caller } from '../group.ts'
 import {
@@ -49,20 +49,20 @@ export function heartbeat(
   const draft = new GroupDraft(context.state)
   const owned = request.topicPartitions === null ? null : fromList(request.topicPartitions)
   const before = memberOf(context, draft, request)
-  const isLate = context.soft.connections.isLateCopy(before.memberId, caller, context.state.members)
-  const updated = isLate ? before : withMetadata(before, request, caller)
+  const isStale = context.soft.connections.isStaleRequest(before.memberId, caller, context.state.members)
+  const updated = isStale ? before : withMetadata(before, request, caller)
   // The member may have switched from the classic protocol, so it no longer needs to send the expected JoinGroup.
   context.soft.joinsAwaited.delete(before.memberId)
-  const isUpToDate = !isLate && (request.memberEpoch === 0 || request.memberEpoch === before.epoch)
+  const isUpToDate = !isStale && (request.memberEpoch === 0 || request.memberEpoch === before.epoch)
   const update = { before, updated, owned, isUpToDate, caller }
   const { member, timers, cancelled, work } = updateMember(context, draft, update, nowMs)
-  const isTold = isFullRequest(request) || !isUpToDate || !areSame(member.assigned, before.assigned)
+  const sendsAssignment = isFullRequest(request) || !isUpToDate || !areSame(member.assigned, before.assigned)
   const reply: ConsumerHeartbeatReply = {
     errorCode: errorCode('NONE'),
     memberId: member.memberId,
     memberEpoch: member.epoch,
     heartbeatIntervalMs: intervalMs(context, member),
-    assignment: isTold ? { topicPartitions: toList(member.assigned) } : null,
+    assignment: sendsAssignment ? { topicPartitions: toList(member.assigned) } : null,
   }
   const answers = [answer(ticket, reply)]
   // If the log rejects the records, the member receives the error. Its session is still renewed, because the heartbeat shows that it is
@@ -73,7 +73,7 @@ export function heartbeat(
     answers,
     work,
     timers: [sessionTimer(context, member), ...timers],
-    refused: refusedAlive({ answers }, isKnown ? [sessionTimer(context, before)] : []),
+    rejected: rejectedAlive({ answers }, isKnown ? [sessionTimer(context, before)] : []),
     cancelled: [...obsoleteTimers(context, before, request), ...cancelled],
   })
 }

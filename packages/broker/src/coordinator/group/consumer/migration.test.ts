@@ -135,7 +135,7 @@ test('classic members cannot join a consumer group if migration is disabled', ()
 
 test('a conversion that the log rejects leaves the classic group unchanged', () => {
   const { scene, memberId } = classicScene()
-  scene.transcript.refuseNext('NOT_ENOUGH_REPLICAS')
+  scene.transcript.rejectNext('NOT_ENOUGH_REPLICAS')
   assert.equal(scene.say('n', joining(['t'])).error, 'NOT_ENOUGH_REPLICAS')
   assert.equal(scene.heartbeat12(memberId, 1), 'NONE')
   assert.equal(scene.join('n', ['t']).epoch, 2)
@@ -306,8 +306,8 @@ test('a malformed subscription is rejected once its member has an id', () => {
   const metadata = Buffer.from('x')
   const required = scene.join11('', ['t'], { metadata }).reply
   assert.equal(errorName(required.errorCode), 'MEMBER_ID_REQUIRED')
-  const refused = scene.join11(required.memberId, ['t'], { metadata }).reply
-  assert.equal(errorName(refused.errorCode), 'INCONSISTENT_GROUP_PROTOCOL')
+  const rejected = scene.join11(required.memberId, ['t'], { metadata }).reply
+  assert.equal(errorName(rejected.errorCode), 'INCONSISTENT_GROUP_PROTOCOL')
 })
 
 test('LeaveGroup also removes consumer protocol members, by member id or instance id', () => {

@@ -205,7 +205,7 @@ const act: fc.Arbitrary<Act> = fc.oneof(
     scene.setTopics(topics),
   ),
   ofScene(1, fc.constant({ t: 8, later: 2 }), (scene, topics) => scene.setTopics(topics)),
-  ofScene(1, fc.constant('COORDINATOR_NOT_AVAILABLE' as const), (scene, error) => scene.transcript.refuseNext(error)),
+  ofScene(1, fc.constant('COORDINATOR_NOT_AVAILABLE' as const), (scene, error) => scene.transcript.rejectNext(error)),
   ofScene(1, fc.constant(null), (scene) => scene.transcript.holdCommits()),
   ofScene(1, fc.constant(null), (scene) => scene.transcript.releaseCommits()),
   ofScene(1, fc.nat(3), (scene, kept) => scene.failOver(kept)),
@@ -260,7 +260,7 @@ function checkReplay(scene: Scene): void {
 const ROUNDS_MAX = 7
 
 function updateMember(scene: Scene, clients: readonly Client[]): void {
-  scene.transcript.refuseNext(null)
+  scene.transcript.rejectNext(null)
   scene.transcript.releaseCommits()
   for (let round = 0; round < ROUNDS_MAX; round++) for (const client of clients) client.beat()
   const { groupState, groupEpoch, members } = scene.group.describe()

@@ -54,9 +54,9 @@ const UNKNOWN_STATE =
   'The consumer group member is in a unknown state. The member must abandon all its partitions and rejoin.'
 
 function towards(member: Member, target: Target, report: Report): Member {
-  const { kept, givenUp } = split(member.assigned, (id, partition) => isWanted(target, id, partition))
-  if (stillOwns(report.owned, givenUp)) {
-    return moved(member, { epoch: member.epoch, state: 'unrevoked', assigned: kept, revoking: givenUp })
+  const { kept, revoked } = split(member.assigned, (id, partition) => isWanted(target, id, partition))
+  if (stillOwns(report.owned, revoked)) {
+    return moved(member, { epoch: member.epoch, state: 'unrevoked', assigned: kept, revoking: revoked })
   }
   const { assigned, isComplete } = withFree(kept, target)
   const state = isComplete ? 'stable' : 'unreleased'
@@ -65,9 +65,9 @@ function towards(member: Member, target: Target, report: Report): Member {
 
 /** Revokes the partitions of topics that the member does not subscribe to any more, and changes nothing else. */
 function withoutUnsubscribed(member: Member, target: Target, { owned }: Report): Member {
-  const { kept, givenUp } = split(member.assigned, target.isSubscribed)
-  if (givenUp.size === 0) return member
-  const revoking = union(member.revoking, givenUp)
+  const { kept, revoked } = split(member.assigned, target.isSubscribed)
+  if (revoked.size === 0) return member
+  const revoking = union(member.revoking, revoked)
   if (!stillOwns(owned, revoking)) return moved(member, { ...member, assigned: kept })
   return moved(member, { epoch: member.epoch, state: 'unrevoked', assigned: kept, revoking })
 }
@@ -97,13 +97,13 @@ function withFree(kept: TopicPartitions, target: Target): { assigned: TopicParti
 
 type Test = (topicId: Uuid, partition: number) => boolean
 
-function split(all: TopicPartitions, keeps: Test): { kept: TopicPartitions; givenUp: TopicPartitions } {
+function split(all: TopicPartitions, keeps: Test): { kept: TopicPartitions; revoked: TopicPartitions } {
   const kept = new Map<Uuid, Set<number>>()
-  const givenUp = new Map<Uuid, Set<number>>()
+  const revoked = new Map<Uuid, Set<number>>()
   for (const [topicId, partitions] of all) {
-    for (const partition of partitions) addTo(keeps(topicId, partition) ? kept : givenUp, topicId, partition)
+    for (const partition of partitions) addTo(keeps(topicId, partition) ? kept : revoked, topicId, partition)
   }
-  return { kept, givenUp }
+  return { kept, revoked }
 }
 
 /**

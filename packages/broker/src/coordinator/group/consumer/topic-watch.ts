@@ -41,11 +41,11 @@ export class TopicWatch {
     for (const change of topics) {
       const { before, after } = change
       if (after !== undefined && before?.id !== after.id) this.#newTopicsVersion = image.revision
-      if (before?.id !== after?.id || before?.partitions.length !== after?.partitions.length) this.#tell(change)
+      if (before?.id !== after?.id || before?.partitions.length !== after?.partitions.length) this.#notify(change)
     }
   }
 
-  #tell(change: TopicChange): void {
+  #notify(change: TopicChange): void {
     for (const watcher of this.#watchers.get(change.name) ?? []) watcher.topicsChanged(change)
   }
 }

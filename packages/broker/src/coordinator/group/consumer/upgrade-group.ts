@@ -39,9 +39,9 @@ export function upgrade(
   const records = [...present.tombstones(), ...draft.records]
   const replaced = together([whenReplaced(present), step({ records, cancelled: [downgradeKey(parts.groupId)] })])
   // The classic group and its pending requests remain unchanged.
-  const refused = (error: ConstructorParameters<typeof ProtocolError>[0]) =>
+  const rejected = (error: ConstructorParameters<typeof ProtocolError>[0]) =>
     step({ answers: [answerError(call.ticket, new ProtocolError(error))] })
-  return { group, step: { ...together([replaced, joined]), refused } }
+  return { group, step: { ...together([replaced, joined]), rejected } }
 }
 
 function checkedMembers({ environment, groupId }: ConsumerGroupParts, present: ClassicGroup): Member[] {

@@ -255,7 +255,7 @@ test('a new coordinator retries incomplete initializations, and ignores the comp
 
 test('if the log rejects the records of a join, the next join restarts the initialization', () => {
   const scene = new Scene({ t: 1 })
-  scene.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  scene.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   assert.equal(scene.say('A', 0, ['t']).error, 'COORDINATOR_NOT_AVAILABLE')
   assert.equal(scene.transcript.subject.groups.size, 0)
   assert.deepEqual(scene.told('A', 0, ['t']), [2, ''])
@@ -282,9 +282,9 @@ test('an offset change that the log rejects does not block the assignment of par
   scene.say('A', -1)
   scene.say('B', -1)
   const partitions = new Map([[topicIdOf('t'), new Set([0])]])
-  scene.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  scene.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   assert.equal(scene.beginAlteration(partitions), 'COORDINATOR_NOT_AVAILABLE')
-  scene.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  scene.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   const removed = scene.act<StateDeletion>((group, ticket) => group.beginDeletion(null, ticket))
   assert.equal(removed, 'COORDINATOR_NOT_AVAILABLE')
   scene.setTopics({ t: 1, u: 1, v: 2 })
@@ -302,7 +302,7 @@ test('an offset change is eventually recorded, even if the log rejects it at fir
     machine.alterShares(GROUP, partitions, ticket),
   )
   const end = () => scene.act<null>((group, ticket) => group.endInitialization({ ...reply, done: partitions }, ticket))
-  scene.transcript.refuseNext('COORDINATOR_NOT_AVAILABLE')
+  scene.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   assert.equal(end(), 'COORDINATOR_NOT_AVAILABLE')
   assert.equal(end(), null)
   assert.deepEqual(scene.told('A', 0, ['t']), [3, 't0'])
@@ -313,7 +313,7 @@ test('an offset change is eventually recorded, even if the log rejects it at fir
 test('a change whose end record the log never accepts is abandoned', () => {
   const scene = new Scene({ t: 1 })
   scene.say('A', 0, ['t'])
-  scene.transcript.refuseNext('UNKNOWN_SERVER_ERROR')
+  scene.transcript.rejectNext('UNKNOWN_SERVER_ERROR')
   scene.end()
   scene.say('A', 2)
   assert.equal(scene.text(toList(scene.asked[0]!.partitions)), 't0', 'The initialization restarts')

@@ -12,7 +12,7 @@ import type { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-he
 import {
   answer,
   type CoordinatorRecord,
-  refusedAlive,
+  rejectedAlive,
   type Step,
   step,
   type TimerStart,
@@ -49,16 +49,16 @@ const WAITING_INTERVAL_MS = 100
 export function heartbeat(context: ShareContext, { request, caller, ticket }: ShareHeartbeatCall): Step {
   const { state, environment, groupId } = context
   const before = memberOf(context, request)
-  const told = withMetadata(before, request, caller)
-  const next = new NextEpoch(context, told, !areSameNames(before.topicNames, told.topicNames))
-  const member = next.moved(told)
+  const reported = withMetadata(before, request, caller)
+  const next = new NextEpoch(context, reported, !areSameNames(before.topicNames, reported.topicNames))
+  const member = next.moved(reported)
   const records = [
-    ...(isSameMetadata(before, told) ? [] : [memberRecord(groupId, told)]),
+    ...(isSameMetadata(before, reported) ? [] : [memberRecord(groupId, reported)]),
     ...next.records,
-    ...(member === told ? [] : [assignmentRecord(groupId, member)]),
+    ...(member === reported ? [] : [assignmentRecord(groupId, member)]),
   ]
   // A member that missed a response resends its subscribed topics.
-  const isTold = request.memberEpoch === 0 || request.subscribedTopicNames !== null
+  const sendsAssignment = request.memberEpoch === 0 || request.subscribedTopicNames !== null
   const settings = environment.settings(groupId)
   const reply: ShareHeartbeatReply = {
     errorCode: errorCode('NONE'),
@@ -68,7 +68,9 @@ export function heartbeat(context: ShareContext, { request, caller, ticket }: Sh
       ? Math.min(settings.shareHeartbeatIntervalMs, Math.max(WAITING_INTERVAL_MS, state.members.size))
       : settings.shareHeartbeatIntervalMs,
     assignment:
-      isTold || !areSame(member.assigned, before.assigned) ? { topicPartitions: toList(member.assigned) } : null,
+      sendsAssignment || !areSame(member.assigned, before.assigned)
+        ? { topicPartitions: toList(member.assigned) }
+        : null,
   }
   const answers = [answer(ticket, reply), ...next.answers]
   const timers = [sessionTimer(context, member.memberId)]
@@ -76,7 +78,7 @@ export function heartbeat(context: ShareContext, { request, caller, ticket }: Sh
     records,
     answers,
     timers,
-    refused: refusedAlive({ answers }, state.members.has(member.memberId) ? timers : []),
+    rejected: rejectedAlive({ answers }, state.members.has(member.memberId) ? timers : []),
   })
 }
 

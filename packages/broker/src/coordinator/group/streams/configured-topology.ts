@@ -45,7 +45,7 @@ export interface ConfiguredTopology {
   readonly missingTopics: readonly CreateTopic[]
 }
 
-const NAMES_TOLD_MAX = 3
+const LISTED_NAMES_MAX = 3
 
 /** The parts of a group's context that cache its configured topology and provide the topics to recompute it. */
 interface TopologyCache {
@@ -119,6 +119,8 @@ function creationOf({ name, replicationFactor, topicConfigs }: InternalTopic, pa
 
 function summary(names: readonly string[]): string {
   const sorted = [...new Set(names)].sort()
-  const told = sorted.slice(0, NAMES_TOLD_MAX).join(', ')
-  return sorted.length > NAMES_TOLD_MAX ? `${told} and ${sorted.length - NAMES_TOLD_MAX} additional topics` : told
+  const listed = sorted.slice(0, LISTED_NAMES_MAX).join(', ')
+  return sorted.length > LISTED_NAMES_MAX
+    ? `${listed} and ${sorted.length - LISTED_NAMES_MAX} additional topics`
+    : listed
 }

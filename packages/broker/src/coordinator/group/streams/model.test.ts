@@ -205,7 +205,7 @@ const act: fc.Arbitrary<Act> = fc.oneof(
   },
   ofScene(2, topics, (scene, all) => scene.setTopics(all)),
   ofScene(1, fc.nat(2), (scene, standbyReplicas) => scene.set({ standbyReplicas })),
-  ofScene(1, fc.constant('COORDINATOR_NOT_AVAILABLE' as const), (scene, error) => scene.transcript.refuseNext(error)),
+  ofScene(1, fc.constant('COORDINATOR_NOT_AVAILABLE' as const), (scene, error) => scene.transcript.rejectNext(error)),
   ofScene(1, fc.constant(null), (scene) => scene.transcript.holdCommits()),
   ofScene(1, fc.constant(null), (scene) => scene.transcript.releaseCommits()),
   ofScene(1, fc.nat(3), (scene, kept) => scene.failOver(kept)),
@@ -246,7 +246,7 @@ function checkReplay(scene: StreamsScene): void {
 const ROUNDS_MAX = 8
 
 function settle(scene: StreamsScene, threads: readonly Thread[]): void {
-  scene.transcript.refuseNext(null)
+  scene.transcript.rejectNext(null)
   scene.transcript.releaseCommits()
   scene.setTopics(TOPICS)
   // Members that crashed are removed, and then a new group waits for more members.

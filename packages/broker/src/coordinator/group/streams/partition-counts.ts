@@ -58,7 +58,7 @@ function handedOn(
   const decided = new Map(fixed)
   const news: string[] = []
   const waiting = new Map<string, Subtopology[]>()
-  const settle = (writer: Subtopology): void => {
+  const resolveCounts = (writer: Subtopology): void => {
     const sources = sourcesOf(writer)
     const counts = sources.flatMap((source) => decided.get(source) ?? externalCount(source) ?? [])
     if (counts.length === 0) {
@@ -71,9 +71,9 @@ function handedOn(
       news.push(sink)
     }
   }
-  for (const writer of subtopologies) settle(writer)
+  for (const writer of subtopologies) resolveCounts(writer)
   // The list grows during the iteration.
-  for (const topic of news) for (const reader of waiting.get(topic) ?? []) settle(reader)
+  for (const topic of news) for (const reader of waiting.get(topic) ?? []) resolveCounts(reader)
   return decided
 }
 
@@ -91,8 +91,10 @@ function sharedCount({ group, internal, fixed, countOf }: Copartitioned): number
   const binding = [...external, ...group.filter((topic) => fixed.has(topic))]
   const counts = binding.map((topic) => countOf(topic)!)
   if (new Set(counts).size > 1) {
-    const told = binding.map((topic, at) => `${topic}=${counts[at]}`).sort()
-    throw new WrongPartitionCount(`Following topics do not have the same number of partitions: [{${told.join(', ')}}]`)
+    const listed = binding.map((topic, at) => `${topic}=${counts[at]}`).sort()
+    throw new WrongPartitionCount(
+      `Following topics do not have the same number of partitions: [{${listed.join(', ')}}]`,
+    )
   }
   return counts[0] ?? largest(group.map((topic) => countOf(topic)!))
 }

@@ -3,7 +3,7 @@
  * changed, the group epoch is bumped and a new target assignment is computed. The member then moves one step towards its target.
  */
 import { ProtocolError } from '@ottla/protocol'
-import { answer, refusedAlive, type Step, step, type TimerStart } from '../../runtime/state-machine.ts'
+import { answer, rejectedAlive, type Step, step, type TimerStart } from '../../runtime/state-machine.ts'
 import { assignTasks } from '../assignors/sticky-tasks.ts'
 import { allTimerKeys, timerKey } from '../consumer/consumer-group-context.ts'
 import { STATIC_LEAVE_EPOCH } from '../consumer/consumer-member.ts'
@@ -24,7 +24,7 @@ import {
   type StreamsMember,
   sortedTags,
 } from './streams-member.ts'
-import { type Heard, replyTo } from './streams-reply.ts'
+import { type ReceivedHeartbeat, replyTo } from './streams-reply.ts'
 import { forgetOthers, NO_OFFSETS, updatedOffsets } from './task-offsets.ts'
 import { areSameTasks, eachTask, NO_TASKS, TASK_ROLES, type Tasks } from './tasks.ts'
 import { isSameTopology, type Topology, topologyOf } from './topology.ts'
@@ -37,29 +37,29 @@ export function handleHeartbeat(context: StreamsContext, call: StreamsHeartbeatC
 function heartbeat(context: StreamsContext, { request, caller, ticket }: StreamsHeartbeatCall): Step {
   const { state, soft } = context
   const draft = new StreamsGroupDraft(state)
-  const heard = hear(context, draft, { request, caller })
-  const { before, told, topology, configured, isUpToDate } = heard
+  const received = receive(context, draft, { request, caller })
+  const { before, reported, topology, configured, isUpToDate } = received
   const beginsDelay = state.members.size === 0 && !soft.isDelayed && settingsOf(context).initialRebalanceDelayMs > 0
-  if (!isSameMetadata(before, told)) draft.putMetadata(told)
+  if (!isSameMetadata(before, reported)) draft.putMetadata(reported)
   if (topology !== state.topology) draft.putTopology(topology)
-  bumpIfChanged(context, draft, heard)
+  bumpIfChanged(context, draft, received)
   if (!beginsDelay && !soft.isDelayed && draft.groupEpoch > draft.assignmentEpoch)
     updateTarget(context, draft, configured)
-  const member = isUpToDate ? moved(draft, heard) : told
+  const member = isUpToDate ? moved(draft, received) : reported
   soft.isDelayed ||= beginsDelay
-  const reply = replyTo(context, draft, { heard, member, apiVersion: caller.apiVersion })
+  const reply = replyTo(context, draft, { received, member, apiVersion: caller.apiVersion })
   const answers = [answer(ticket, { reply, missingTopics: configured.missingTopics })]
-  const alive = refusedAlive({ answers }, state.members.has(member.memberId) ? [sessionTimer(context, before)] : [])!
+  const alive = rejectedAlive({ answers }, state.members.has(member.memberId) ? [sessionTimer(context, before)] : [])!
   return step({
     records: draft.records,
     answers,
     timers: [
       sessionTimer(context, member),
       ...(beginsDelay ? [delayTimer(context, settingsOf(context).initialRebalanceDelayMs)] : []),
-      ...(member !== told && member.state === 'unrevoked' ? [rebalanceTimer(context, member)] : []),
+      ...(member !== reported && member.state === 'unrevoked' ? [rebalanceTimer(context, member)] : []),
     ],
-    cancelled: obsoleteTimers(context, heard, member),
-    refused: (error) => {
+    cancelled: obsoleteTimers(context, received, member),
+    rejected: (error) => {
       if (beginsDelay) soft.isDelayed = false
       return alive(error)
     },
@@ -80,11 +80,11 @@ function endDelay(context: StreamsContext): Step {
   return step({ records: draft.records })
 }
 
-function hear(
+function receive(
   context: StreamsContext,
   draft: StreamsGroupDraft,
   { request, caller }: Pick<StreamsHeartbeatCall, 'request' | 'caller'>,
-): Heard {
+): ReceivedHeartbeat {
   const { state, soft } = context
   const topology = agreedTopology(context, request)
   const configured = configuredOf(context, topology)
@@ -97,10 +97,10 @@ function hear(
   if (request.taskOffsets !== null || request.taskEndOffsets !== null) soft.taskOffsets.set(before.memberId, offsets)
   forgetOthers(soft.taskOffsets, state.members)
   if (request.shutdownApplication) soft.shutdownBy ??= before.memberId
-  const isLate = soft.connections.isLateCopy(before.memberId, caller, state.members)
-  const isUpToDate = !isLate && (request.memberEpoch === 0 || request.memberEpoch === before.epoch)
-  const told = isLate ? before : withMetadata(before, request, caller)
-  return { request, before, told, topology, configured, owned, isUpToDate }
+  const isStale = soft.connections.isStaleRequest(before.memberId, caller, state.members)
+  const isUpToDate = !isStale && (request.memberEpoch === 0 || request.memberEpoch === before.epoch)
+  const reported = isStale ? before : withMetadata(before, request, caller)
+  return { request, before, reported, topology, configured, owned, isUpToDate }
 }
 
 /**
@@ -178,7 +178,7 @@ function withMetadata(before: StreamsMember, request: StreamsRequest, { clientId
 function bumpIfChanged(
   context: StreamsContext,
   draft: StreamsGroupDraft,
-  { before, told, topology, configured }: Heard,
+  { before, reported, topology, configured }: ReceivedHeartbeat,
 ): void {
   const { state } = context
   const facts = {
@@ -186,7 +186,8 @@ function bumpIfChanged(
     validatedTopologyEpoch: configured.problem === null ? topology.epoch : -1,
     assignmentConfigs: assignmentConfigs(settingsOf(context)),
   }
-  const isSameMember = told.instanceId === null ? isSameMetadata(before, told) : isSameForAssignor(before, told)
+  const isSameMember =
+    reported.instanceId === null ? isSameMetadata(before, reported) : isSameForAssignor(before, reported)
   const isSame =
     isSameMember &&
     topology === state.topology &&
@@ -196,26 +197,30 @@ function bumpIfChanged(
   if (!isSame) draft.bumpGroupEpoch(facts)
 }
 
-function moved(draft: StreamsGroupDraft, { told, owned }: Heard): StreamsMember {
+function moved(draft: StreamsGroupDraft, { reported, owned }: ReceivedHeartbeat): StreamsMember {
   const target = {
     epoch: draft.assignmentEpoch,
-    tasks: draft.targetOf(told.memberId),
+    tasks: draft.targetOf(reported.memberId),
     isFree: (role: keyof Tasks, subtopologyId: string, partition: number) =>
-      draft.isFree(told, role, [subtopologyId, partition]),
+      draft.isFree(reported, role, [subtopologyId, partition]),
   }
-  const member = reconcileTasks(told, target, owned)
-  if (isSameAssignment(member, told)) return told
+  const member = reconcileTasks(reported, target, owned)
+  if (isSameAssignment(member, reported)) return reported
   draft.putAssignment(member)
   return member
 }
 
 /** The timers of the static member that this member replaces, and the rebalance timer once the tasks are revoked. */
-function obsoleteTimers({ groupId, state }: StreamsContext, { told, request }: Heard, member: StreamsMember): string[] {
+function obsoleteTimers(
+  { groupId, state }: StreamsContext,
+  { reported, request }: ReceivedHeartbeat,
+  member: StreamsMember,
+): string[] {
   const holder = request.instanceId === null ? undefined : state.staticMember(request.instanceId)
   const isReplaced = holder !== undefined && holder.memberId !== member.memberId
   return [
     ...(isReplaced ? allTimerKeys(groupId, holder.memberId) : []),
-    ...(member !== told && member.state !== 'unrevoked' ? [timerKey(groupId, member.memberId, 'rebalance')] : []),
+    ...(member !== reported && member.state !== 'unrevoked' ? [timerKey(groupId, member.memberId, 'rebalance')] : []),
   ]
 }
 

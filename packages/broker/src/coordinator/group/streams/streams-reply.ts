@@ -19,11 +19,11 @@ const WAITING_INTERVAL_MS = 500
 const CLIENT_TAGS_VERSION = 1
 
 /** The contents of a heartbeat, together with the state known before it. */
-export interface Heard {
+export interface ReceivedHeartbeat {
   readonly request: StreamsRequest
   readonly before: StreamsMember
   /** The member with the metadata from the request, but still with its previous tasks. */
-  readonly told: StreamsMember
+  readonly reported: StreamsMember
   readonly topology: Topology
   readonly configured: ConfiguredTopology
   /** The tasks that the member reports as owned, or null if the request omits them. */
@@ -36,14 +36,14 @@ export interface Heard {
 }
 
 interface Answered {
-  readonly heard: Heard
+  readonly received: ReceivedHeartbeat
   readonly member: StreamsMember
   readonly apiVersion: number
 }
 
 export function replyTo(context: StreamsContext, draft: StreamsGroupDraft, answered: Answered): StreamsHeartbeatReply {
-  const { heard, member } = answered
-  const { before, request, configured, owned, isUpToDate } = heard
+  const { received, member } = answered
+  const { before, request, configured, owned, isUpToDate } = received
   const { heartbeatIntervalMs: usualMs, taskOffsetIntervalMs, acceptableRecoveryLag } = settingsOf(context)
   const isWaiting =
     context.soft.isDelayed ||
@@ -54,7 +54,7 @@ export function replyTo(context: StreamsContext, draft: StreamsGroupDraft, answe
   // The response that revoked tasks may have been lost. Kafka sends a change only once, and then removes the member for not acknowledging
   // it.
   const hasOthers = owned !== null && !areSameTasks(owned, member.assigned)
-  const isTold = request.memberEpoch === 0 || !isUpToDate || haveTasksChanged || hasOthers
+  const sendsTasks = request.memberEpoch === 0 || !isUpToDate || haveTasksChanged || hasOthers
   return {
     errorCode: errorCode('NONE'),
     memberId: member.memberId,
@@ -63,7 +63,7 @@ export function replyTo(context: StreamsContext, draft: StreamsGroupDraft, answe
     taskOffsetIntervalMs,
     acceptableRecoveryLag,
     status: statusesOf(context, answered),
-    ...(isTold ? assignment(member.assigned) : {}),
+    ...(sendsTasks ? assignment(member.assigned) : {}),
     ...endpoints(context, draft, { ...answered, haveTasksChanged }),
   }
 }
@@ -72,28 +72,28 @@ function assignment({ active, standby, warmup }: Tasks) {
   return { activeTasks: tasksToList(active), standbyTasks: tasksToList(standby), warmupTasks: tasksToList(warmup) }
 }
 
-function statusesOf(context: StreamsContext, { heard, member, apiVersion }: Answered): Status[] {
-  const { topology, configured } = heard
+function statusesOf(context: StreamsContext, { received, member, apiVersion }: Answered): Status[] {
+  const { topology, configured } = received
   const { isDelayed, shutdownBy } = context.soft
   const statuses: Status[] = []
-  const tell = (statusCode: number, statusDetail: string): void => void statuses.push({ statusCode, statusDetail })
+  const addStatus = (statusCode: number, statusDetail: string): void => void statuses.push({ statusCode, statusDetail })
   if (member.topologyEpoch < topology.epoch) {
     const detail = `The member's topology epoch ${member.topologyEpoch} is behind the group's topology epoch ${topology.epoch}.`
-    tell(STATUS.staleTopology, detail)
+    addStatus(STATUS.staleTopology, detail)
   }
   if (isDelayed) {
-    tell(STATUS.assignmentDelayed, 'Assignment delayed due to the configured initial rebalance delay.')
+    addStatus(STATUS.assignmentDelayed, 'Assignment delayed due to the configured initial rebalance delay.')
   }
   if (configured.problem !== null) statuses.push(configured.problem)
   if (shutdownBy !== null) {
     const detail = `Streams group member ${shutdownBy} encountered a fatal error and requested a shutdown for the entire application.`
-    tell(STATUS.shutdownApplication, detail)
+    addStatus(STATUS.shutdownApplication, detail)
   }
   const keys = new Set(member.clientTags.map(({ key }) => key))
   const missing = settingsOf(context).rackAwareTags.filter((tag) => !keys.has(tag))
   if (apiVersion >= CLIENT_TAGS_VERSION && missing.length > 0) {
     const detail = `Missing required client tags for rack-aware standby assignment: [${missing.join(', ')}]. Configure them via 'client.tag.<tagKey>' in your Streams config.`
-    tell(STATUS.missingClientTags, detail)
+    addStatus(STATUS.missingClientTags, detail)
   }
   return statuses
 }
@@ -102,9 +102,9 @@ function statusesOf(context: StreamsContext, { heard, member, apiVersion }: Answ
 function endpoints(
   { soft, environment }: StreamsContext,
   draft: StreamsGroupDraft,
-  { heard, member, haveTasksChanged }: Answered & { readonly haveTasksChanged: boolean },
+  { received, member, haveTasksChanged }: Answered & { readonly haveTasksChanged: boolean },
 ) {
-  const { before, configured, request } = heard
+  const { before, configured, request } = received
   const hasMoved = !isSameEndpoint(before.userEndpoint, member.userEndpoint)
   if (hasMoved || (haveTasksChanged && member.userEndpoint !== null)) soft.endpointEpoch++
   const endpointInformationEpoch = soft.endpointEpoch

@@ -74,7 +74,7 @@ export class Transcript<S extends Subject> {
   /** The timers that start once the responses of their step are sent. */
   readonly #untold = new Map<string, TimerStart>()
   readonly #work = new Map<string, BackgroundWork>()
-  #refuseNext: ErrorName | null = null
+  #rejectNext: ErrorName | null = null
   /** The steps since commits stalled, each with its position in the log. Null if everything is committed immediately. */
   #uncommitted: { readonly from: number; readonly answers: readonly Answer[] }[] | null = null
 
@@ -93,9 +93,9 @@ export class Transcript<S extends Subject> {
   /** Executes a step. Returns its records, decoded. */
   run(step: Step): GroupRecord[] {
     const { producerId, epoch: producerEpoch } = step.transaction ?? { producerId: -1, epoch: -1 }
-    const refused = this.#refusal(step)
-    if (refused !== null) {
-      this.#refuse(step, refused)
+    const rejected = this.#rejection(step)
+    if (rejected !== null) {
+      this.#nextError(step, rejected)
       return []
     }
     const from = this.log.length
@@ -139,8 +139,8 @@ export class Transcript<S extends Subject> {
   }
 
   /** Makes the log reject the next step that has records. */
-  refuseNext(error: ErrorName | null): void {
-    this.#refuseNext = error
+  rejectNext(error: ErrorName | null): void {
+    this.#rejectNext = error
   }
 
   /** Advances the clock. Timers fire in order, each at its own time. */
@@ -211,15 +211,15 @@ export class Transcript<S extends Subject> {
     return this.subject
   }
 
-  #refusal(step: Step): ErrorName | null {
+  #rejection(step: Step): ErrorName | null {
     if (step.records.length === 0) return null
-    const error = this.#refuseNext
-    this.#refuseNext = null
+    const error = this.#rejectNext
+    this.#rejectNext = null
     return error
   }
 
-  #refuse(step: Step, error: ErrorName): void {
-    if (step.refused !== null) this.run(step.refused(error))
+  #nextError(step: Step, error: ErrorName): void {
+    if (step.rejected !== null) this.run(step.rejected(error))
     else for (const { ticket } of step.answers) ticket.reject(new ProtocolError(error))
   }
 }
