@@ -1,6 +1,6 @@
 /**
- * A broker, as a program or the command line uses it. `Broker.start` is the whole API for embedding: a broker on a disk, or one in
- * memory inside a test process. `lifecycle/startup.ts` has the order of a start.
+ * The broker as applications and the command line use it. `Broker.start` is the whole API for embedding a broker, on disk or in memory
+ * inside a test process. `lifecycle/startup.ts` defines the startup order.
  */
 
 import { TaskHealth } from '@ottla/base/logging'
@@ -19,13 +19,13 @@ export type { BrokerPorts, StartOptions }
 export class Broker implements AsyncDisposable {
   readonly #life: BrokerLifetime
   readonly #serving: Serving
-  /** Settings that have no effect here, each with its reason. */
+  /** The settings that this broker ignores, each with the reason. */
   readonly ignoredSettings: readonly IgnoredKey[]
 
   /**
-   * Starts a broker and resolves when it serves. Rejects with ConfigError, LogDirectoryError, NetworkError, DiskError,
-   * StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. Each message says what to do. Nothing is left
-   * running then.
+   * Starts a broker and resolves when it serves requests. Rejects with ConfigError, LogDirectoryError, NetworkError, DiskError,
+   * StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. Each message says what to do. A failed start leaves nothing
+   * running.
    */
   static async start(options: StartOptions = {}): Promise<Broker> {
     const loaded = configFor(options)
@@ -47,13 +47,13 @@ export class Broker implements AsyncDisposable {
     this.ignoredSettings = ignoredSettings
   }
 
-  /** HOST:PORT of the first listener, as clients are told it. */
+  /** The advertised HOST:PORT of the first listener. */
   get bootstrap(): string {
     const [listener] = this.#serving.current.config.listeners
     return `${bracketed(listener!.advertisedHost)}:${listener!.advertisedPort || this.port}`
   }
 
-  /** The first listener's real port. */
+  /** The port that the first listener is bound to. */
   get port(): number {
     return this.#serving.listeners.ports[0]!
   }
@@ -67,8 +67,8 @@ export class Broker implements AsyncDisposable {
   }
 
   /**
-   * For tests and the simulator: asserts what must be true of the metadata and the coordinators between two turns of the event
-   * loop. The logs of `partitions` have a `verify` of their own.
+   * For tests and the simulator: asserts the invariants of the metadata and the coordinators between two turns of the event loop. The logs
+   * of `partitions` have their own `verify`.
    * @internal
    */
   verify(): void {
@@ -79,28 +79,28 @@ export class Broker implements AsyncDisposable {
     shares.verify()
   }
 
-  /** The proof with which a service in this process connects on behalf of a caller. Null before the registration. @internal */
+  /** Returns the proof with which a service in this process connects on behalf of a caller. Null before registration. @internal */
   signPrincipal(caller: ForwardedPrincipal): Buffer | null {
     const { current, brokerId } = this.#serving
     return signPrincipal(current.image, brokerId, caller)
   }
 
-  /** For `ottla/testing`, which has it encode the error responses that a test injects. @internal */
+  /** For `ottla/testing`, which uses it to encode the error responses that a test injects. @internal */
   get requests(): Pick<Serving['requests'], 'refuse'> {
     return this.#serving.requests
   }
 
-  /** The port of the operator's HTTP endpoint. Null if there is none. */
+  /** The port of the HTTP endpoint for operators, or null if there is none. */
   get httpPort(): number | null {
     return this.#serving.httpPort
   }
 
-  /** Rejects when the broker cannot continue. The owner disposes it then. Never resolves. */
+  /** Rejects when the broker cannot continue; the owner must then dispose it. Never resolves. */
   get failed(): Promise<never> {
     return this.#life.failed
   }
 
-  /** Takes no more requests, answers those that have begun, and closes every log. Idempotent. */
+  /** Stops accepting requests, completes the requests in flight, and closes every log. Idempotent. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#life.end()
   }

@@ -22,8 +22,8 @@ const DEFAULT_PORT = 9092
 const DEFAULT_HOST = '127.0.0.1'
 const DEFAULT_DIRECTORY = './data'
 /**
- * Settings that are different for each broker. `settings` must not have them. In a configuration file, which may have been
- * written for one broker, they are overridden.
+ * Settings that differ for each broker. `settings` must not contain them. Values in a configuration file are overridden, because the file
+ * may have been written for a single broker.
  */
 const OF_ONE_BROKER = ['log.dir', 'log.dirs']
 const IDS = ['node.id', 'broker.id']
@@ -50,7 +50,7 @@ export function checkClusterOptions(options: LocalClusterOptions): void {
   if (problem !== null) throw new ConfigError([problem])
 }
 
-/** Whether the brokers share an etcd with those of other machines. Otherwise they have a store of their own. */
+/** Whether the brokers share an etcd with the brokers of other machines. Otherwise they have their own metadata store. */
 export function isOnEtcd(options: StartOptions): boolean {
   const { config } = configFor(optionsOfBroker(options, 1))
   return metadataStorePlace(config.text('metadata.store')!).type === 'etcd'
@@ -63,7 +63,7 @@ export async function openSharedStore(options: StartOptions, stack: AsyncDisposa
   return stack.use(await openStore(options.dataDirectory ?? DEFAULT_DIRECTORY, config))
 }
 
-/** The stack frees the lock. Throws LogDirectoryError if the directory holds the data of a single broker. */
+/** The stack releases the lock. Throws LogDirectoryError if the directory holds the data of a single broker. */
 export function lockSharedDirectory(options: StartOptions, stack: AsyncDisposableStack): void {
   if (options.storage === 'memory') return
   const { disk } = portsFor(options)
@@ -74,29 +74,29 @@ export function lockSharedDirectory(options: StartOptions, stack: AsyncDisposabl
   refuseOneAlone(disk, dataDirectory)
 }
 
-/** Whether the brokers have been a cluster before, so that none has to wait for another to format it. */
+/** Whether the cluster is already formatted, so that no broker has to wait for another to format it. */
 export function isFormatted(options: StartOptions): boolean {
   if (options.storage === 'memory') return false
   return isOfSeveral(portsFor(options).disk, options.dataDirectory ?? DEFAULT_DIRECTORY)
 }
 
 /**
- * Brokers that stop together leave all leaderships to the last one. By Kafka's default that one would work alone for the first five
- * minutes after the next start.
+ * When brokers shut down together, the last one ends up with all leaderships. With Kafka's default it would lead every partition for the
+ * first five minutes after the next start.
  */
 export function withEvenLeaders<Options extends StartOptions>(options: Options): Options {
   if (configFor(options).config.isSet(BALANCE_INTERVAL)) return options
   return { ...options, settings: { ...options.settings, [BALANCE_INTERVAL]: String(BALANCE_SECONDS) } }
 }
 
-/** Has the listeners of a file count as those of `settings` do, unless an address is given: for brokers that are meant to stay. */
+/** Treats the listeners of a file like those of `settings`, unless an address is specified. For long-running brokers. */
 export function withListenersOfFiles<Options extends StartOptions>(options: Options): Options {
   const { config } = configFor(options)
   if (options.host !== undefined || options.port !== undefined || !config.isSet('listeners')) return options
   return { ...options, settings: { ...options.settings, listeners: config.text('listeners')! } }
 }
 
-/** One broker for each core, and for each broker that has data already: without it they could not be read. */
+/** One broker for each core, but at least as many as already have data, which would otherwise be unreadable. */
 export function brokersFor(cores: number, { dataDirectory = DEFAULT_DIRECTORY }: StartOptions, disk: Disk): number {
   let brokers = Math.min(cores, BROKERS_MAX)
   while (disk.exists(directoryOfBroker(dataDirectory, brokers + 1))) brokers++
@@ -104,8 +104,8 @@ export function brokersFor(cores: number, { dataDirectory = DEFAULT_DIRECTORY }:
 }
 
 /**
- * The options of a broker in a cluster on etcd, whose ids other machines use too. If a node id is given, it is that of the first
- * broker, and each uses the next. Otherwise each takes a free one, and keeps it in its directory.
+ * The options of a broker in a cluster on etcd, which shares its node ids with other machines. A specified node id applies to the first
+ * broker, and the others use the following ids. Otherwise each broker claims a free id and stores it in its directory.
  */
 export function optionsOnEtcd(options: StartOptions, id: number): StartOptions {
   const { config } = configFor(options)
@@ -114,12 +114,12 @@ export function optionsOnEtcd(options: StartOptions, id: number): StartOptions {
   return optionsAt(options, id, ids)
 }
 
-/** The options of a broker in a cluster of its own. Its node id is `id`. */
+/** The options of a broker in a cluster with its own metadata store. Its node id is `id`. */
 export function optionsOfBroker(options: StartOptions, id: number): StartOptions {
   return optionsAt(options, id, { 'node.id': String(id), 'broker.id': String(id) })
 }
 
-/** With the directory and the ports of this broker. */
+/** Returns the options with the directory and the ports of this broker. */
 function optionsAt(options: StartOptions, id: number, ids: StartOptions['settings'] & {}): StartOptions {
   const { host = DEFAULT_HOST, port = DEFAULT_PORT, http, advertise: _, ...others } = options
   const listeners = namedListeners(options, id)
@@ -133,8 +133,8 @@ function optionsAt(options: StartOptions, id: number, ids: StartOptions['setting
 }
 
 /**
- * The listeners that the settings name, each at the next free port. Null if they name none, or if an address is given. Those of a
- * file, which may have been written for one broker, count only if one of them has TLS or a login, as an operator relies on that.
+ * The configured listeners, each at the next free port. Null if none are configured, or if an address is specified. A file may have been
+ * written for a single broker, so its listeners apply only if one of them uses TLS or SASL, which an operator relies on.
  */
 function namedListeners(options: StartOptions, id: number): StartOptions['settings'] | null {
   if (options.host !== undefined || options.port !== undefined) return null
@@ -155,7 +155,7 @@ function namedListeners(options: StartOptions, id: number): StartOptions['settin
   }
 }
 
-/** How far the ports of one broker are from those of the next: as little as possible, so that no two brokers want the same port. */
+/** The smallest distance between the ports of consecutive brokers at which no two brokers use the same port. */
 function stepBetween(listeners: readonly Listener[]): number {
   const ports = listeners.map(({ bindPort }) => bindPort).filter((port) => port !== 0)
   const gaps = ports.flatMap((port) => ports.map((other) => other - port)).filter((gap) => gap > 0)
@@ -164,7 +164,7 @@ function stepBetween(listeners: readonly Listener[]): number {
   return step
 }
 
-/** What clients are told. For a broker that listens on every address, a file may say it; otherwise it is localhost. */
+/** The advertised address. For a broker that listens on the wildcard address, it comes from a file, or else is localhost. */
 function advertisedBy(options: StartOptions, id: number): string {
   const { host = DEFAULT_HOST, port = DEFAULT_PORT, advertise } = options
   if (advertise !== undefined) {
@@ -176,7 +176,7 @@ function advertisedBy(options: StartOptions, id: number): string {
   return `${bracketed(advertisedHost)}:${portAfter(advertisedPort, id)}`
 }
 
-/** Port 0 takes a free port. */
+/** Port 0 selects a free port. */
 function portAfter(first: number, id: number): number {
   return first === 0 ? 0 : first + id - 1
 }

@@ -1,4 +1,4 @@
-/** What a broker uses by default: the machine's clock, disk and network, or for `storage: 'memory'` a disk in memory. */
+/** The default ports of a broker: the machine's clock, disk and network, or an in-memory disk for `storage: 'memory'`. */
 
 import { systemRandom } from '@ottla/base'
 import { MemoryDisk, NodeDisk } from '@ottla/base/disk'
@@ -19,7 +19,7 @@ export function portsFor(options: StartOptions): BrokerPorts {
     clock: systemClock,
     timers: systemTimers,
     random: systemRandom,
-    // An embedded broker writes into the output of a program or its tests, so it logs errors only.
+    // An embedded broker writes to the output of an application or its tests, so it logs only errors.
     logger: new NodeLogger({ clock: systemClock, level: 'error', format: 'human' }),
     disk: inMemory ? new MemoryDisk() : new NodeDisk(),
     network: new NodeNetwork(),
@@ -43,12 +43,12 @@ export function portsFor(options: StartOptions): BrokerPorts {
   return ports
 }
 
-/** A thread can use the machine's disk only. With a disk in memory the work is done in this thread. */
+/** A worker thread can use only the real disk. With an in-memory disk the work runs on the event loop. */
 function openThreads({ disk, clock, timers }: ThreadPorts): Threads {
   return disk instanceof NodeDisk ? new NodeThreads({ timers }) : new EventLoopThreads({ disk, clock, timers })
 }
 
-/** Loaded here only: most brokers have no object store. */
+/** Loaded lazily, because most brokers have no object store. */
 async function openObjects(place: string) {
   const { openConfiguredObjects } = await import('@ottla/config/object-store')
   return openConfiguredObjects(place)
@@ -63,7 +63,7 @@ function openDiskStore(directory: string, { clock, timers }: BrokerPorts) {
   return new StoreThread(nodeBackgroundThreads).open({ directory, clock, timers })
 }
 
-/** Loaded here only, so that a broker without etcd loads no gRPC. Certificates are read from the machine's disk always. */
+/** Loaded lazily, so that a broker without etcd does not load gRPC. Certificates are always read from the real disk. */
 async function openEtcd(place: EtcdPlace, { clock, timers, logger }: BrokerPorts) {
   const { openConfiguredEtcd } = await import('./cluster/configured-etcd.ts')
   return openConfiguredEtcd(place, {

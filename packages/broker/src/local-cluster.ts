@@ -1,7 +1,7 @@
 /**
- * Several brokers in one process with one metadata store, for tests and for programs that embed them. Each broker is
- * complete, with its own id, data directory and port. They replicate over the network, as brokers on several machines do. If
- * the process ends, all of them end. `ottla start --brokers N` gives each broker a process of its own.
+ * Several brokers in one process with one metadata store, for tests and for applications that embed them. Each is a complete broker, with
+ * its own id, data directory and port. They replicate over the network, as brokers on several machines do. They all exit with the process.
+ * `ottla start --brokers N` runs each broker in its own process.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import { ConfigError } from '@ottla/config'
@@ -26,7 +26,7 @@ export class LocalCluster implements AsyncDisposable {
   readonly #stack: AsyncDisposableStack
   readonly #failed: Deferred<never> = deferred()
 
-  /** Resolves when all brokers serve. Rejects as `Broker.start` does. Nothing is left running then. */
+  /** Resolves when all brokers are serving. Rejects as `Broker.start` does, and leaves nothing running in that case. */
   static async start(options: LocalClusterOptions): Promise<LocalCluster> {
     checkClusterOptions(options)
     const onEtcd = isOnEtcd(options)
@@ -37,7 +37,7 @@ export class LocalCluster implements AsyncDisposable {
       const store = onEtcd ? null : await openSharedStore(options, stack)
       const brokers: Broker[] = []
       const memoryBytes = portsFor(options).memoryBytesMax() / options.brokers
-      // One after the other: the first formats the cluster that the others join.
+      // Start them sequentially: the first formats the cluster that the others join.
       for (let id = 1; id <= options.brokers; id++) {
         const ports = {
           ...options.ports,
@@ -71,7 +71,7 @@ export class LocalCluster implements AsyncDisposable {
     return this.#failed.promise
   }
 
-  /** Stops the brokers one after the other, the last first. */
+  /** Stops the brokers sequentially, in reverse order. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#stack.disposeAsync()
   }

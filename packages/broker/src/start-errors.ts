@@ -1,3 +1,3 @@
-/** The errors with which a start fails because of its environment. */
+/** The errors with which startup fails because of the environment. */
 export { DuplicateBrokerError, UnregisteredBrokerError } from './cluster/membership/registration.ts'
 export { LogDirectoryError } from './partition/storage/log-directories.ts'

@@ -1,4 +1,4 @@
-/** The options with which a program or the command line starts a broker, and the configuration that results from them. */
+/** The options with which an application or the command line starts a broker, and the resulting configuration. */
 
 import type { Random } from '@ottla/base'
 import type { BlockingDisk, Disk } from '@ottla/base/disk'
@@ -24,54 +24,54 @@ import type { TailBudget } from '@ottla/storage'
 import type { JournalLimits } from '@ottla/storage/journal'
 
 export interface StartOptions {
-  /** `memory` uses no disk, and all records are gone when the process ends: for tests. */
+  /** `memory` uses no disk, so all records are lost when the process exits. Intended for tests. */
   readonly storage?: 'disk' | 'memory'
-  /** The address for clients. Default: 127.0.0.1, which only this machine reaches. */
+  /** The address to listen on. Default: 127.0.0.1, which is reachable only from this machine. */
   readonly host?: string
-  /** Default: 9092. Port 0 takes a free port, which `bootstrap` then names. */
+  /** Default: 9092. Port 0 selects a free port, which `bootstrap` reports. */
   readonly port?: number
-  /** The address that the broker tells its clients, as HOST:PORT, if it differs from `host` and `port`. */
+  /** The address that the broker advertises to clients, as HOST:PORT, if it differs from `host` and `port`. */
   readonly advertise?: string
   /** Default: `./data`. */
   readonly dataDirectory?: string
-  /** Settings by Kafka's names. They override those of `files`. */
+  /** Broker settings, by their Kafka names. They override the settings in `files`. */
   readonly settings?: { readonly [name: string]: string }
-  /** The texts of configuration files. A later file overrides an earlier one. */
+  /** The contents of configuration files. A later file overrides an earlier one. */
   readonly files?: readonly { readonly name: string; readonly text: string }[]
   /** The address of the HTTP endpoint with /live, /ready and /metrics. */
   readonly http?: {
     readonly host: string
     readonly port: number
-    /** With the certificates that `listener.name.http.ssl.…` and `ssl.…` name, as a listener has them. */
+    /** Enables TLS with the certificates of `listener.name.http.ssl.…` and `ssl.…`, as for a listener. */
     readonly tls?: boolean
-    /** Answers all other paths, instead of `services`. The reference lists it, so applications may use it. @internal */
+    /** Serves all other paths, instead of `services`. The reference lists it, so applications may use it. @internal */
     readonly console?: HttpHandler
   }
-  /** What `ottla start` serves over HTTP beside the broker. @internal */
+  /** The HTTP services that `ottla start` runs alongside the broker. @internal */
   readonly services?: HttpServices
-  /** Names of further settings, which the broker accepts unchecked and does not use: those of services. @internal */
+  /** The names of the services' settings, which the broker accepts without validating or using them. @internal */
   readonly foreignSettings?: readonly string[]
   /**
-   * Users for SCRAM in the form of Kafka's `--add-scram`, such as `SCRAM-SHA-256=[name=alice,password=alice-secret]`. A user that
-   * exists stays as it is, and one that was removed does not come back.
+   * Initial SCRAM users in the format of Kafka's `--add-scram`, such as `SCRAM-SHA-256=[name=alice,password=alice-secret]`. An existing
+   * user is left unchanged, and a removed user is not recreated.
    */
   readonly addScram?: readonly string[]
   /** Replaces the machine's clock, disk, network and so on. @internal */
   readonly ports?: Partial<BrokerPorts>
 }
 
-/** What the host of services gives a broker. */
+/** The interface that the service host provides to a broker. */
 export interface HttpServices {
-  /** For HTTP requests at the listener for clients with this name. Without a name: for other paths than the broker's own at `http`. */
+  /** Handles an HTTP request at the named client listener. Without a name, handles a path at `http` that is not the broker's own. */
   answer(request: HttpRequest, listener?: string): Promise<HttpAnswer>
-  /** Is added to /metrics. Never rejects. */
+  /** Returns text to append to /metrics. Never rejects. */
   metrics(): Promise<string>
 }
 
 /** The ports that threads need. */
 export type ThreadPorts = Pick<BrokerPorts, 'disk' | 'clock' | 'timers'>
 
-/** Everything outside of the broker that it uses. */
+/** All external dependencies of the broker. */
 export interface BrokerPorts {
   readonly clock: Clock
   readonly timers: Timers
@@ -79,25 +79,25 @@ export interface BrokerPorts {
   readonly logger: Logger
   readonly disk: BlockingDisk
   readonly network: Network
-  /** Where certificates are read: the machine's disk, also if the storage is in memory. */
+  /** Certificates are read from the real disk, even if the storage is in memory. */
   readonly certificateFiles: Pick<Disk, 'readFile' | 'stat'>
   /** Called once, after the data directory is locked. The broker disposes the store. */
   readonly openStore: (directory: string, config: BrokerConfig) => Promise<MetadataStore>
-  /** Called once, with `remote.log.storage.system.enable`. The broker disposes the store. */
+  /** Called once, if `remote.log.storage.system.enable` is set. The broker disposes the store. */
   readonly openObjects: (place: string) => Promise<ObjectStore>
   /** The feature levels that the broker supports. Tests of mixed versions change them. */
   readonly features: readonly SupportedFeature[]
   /** How many files the process may have open. */
   readonly openFilesMax: () => number
-  /** How much memory the broker may use: its part of it where several brokers share a container or machine. */
+  /** The broker's memory limit. If several brokers share a container or machine, this is its part of the total. */
   readonly memoryBytesMax: () => number
-  /** Called once. Makes the memory in which all logs keep their newest records, `bytesMax` in all. */
+  /** Called once. Allocates the in-memory tails of all logs, `bytesMax` in total. */
   readonly openTail: (bytesMax: number) => TailBudget
   /** Called for compaction, and for the inspection of compressed batches. The broker disposes the threads. */
   readonly openThreads: (ports: ThreadPorts) => Threads
-  /** A text that is different after each start of the machine. Null if the machine has none. */
+  /** An identifier that changes with each boot of the machine, or null if there is none. */
   readonly bootId: () => string | null
-  /** The first address of a host; an address is its own. Rejects with the system's error. */
+  /** Resolves a host to its first address; an IP address resolves to itself. Rejects with the system's error. */
   readonly addressOf: (host: string) => Promise<string>
   /** The resident memory of the process, for the metrics. */
   readonly residentBytes: () => number
@@ -111,7 +111,7 @@ export const DEFAULTS = {
   listeners: 'PLAINTEXT://127.0.0.1:9092',
   'log.dirs': './data',
 }
-/** What a disk in memory does not need. */
+/** An in-memory disk needs no journal. */
 const MEMORY_DEFAULTS = { ...DEFAULTS, 'log.journal': 'false' }
 
 /** Throws ConfigError. */
@@ -119,14 +119,14 @@ export function configFor(options: StartOptions): LoadedConfig {
   const { storage = 'disk', files = [], host, port, advertise, dataDirectory, foreignSettings = [] } = options
   if (storage !== 'disk' && storage !== 'memory')
     throw new ConfigError([`Cannot use storage "${storage}": expected "disk" or "memory"`])
-  // A program without types may give numbers.
+  // An untyped caller may pass numbers.
   const settings = Object.fromEntries(Object.entries(options.settings ?? {}).map(([name, value]) => [name, `${value}`]))
   const overrides: Record<string, string> = { ...settings }
   if (host !== undefined || port !== undefined) {
     const listener = `PLAINTEXT://${bracketed(host ?? '127.0.0.1')}:${port ?? 9092}`
     overrides['listeners'] = listener
-    // `host` and `port` replace the file's listener, so they replace its advertised address too. A wildcard address cannot be
-    // advertised; then the file's stays.
+    // `host` and `port` replace the file's listener, so they also replace its advertised address. A wildcard address cannot be advertised,
+    // so in that case the file's address is kept.
     if (files.length > 0 && !isEveryAddress(host ?? '127.0.0.1')) overrides['advertised.listeners'] ??= listener
   }
   if (advertise !== undefined) overrides['advertised.listeners'] = `PLAINTEXT://${advertise}`
@@ -161,7 +161,7 @@ function isSecured({ securityProtocol }: Listener): boolean {
   return securityProtocol !== 'PLAINTEXT'
 }
 
-/** Several brokers on a machine have a directory each in that of the file, or in another one. */
+/** Several brokers on one machine each have a subdirectory, in the file's data directory or in another one. */
 function replacedDirectories(given: BrokerConfig, dataDirectory: string): IgnoredKey[] {
   const key = ['log.dirs', 'log.dir'].find((name) => given.isSet(name))
   const isInside = `${dataDirectory}/`.startsWith(`${given.logDirs.join()}/`)
@@ -170,7 +170,7 @@ function replacedDirectories(given: BrokerConfig, dataDirectory: string): Ignore
   return [{ key: `${key}=${given.text(key)}`, reason, isWarning: true }]
 }
 
-/** What the files and the settings say without the options beside them; null if they say nothing. */
+/** The configuration from the files and settings alone, without the other options; null if there is none. */
 function withoutOptions(
   sources: Required<Pick<ConfigSources, 'files' | 'overrides' | 'foreignSettings'>>,
 ): BrokerConfig | null {
@@ -178,13 +178,13 @@ function withoutOptions(
   try {
     return loadConfig({ ...sources, defaults: { listeners: DEFAULTS.listeners } }).config
   } catch (error) {
-    // The files are for another machine, perhaps, and could not be used without the address.
+    // The files may be meant for another machine, and be unusable without the address option.
     if (!(error instanceof ConfigError)) throw error
     return null
   }
 }
 
-/** Puts an IPv6 address in brackets, because it has colons of its own. */
+/** Encloses an IPv6 address in brackets, because it contains colons. */
 export function bracketed(host: string): string {
   return host.includes(':') && !host.startsWith('[') ? `[${host}]` : host
 }

@@ -1,4 +1,4 @@
-/** Opens the etcd that `metadata.store` names, with the password from its file. */
+/** Opens the etcd that `metadata.store` specifies, and reads its password file. */
 
 import { decodeText } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'

@@ -1,9 +1,9 @@
 /**
- * Makes the long-lived parts of a broker, each once, and puts them together. Nothing listens yet, no log is open, and the broker
- * is unknown to its cluster: `lifecycle/startup.ts` does that, in its order.
+ * Creates each long-lived part of a broker once, and wires them together. Nothing listens yet, no log is open, and the broker is not
+ * registered: `lifecycle/startup.ts` performs those steps.
  *
- * Some parts need each other. The part that is made first gets a function that finds the other one: partitions ask the
- * controller, for example, and the controller asks for replicas. No part calls such a function before all are made.
+ * Some parts depend on each other. The part that is created first receives a function that returns the other: for example, partitions call
+ * the controller, and the controller queries replicas. No part calls such a function before all parts exist.
  */
 import { ByteBudget, randomUuid } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
@@ -48,12 +48,12 @@ import { BrokerListeners } from './listeners.ts'
 import { memoryPools } from './memory-pools.ts'
 import type { BrokerStorage } from './open-storage.ts'
 
-/** The share of the process's open files that segments may take. The rest is for connections, the store and short reads. */
+/** The fraction of the process's file descriptors that segments may use. The rest is for connections, the store and short reads. */
 const OPEN_FILES_SHARE = 1 / 2
-/** Of the memory for replies, for records from an object store. */
+/** The fraction of the response memory that caches records from an object store. */
 const OBJECTS_SHARE = 1 / 3
 
-/** What every part may need. */
+/** The dependencies that any part may need. */
 interface Basis {
   readonly ports: BrokerPorts
   readonly life: BrokerLifetime
@@ -66,7 +66,7 @@ interface Basis {
   readonly image: () => CurrentImage['image']
 }
 
-/** What handles requests, and the memory that requests and replies may take. */
+/** The request dispatcher, and the memory budgets of requests and responses. */
 interface Handling {
   readonly requests: RequestDispatcher
   readonly groups: GroupCoordinator
@@ -74,7 +74,7 @@ interface Handling {
   readonly shares: ShareCoordinator
   readonly shareStates: ShareStates
   readonly shareOffsets: ShareOffsets
-  /** By which the coordinators and the leaders of partitions ask other brokers. */
+  /** The connections over which coordinators and partition leaders send requests to other brokers. */
   readonly lines: BrokerConnections
   readonly leaders: LeaderOffsets
   readonly links: BrokerLinks
@@ -100,15 +100,15 @@ export interface Assembly extends Basis, Handling, Logs {
   readonly session: LeasedSession
   readonly watcher: MetadataWatcher
   readonly controller: Controller
-  /** Whether clients need rights. */
+  /** Whether the broker authorizes clients. */
   readonly controlsAccess: boolean
   /**
-   * Disposed after everything that serves clients, and before the controller: while a broker answers, it has its session.
+   * Disposed after everything that serves clients, and before the controller, so that the broker has a session while it serves requests.
    */
   readonly afterClients: AsyncDisposableStack
-  /** The parts that get each image from the start on. */
+  /** The parts that receive every image from the start. */
   readonly withoutLogs: readonly ImageReceiver[]
-  /** The parts that get each image once the log directories are known to be this broker's. */
+  /** The parts that receive images once the log directories are known to belong to this broker. */
   readonly withLogs: readonly ImageReceiver[]
 }
 
@@ -185,7 +185,7 @@ export async function assemble(
   const made = { ...logs, listeners, controller, forwarding, network, quotas, authorizer }
   const handling: Handling = makeHandling(basis, made)
   const { groups, transactions, shares, links } = handling
-  // Links to other clusters work only while the broker serves.
+  // Links to other clusters run only while the broker is serving.
   const linksOfServing: ImageReceiver = {
     publish: (newest) => {
       if (life.isServing) links.publish(newest)
@@ -239,7 +239,7 @@ function makeLogs(
   const shares = memoryPools(config(), ports.memoryBytesMax())
   const tail = ports.openTail(shares.newestRecordBytes)
   const filesMax = Math.min(OPEN_SEGMENTS_MAX, Math.ceil(ports.openFilesMax() * OPEN_FILES_SHARE))
-  // What was read from an object store is kept in a part of the memory for replies.
+  // The cache of object store reads uses part of the response memory.
   const cacheBytesMax = makeRemoteStorage === null ? 0 : Math.floor(shares.replyBytes * OBJECTS_SHARE)
   const replyBytes = new ByteBudget('replies', shares.replyBytes - cacheBytesMax)
   const openSegments = new OpenSegments({ filesMax, replyBytes })
@@ -436,8 +436,8 @@ type MakeRemoteStorage = (
 ) => ObjectRemoteStorage
 
 /**
- * Loads tiered storage where it is switched on: most brokers have no object store.
- * Null without tiered storage. Rejects with ConfigError.
+ * Loads tiered storage only if it is enabled, because most brokers have no object store. Returns null if it is disabled. Rejects with
+ * ConfigError.
  */
 async function loadRemoteStorage(config: BrokerConfig, ports: BrokerPorts): Promise<MakeRemoteStorage | null> {
   if (!config.hasTieredStorage) return null

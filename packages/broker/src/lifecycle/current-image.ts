@@ -1,6 +1,6 @@
 /**
- * The newest metadata image of a broker, and the settings of the broker with the dynamic ones of that image. `publish` is the one
- * function by which a new image reaches all parts.
+ * Holds the broker's latest metadata image, and its settings including the dynamic ones of that image. `publish` is the only path by which
+ * a new image reaches the other parts.
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -14,26 +14,26 @@ import {
   type SupportedFeature,
 } from '@ottla/metadata'
 
-/** Of a value in the log: there may be hundreds of super users. */
+/** The limit for one logged value: there may be hundreds of super users. */
 const DIFFERENCES_SHOWN_MAX = 100
 const AUTHORIZER = 'authorizer.class.name'
 
-/** A part that takes over each new image, synchronously. */
+/** A part that applies each new image synchronously. */
 export interface ImageReceiver {
   publish(image: MetadataImage, config: BrokerConfig): void
 }
 
 export interface CurrentImageOptions {
-  /** The settings without the dynamic ones. */
+  /** The static settings. */
   readonly config: BrokerConfig
-  /** What this process can work at. */
+  /** The feature levels that this process supports. */
   readonly features: readonly SupportedFeature[]
   readonly logger: Logger
 }
 
 export class CurrentImage {
   readonly #options: CurrentImageOptions
-  /** The settings without the dynamic ones. */
+  /** The static settings. */
   #written: BrokerConfig
   readonly #unequalProtection: UnequalProtection
   #image: MetadataImage = emptyImage
@@ -57,13 +57,13 @@ export class CurrentImage {
     return this.#config
   }
 
-  /** Replaces the default of a setting. Parts get the new settings with the next image. */
+  /** Replaces the default of a setting. Parts receive the new settings with the next image. */
   setDefault(name: string, value: string): void {
     this.#written = this.#written.withDefault(name, value)
     this.#config = this.#written.withDynamic(this.#overrides)
   }
 
-  /** From now on these parts get the images, in this order: lower parts first. They get the present image at once. */
+  /** Sets the parts that receive images, in order, lower layers first. They receive the current image immediately. */
   giveTo(receivers: readonly ImageReceiver[]): void {
     this.#receivers = receivers
     this.#hand()
@@ -79,7 +79,7 @@ export class CurrentImage {
     logBrokerChanges({ before, image, ownId: nodeId }, logger)
     this.#unequalProtection.publish(image, nodeId)
     this.#image = image
-    // Most changes leave the settings of this broker as they are. All partitions take over a new `#config`.
+    // Most images leave this broker's settings unchanged, and every partition has to apply a new `#config`.
     const overrides = dynamicOverrides(image, nodeId)
     if (overrides.broker !== this.#overrides.broker || overrides.cluster !== this.#overrides.cluster) {
       this.#overrides = overrides
@@ -93,7 +93,7 @@ export class CurrentImage {
   }
 }
 
-/** Logs when other brokers stop, are fenced and are unfenced, so that an operator finds it in the log of every broker. */
+/** Logs when other brokers stop, are fenced and are unfenced, so that an operator finds these events in every broker's log. */
 export function logBrokerChanges(
   { before, image, ownId }: { readonly before: MetadataImage; readonly image: MetadataImage; readonly ownId: number },
   logger: Logger,
@@ -102,7 +102,7 @@ export function logBrokerChanges(
   for (const { id: brokerId, fenced } of image.brokers.values()) {
     const known = before.brokers.get(brokerId)
     if (brokerId === ownId || known === undefined || known.fenced === fenced) continue
-    // A broker that stops in order ends its session and fences itself in one change. The controller fences a broker later.
+    // In a clean shutdown, a broker ends its session and fences itself in one commit. Otherwise the controller fences it later.
     const hasStopped = before.sessions.has(brokerId) && !image.sessions.has(brokerId)
     if (fenced && hasStopped)
       logger.info('A broker has shut down; its replicated partitions are served by other brokers', {
@@ -119,13 +119,13 @@ export function logBrokerChanges(
 }
 
 /**
- * Logs that other brokers are protected by other settings than this one. A client has the rights of the broker that it asks, so one
- * broker without an authorizer, or with one more listener, may open what the others protect. Both sides log it: once, and again when
- * the settings of one of them change.
+ * Logs when other brokers have different security settings than this one. Each broker authorizes its own clients, so one broker without an
+ * authorizer, or with an extra listener, may expose what the others protect. Both sides log it once, and again when the settings of either
+ * change.
  */
 export class UnequalProtection {
   readonly #logger: Pick<Logger, 'warn'>
-  /** What was logged last about each broker. It counts while the broker is away, too. */
+  /** The difference that was last logged for each broker. It is retained while the broker is offline. */
   readonly #told = new Map<number, string>()
   #seen: Pick<MetadataImage, 'brokers' | 'supports'> | null = null
 
@@ -155,7 +155,7 @@ export class UnequalProtection {
 function difference(image: MetadataImage, here: number, there: number): string {
   const [own, other] = [here, there].map((id) => image.supports.get(id)?.protection)
   if (own === undefined || other === undefined) {
-    // Earlier versions tell only whether they have an authorizer.
+    // Earlier versions publish only whether they have an authorizer.
     const [isHere, isThere] = [controlsAccess(image, here), controlsAccess(image, there)]
     return isHere === isThere ? '' : `${AUTHORIZER} is set only ${isHere ? 'here' : 'there'}`
   }

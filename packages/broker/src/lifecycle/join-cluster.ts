@@ -1,6 +1,6 @@
 /**
- * How a broker becomes a member of its cluster: it registers, takes its log directories into use, opens the logs, and tells the
- * generation of their data. Each step needs the one before it.
+ * The steps by which a broker joins its cluster: it registers, claims its log directories, opens the logs, and publishes their data
+ * generation. Each step depends on the previous one.
  */
 import type { Disk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
@@ -16,7 +16,7 @@ import type { Assembly } from './assembly.ts'
 import { endUse } from './open-storage.ts'
 
 const PRINCIPAL_RULES = 'ssl.principal.mapping.rules'
-/** What decides about a token, and how its owner is called. */
+/** The settings that determine whether a token is valid, and which principal it maps to. */
 const OF_TOKENS = ['expected.audience', 'expected.issuer', 'sub.claim.name'].map((name) => `sasl.oauthbearer.${name}`)
 
 /** The session begins with `Registration.serve`. Until then the broker is registered and fenced. */
@@ -38,7 +38,7 @@ export async function register(parts: Assembly): Promise<Registration> {
     sessionMs: config().int('broker.session.timeout.ms'),
     newClusterId: () => newUuid(random),
     session,
-    // Without a session a leader that is alone in sync commits nothing. The update lets it commit those records now.
+    // Without a session, a leader that is alone in the ISR commits nothing. The update lets it commit the pending records.
     onSession: () => {
       for (const partition of partitions.all()) partition.update(partition.image)
     },
@@ -84,7 +84,7 @@ function registrationOf(parts: Assembly): RegisterBroker {
     features: ports.features,
     controlsAccess,
     protection: protectionOf(config),
-    // All containers on a machine have its boot id, and virtual machines have their own.
+    // All containers on a machine share its boot id, whereas virtual machines have their own.
     machine: ports.bootId(),
     cordoned: config.cordonedDirectories,
   }
@@ -102,7 +102,7 @@ function logsIn(directories: readonly LogDirectory[], disk: Disk): NonNullable<R
   }
 }
 
-/** Resolves when all logs are open, or have failed to. */
+/** Resolves when every log has been opened or has failed to open. */
 export async function openLogs({
   ports,
   life,
@@ -118,7 +118,7 @@ export async function openLogs({
   const { clusterId } = current.image
   const { epoch: brokerEpoch } = session
   for (const directory of directories) directory.identify({ clusterId, nodeId: brokerId })
-  // A level that is raised later counts from the next start on.
+  // A feature level that is raised later takes effect at the next start.
   current.setDefault('log.journal', `${knowsJournals(current.image.features)}`)
   const journal = { ...ports, ...ports.journalLimits, isOn: current.config.boolean('log.journal'), directories }
   ports.probes?.reach('broker.opening-logs')
@@ -139,7 +139,7 @@ export async function openLogs({
   cleaner.start()
 }
 
-/** From now on the cluster notices if the broker comes back with older data than it has now. */
+/** From now on the cluster detects if the broker returns with older data than it has now. */
 export async function beginGeneration(parts: Assembly): Promise<void> {
   const { ports, life, storage, brokerId, session, watcher, partitions } = parts
   const { store, directories } = storage
@@ -156,15 +156,15 @@ export async function beginGeneration(parts: Assembly): Promise<void> {
 }
 
 interface ReturnedData {
-  /** The paths of log directories that the broker had and does not have now. */
+  /** The paths of the broker's previous log directories that are now missing. */
   readonly missing: readonly string[]
-  /** The paths of log directories with older data than the broker had. */
+  /** The paths of the log directories with stale data. */
   readonly outdated: readonly string[]
-  /** The number of logs in the other directories that stay candidates for leadership. */
+  /** The number of logs in the other directories that remain candidates for leadership. */
   readonly intactLogs: number
 }
 
-/** Tells an operator that a broker was started without data that it had, and what follows. */
+/** Logs that the broker was started without some of its data, and the consequences. */
 function logReturnedData({ missing, outdated, intactLogs }: ReturnedData, logger: Logger): void {
   if (missing.length > 0)
     logger.warn(
@@ -184,8 +184,8 @@ function logReturnedData({ missing, outdated, intactLogs }: ReturnedData, logger
 }
 
 /**
- * The settings that protect a broker, as it tells them to the others. Each broker that differs may open what the others protect.
- * Without secrets: every broker can read this. Values of lists are in one order.
+ * The security settings that a broker publishes to the others: a broker that differs may expose what the others protect. Contains no
+ * secrets, because every broker can read it. List values are sorted.
  */
 export function protectionOf(config: BrokerConfig): ReadonlyMap<string, string> {
   const settings = new Map([['authorizer.class.name', config.text('authorizer.class.name') ?? '']])
@@ -198,12 +198,12 @@ export function protectionOf(config: BrokerConfig): ReadonlyMap<string, string> 
     const parts: string[] = [securityProtocol]
     const hasSasl = securityProtocol.startsWith('SASL')
     const clientAuth = securityProtocol.endsWith('SSL') ? config.clientAuth(name, { hasSasl }) : 'none'
-    // Earlier versions tell nothing of certificates where there are logins.
+    // Earlier versions do not publish `ssl.client.auth` for SASL listeners.
     if (securityProtocol === 'SSL' || clientAuth !== 'none') parts.push(`ssl.client.auth=${clientAuth}`)
     if (hasSasl) parts.push(...sorted(text('sasl.enabled.mechanisms')))
     settings.set(`listener ${name}`, parts.join(' '))
     const rules = clientAuth === 'none' ? [] : [[PRINCIPAL_RULES, text(PRINCIPAL_RULES)] as const]
-    // Earlier versions tell nothing of these.
+    // Earlier versions do not publish these settings.
     for (const [setting, value] of hasSasl ? tokenSettings(config, name) : rules) {
       if (value !== (BROKER_KEYS.get(setting)!.defaultValue ?? '')) settings.set(`listener ${name} ${setting}`, value)
     }

@@ -1,4 +1,4 @@
-/** Loads the links to other clusters with the first one: most clusters have none. */
+/** Loads the code for cluster links when the first link appears, because most clusters have none. */
 
 import { configuredNames, type MetadataImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'

@@ -1,14 +1,14 @@
 /**
- * A broker from the beginning of its start to the end of its stop: what it has to dispose, and why it cannot continue. Does not
- * know its parts.
+ * Tracks a broker from the beginning of startup to the end of shutdown: what it has to dispose, and why it cannot continue. Does not depend
+ * on the broker's parts.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Logger, TaskHealth } from '@ottla/base/logging'
 
 export class BrokerLifetime {
   /**
-   * The parts, in the order in which they were made. They are disposed in reverse. A part that is made later than its place in
-   * this order gets a stack of its own there.
+   * The parts in creation order; they are disposed in reverse. A part that is created later than its position in this order gets a nested
+   * stack at that position.
    */
   readonly parts = new AsyncDisposableStack()
   /** The background tasks that are failing while the broker continues. */
@@ -21,7 +21,7 @@ export class BrokerLifetime {
   constructor(logger: Logger, health: TaskHealth) {
     this.health = health
     this.#logger = logger
-    // An owner that does not wait for `failed` finds the error in the log.
+    // An owner that does not await `failed` finds the error in the log.
     this.#failed.promise.catch(() => {})
   }
 
@@ -38,13 +38,13 @@ export class BrokerLifetime {
     return this.#failed.promise
   }
 
-  /** Logs why the broker cannot continue. Its owner disposes it then. */
+  /** Logs why the broker cannot continue. Its owner then disposes it. */
   fail(message: string, error: unknown): void {
     this.#logger.error(message, { event: 'broker.failed', error })
     this.#failed.reject(error)
   }
 
-  /** A step of the start. Also rejects when the broker fails, because the step may never end then. */
+  /** Awaits a startup step. Also rejects if the broker fails, because the step may then never complete. */
   step<Result>(step: Promise<Result>): Promise<Result> {
     return Promise.race([step, this.failed])
   }

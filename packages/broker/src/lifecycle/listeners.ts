@@ -1,6 +1,6 @@
 /**
- * The listeners of a broker, with what they share: limits for connections, certificates, and buffers for requests. Connections
- * to other brokers use the certificates and the logins of the same listeners.
+ * The listeners of a broker, and what they share: connection limits, certificates, and request buffers. Connections to other brokers use
+ * the certificates and credentials of the same listeners.
  */
 import type { ByteBudget } from '@ottla/base'
 import type { Connection } from '@ottla/base/network'
@@ -21,17 +21,17 @@ import type { SaslMechanism } from '../security/sasl/mechanism.ts'
 import type { SaslOptions } from '../security/sasl/mechanisms.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 
-/** The HTTP endpoint has settings for TLS as if it were a listener with this name. */
+/** The HTTP endpoint takes its TLS settings as if it were a listener with this name. */
 const HTTP = 'HTTP'
 const FRAME_POOL_BYTES_MAX = 32 * 1_048_576
-/** Free buffers come on top of the budget for requests, so a small budget has few. */
+/** Pooled buffers are not charged to the request budget, so a small budget gets a small pool. */
 const POOL_DIVISOR = 4
 
 interface Options {
   readonly ports: BrokerPorts
   readonly limits: ConnectionLimits
   readonly authorizer: Authorizer
-  /** Whether this is the cluster's only broker: no other broker connects then. */
+  /** Whether this is the cluster's only broker, in which case no other broker connects. */
   readonly isAlone: boolean
   readonly config: () => BrokerConfig
   readonly image: () => MetadataImage
@@ -41,22 +41,22 @@ export class BrokerListeners implements AsyncDisposable {
   readonly #options: Options
   readonly #stack = new AsyncDisposableStack()
   readonly #listeners: BrokerListener[] = []
-  /** The certificates of the listeners with TLS, by the listener's name. */
+  /** The certificates of the TLS listeners, by listener name. */
   readonly #certificates = new Map<string, ListenerTls>()
   #idleTimer: Timer | null = null
-  /** The settings for which the limits know the addresses of hosts. */
+  /** The settings whose host names the connection limits have resolved. */
   #learned: BrokerConfig | null = null
 
   constructor(options: Options) {
     this.#options = options
   }
 
-  /** The real ports, in the order of the settings. Empty before `open`. */
+  /** The bound ports, in the order of the settings. Empty before `open`. */
   get ports(): number[] {
     return this.#listeners.map(({ port }) => port)
   }
 
-  /** Binds all addresses. Until `serve`, clients that connect wait, or are sent to other brokers. */
+  /** Binds all addresses. Until `serve` is called, connecting clients wait, or are redirected to other brokers. */
   async open(
     requests: RequestDispatcher,
     {
@@ -105,44 +105,44 @@ export class BrokerListeners implements AsyncDisposable {
     for (const listener of this.#listeners) listener.serve()
   }
 
-  /** Serves a connection of this broker to itself, as one of another broker. */
+  /** Serves a connection from this broker to itself as an inter-broker connection. */
   serveOwn(connection: Connection): void {
     const { nodeId, interBrokerListenerName } = this.#options.config()
     this.#listeners.find(({ name }) => name === interBrokerListenerName)!.serveOwn(connection, nodeId)
   }
 
-  /** Called with each new image of the metadata. */
+  /** Called with each new metadata image. */
   publish({ quotas }: MetadataImage, config: BrokerConfig): void {
     const areRatesChanged = this.#options.limits.rates.publish(quotas)
     if (config !== this.#learned) this.#closeExcess()
     if (this.#listeners.length > 0 && (areRatesChanged || config !== this.#learned)) void this.#learnHosts()
   }
 
-  /** While the brokers change `inter.broker.listener.name` one by one, the controller may want another listener than this one. */
+  /** During a rolling change of `inter.broker.listener.name`, the controller may use a different listener than this broker. */
   tlsTowards(listener: string): ClientTls | null {
     const own = this.#options.config().interBrokerListenerName
     return (this.#certificates.get(listener) ?? this.#certificates.get(own))?.peer ?? null
   }
 
-  /** As `tlsTowards`: this broker may lack the listener that the controller wants. */
+  /** As with `tlsTowards`, this broker may lack the listener that the controller uses. */
   loginTowards(listener: string): ReturnType<typeof brokerLogin> {
     const config = this.#options.config()
     const isOwn = config.listeners.some(({ name }) => name === listener)
     return brokerLogin(config, isOwn ? listener : config.interBrokerListenerName)
   }
 
-  /** Rejects with ConfigError. The result is called for each connection. */
+  /** Rejects with ConfigError. The returned function is called for each connection. */
   async httpCertificates(): Promise<() => ServerTls> {
     const { ports, config } = this.#options
     const { certificateFiles: files, clock, timers, logger } = ports
     const { ListenerTls } = await import('../network/listener-tls.ts')
-    // Browsers log in with a password: a certificate is wanted only if the own setting of this name says so.
+    // Browsers authenticate with a password, so a client certificate is requested only if this listener's own setting asks for one.
     const kind = { name: HTTP, hasSasl: true, isBetweenBrokers: false, hasPeers: false }
     const certificates = this.#stack.use(new ListenerTls({ ...kind, config, files, clock, timers, logger }))
     return () => certificates.settings
   }
 
-  /** As idle logs, which give back their memory at the same interval. */
+  /** Frees idle buffers at the same interval at which idle logs release their memory. */
   #freeIdleLater(pool: FramePool): void {
     this.#idleTimer = this.#options.ports.timers.after(IDLE_MS, () => {
       pool.freeIdle()
@@ -150,7 +150,7 @@ export class BrokerListeners implements AsyncDisposable {
     })
   }
 
-  /** As in Kafka, clients lose the connections beyond `max.connections` that were not used for the longest time. */
+  /** As in Kafka, closes the least recently used client connections in excess of `max.connections`. */
   #closeExcess(): void {
     const { config, limits, ports } = this.#options
     const excess = limits.excess(config())
@@ -193,14 +193,14 @@ export class BrokerListeners implements AsyncDisposable {
     return security
   }
 
-  /** Whether another broker serves. The sessions tell it: a broker that died together with this one may not be fenced yet. */
+  /** Whether another broker is serving. Uses the sessions, because a broker that failed together with this one may not be fenced yet. */
   #othersServe(): boolean {
     const { brokers, sessions } = this.#options.image()
     const { nodeId } = this.#options.config()
     return brokers.values().some(({ id, fenced }) => id !== nodeId && !fenced && sessions.has(id))
   }
 
-  /** Answers the requests that have begun, and closes all connections. */
+  /** Completes the requests in flight, and closes all connections. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#stack.disposeAsync()
   }
@@ -209,13 +209,13 @@ export class BrokerListeners implements AsyncDisposable {
 interface ListenerSecurity {
   /** The caller disposes it. */
   readonly tls?: ListenerTls
-  /** By name. The caller disposes them. */
+  /** The mechanisms by name. The caller disposes them. */
   readonly mechanisms?: ReadonlyMap<string, SaslMechanism>
 }
 
 /**
- * Makes what a listener needs for its protocol: certificates for TLS, mechanisms for SASL.
- * Loads only what is needed: most brokers listen without TLS and SASL. Rejects with ConfigError.
+ * Creates what a listener's security protocol needs: certificates for TLS, mechanisms for SASL. Loads them lazily, because most brokers use
+ * neither. Rejects with ConfigError.
  */
 async function listenerSecurity(
   protocol: SecurityProtocol,

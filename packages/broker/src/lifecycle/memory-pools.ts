@@ -1,7 +1,7 @@
 /**
- * How much memory clients can make a broker use, by kind (ARCHITECTURE.md, decision 11). The defaults are for a process that may use
- * a gigabyte or more. With less, each kind gets an eighth: the other half is for the process at rest, V8's heap and what the
- * allocator keeps. Settings that give a number win.
+ * The size of each memory pool that clients can fill (ARCHITECTURE.md, decision 11). The defaults assume a memory limit of a gigabyte or
+ * more. With less, each pool gets an eighth; the other half is for the idle process, V8's heap and allocator overhead. Explicit settings
+ * take precedence.
  */
 import type { BrokerConfig } from '@ottla/config'
 
@@ -18,11 +18,11 @@ export interface MemoryPools {
   readonly requestBytes: number
   readonly replyBytes: number
   readonly newestRecordBytes: number
-  /** For the keys of compacted logs. */
+  /** The size of the log cleaner's key map. */
   readonly compactionBytes: number
 }
 
-/** Whether the process may use so little that the defaults do not hold. */
+/** Whether the process's memory limit is too low for the defaults. */
 export function isMemoryShort(processBytesMax: number): boolean {
   return processBytesMax / SHARE_DIVISOR < Math.max(NEWEST_RECORD_BYTES_DEFAULT, REQUEST_BYTES_DEFAULT)
 }
@@ -31,7 +31,7 @@ export function memoryPools(config: BrokerConfig, processBytesMax: number): Memo
   const { queuedRequestBytesMax, requestBytesMax } = config
   const shareBytes = Math.max(SHARE_BYTES_MIN, Math.floor(processBytesMax / SHARE_DIVISOR))
   return {
-    // Never less than the largest request that is allowed, unless there is too little memory. Such a request then gets in alone.
+    // At least the maximum request size, unless memory is short. Such a request is then admitted alone.
     requestBytes:
       queuedRequestBytesMax > 0
         ? Math.max(queuedRequestBytesMax, requestBytesMax)

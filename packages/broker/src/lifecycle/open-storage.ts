@@ -1,6 +1,6 @@
 /**
- * What a broker opens before anything else: its log directories, which it locks, and the metadata store. Both tell the id of the
- * broker if the settings do not.
+ * Opens what a broker needs first: its log directories, which it locks, and the metadata store. They determine the broker id if the
+ * settings do not.
  */
 
 import type { Random } from '@ottla/base'
@@ -20,7 +20,7 @@ import { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { BrokerPorts } from '../start-options.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 
-/** Attempts. In each, one of the brokers that claim an id at the same time succeeds. */
+/** The maximum number of attempts. In each attempt, one of the brokers that claim an id concurrently succeeds. */
 const CLAIMS_MAX = 100
 
 export interface BrokerStorage {
@@ -29,7 +29,7 @@ export interface BrokerStorage {
   readonly store: MetadataStore
   /** Whether this is the cluster's only broker: its metadata store is then in the first log directory. */
   readonly isAlone: boolean
-  /** The settings, without the dynamic ones, and with the id of the broker. */
+  /** The static settings, including the broker id. */
   readonly config: BrokerConfig
   /** Disposed after the logs are closed and before the store. */
   readonly afterLogs: AsyncDisposableStack
@@ -56,7 +56,7 @@ export async function openStorage(
   }
 }
 
-/** Null: the settings have the id of a broker that is alone. */
+/** Returns null if the broker is standalone and the id in the settings applies. */
 async function nodeIdOf(
   directories: readonly LogDirectory[],
   { store, isAlone, random }: Pick<BrokerStorage, 'store' | 'isAlone'> & Pick<BrokerPorts, 'random'>,
@@ -65,13 +65,13 @@ async function nodeIdOf(
   return written === null && !isAlone ? await claimNodeId({ store, random }) : written
 }
 
-/** Writes the marks of an orderly stop. Every log has to be closed whole. */
+/** Writes the clean shutdown markers. Every log must have been closed cleanly. */
 export function endUse(directories: readonly LogDirectory[], brokerEpoch: number, logger: Logger): void {
   try {
     for (const directory of directories) directory.endUse(brokerEpoch)
   } catch (error) {
     if (!(error instanceof DiskError)) throw error
-    // The only cost is that the next start recovers the logs. So the stop does not fail.
+    // The only cost is that the next start recovers the logs, so the shutdown does not fail.
     logger.warn('Cannot write the clean shutdown marker. The next start takes longer, but no data is lost', {
       event: 'log-directory.shutdown-marker-failed',
       error,
@@ -80,11 +80,11 @@ export function endUse(directories: readonly LogDirectory[], brokerEpoch: number
 }
 
 /**
- * Gives an id to a new broker that has no `node.id`: the next id that no broker has or had. The broker claims the id with
- * a registration that is fenced and has no listeners. So two brokers that start at the same time never get the same id.
+ * Assigns an id to a new broker without `node.id`: the next id that no broker has or had. The broker claims the id with a fenced
+ * registration that has no listeners, so two brokers that start concurrently never get the same id.
  *
- * Crash rule: the broker writes its id into its log directories once it is registered. A broker that dies before that takes
- * another id at its next start. Its first registration stays until UnregisterBroker removes it.
+ * Crash rule: the broker writes its id to its log directories once it is registered. A broker that crashes before that claims another id at
+ * its next start. Its first registration remains until UnregisterBroker removes it.
  * Rejects with StoreUnavailable.
  */
 export async function claimNodeId({ store, random }: { store: MetadataStore; random: Random }): Promise<number> {
@@ -106,7 +106,7 @@ export async function claimNodeId({ store, random }: { store: MetadataStore; ran
   )
 }
 
-/** Higher than the id of each registered broker and of each replica; at least 1. */
+/** Returns an id above that of every registered broker and every replica; at least 1. */
 export function nextNodeId(image: MetadataImage): number {
   let highest = 0
   for (const id of image.brokers.keys()) highest = Math.max(highest, id)

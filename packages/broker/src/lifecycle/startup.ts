@@ -1,7 +1,4 @@
-/**
- * The order of a broker's start (README.md). Each part is disposed in the reverse order, also if a later
- * step fails.
- */
+/** The startup order of a broker (README.md). The parts are disposed in reverse order, even if a later step fails. */
 
 import type { Logger } from '@ottla/base/logging'
 import type { Timers } from '@ottla/base/time'
@@ -24,16 +21,16 @@ import type { BrokerLifetime } from './lifetime.ts'
 import { isMemoryShort, memoryPools } from './memory-pools.ts'
 import { openStorage } from './open-storage.ts'
 
-/** How long a broker that stops waits until other brokers lead its partitions. */
+/** How long a stopping broker waits for other brokers to take over its leaderships. */
 const LEAVE_TIMEOUT_MS = 30_000
 
-/** What is left to know of a broker that serves. */
+/** The parts of a running broker that `Broker` needs after startup. */
 export interface Serving
   extends Pick<
     Assembly,
     'current' | 'brokerId' | 'listeners' | 'requests' | 'partitions' | 'groups' | 'transactions' | 'shares'
   > {
-  /** The port of the operator's HTTP endpoint. Null if there is none. */
+  /** The port of the HTTP endpoint for operators, or null if there is none. */
   readonly httpPort: number | null
 }
 
@@ -54,8 +51,7 @@ export async function startServing(
   const registration = await life.step(register(parts))
   await openLogs(parts)
   await beginGeneration(parts)
-  // The broker takes part in the controller election only now. A controller that still recovers its logs would let every
-  // other broker wait.
+  // The broker joins the controller election only now. A controller that is still recovering its logs would block every other broker.
   parts.controller.stand()
   await life.step(registration.serve())
   // Disposed first: other brokers take over the partitions while this one still serves them.
@@ -74,7 +70,7 @@ async function usersToAdd({ addScram = [] }: StartOptions, { random }: BrokerPor
   return addScram.map((text) => addedUser(text, random))
 }
 
-/** Binds early, so that an address that is in use fails the start at once. */
+/** Binds early, so that the start fails immediately if an address is in use. */
 async function listen(parts: Assembly, { services }: StartOptions): Promise<void> {
   const { ports, life, current, listeners, requests, frames, replyBytes } = parts
   current.giveTo(parts.withoutLogs)
@@ -87,7 +83,7 @@ async function listen(parts: Assembly, { services }: StartOptions): Promise<void
       ...memoryPools(current.config, bytesMax),
     })
   }
-  // Disposed before the listeners: a listener waits for its replies, and the groups end the joins that still wait.
+  // Disposed before the listeners: a listener waits for its responses, and disposing the groups completes the pending joins.
   life.parts.use(parts.lines)
   life.parts.use(parts.groups)
   life.parts.use(parts.transactions.coordinator)
@@ -98,7 +94,7 @@ async function listen(parts: Assembly, { services }: StartOptions): Promise<void
 
 /** Returns the port. */
 async function serveHttp({ http, services }: StartOptions, parts: Assembly): Promise<number> {
-  // Loaded only here: most embedded brokers have no such endpoint.
+  // Loaded lazily, because most embedded brokers have no HTTP endpoint.
   const { AdminServer } = await import('../metrics/server.ts')
   const { ports, life, storage, current, listeners, frames, replyBytes, limits } = parts
   const { host, port, tls, console: handler } = http!
@@ -141,11 +137,11 @@ interface FirstUsersOptions {
 }
 
 /**
- * Adds the first users for SCRAM when a broker starts: without one nobody could log in to create others, and no broker could
- * reach another one. The broker writes them itself, as there may be no controller yet. A user that exists stays as it is, so
- * several brokers can add the same users at the same time, at every start. A mark stays for each of them: a user that somebody
- * has removed, perhaps because others know the password, does not come back.
- * Resolves when this broker's image has the users, except those that were removed.
+ * Adds the initial SCRAM users at startup: without one, no client could authenticate to create others, and no broker could reach another.
+ * The broker writes them itself, because there may be no controller yet. An existing user is left unchanged, so several brokers can add the
+ * same users concurrently, at every start. A marker remains for each user, so that a user who was removed, perhaps because the password
+ * leaked, is not recreated.
+ * Resolves when this broker's image contains the users, except those that were removed.
  */
 export async function addFirstUsers(users: readonly ScramUser[], options: FirstUsersOptions): Promise<void> {
   for (const user of users) {

@@ -1,6 +1,4 @@
-/**
- * What the register of partitions (partitions.ts) holds for each partition, its key, and what is written to the checkpoints.
- */
+/** The entry of each partition in the partition registry (partitions.ts), its key, and its checkpointed offsets. */
 import type { Disk } from '@ottla/base/disk'
 import { beginPartitionMetadata, RECORDS_LOST_NAME, readPartitionMetadata } from '@ottla/storage'
 import type { Partition } from './partition.ts'
@@ -23,8 +21,8 @@ export function topicAndIndexOf(key: string): [topicId: string, index: number] {
 }
 
 /**
- * Puts the partition's offsets into the checkpoints. Does nothing while the log is being truncated, or after it has failed: the
- * checkpoints were lowered then, and the old offsets would make recovery take unsynced batches for synced.
+ * Records the partition's offsets in the checkpoints. Does nothing while the log is being truncated, or after it has failed: the
+ * checkpoints have been lowered, and the old offsets would make recovery treat unsynced batches as fsynced.
  */
 export function noteOffsets({ partition, directory }: Held): void {
   const { topicName, index, log } = partition
@@ -45,8 +43,8 @@ export function noteOffsets({ partition, directory }: Held): void {
 }
 
 /**
- * Prepares a log that was opened from its files for its first append. Writes its topic id where that is missing. Lowers the
- * checkpoints where recovery had to cut the log below them. Rejects with DiskError.
+ * Prepares a log that was opened from its files for its first append. Writes its topic id if that is missing. Lowers the checkpoints if
+ * recovery truncated the log below them. Rejects with DiskError.
  */
 export async function settleOpened(disk: Disk, held: Held): Promise<void> {
   const { topicId, topicName, index, log } = held.partition
@@ -63,8 +61,8 @@ export function hasJournalGap(disk: Disk, { partition }: Held): boolean {
 }
 
 /**
- * The offset up to which the log was durable, as the checkpoints know it. The log ends below it only after damage, or if files were
- * removed or replaced. The high watermark does not count: with `write.caching` every power failure takes records below it.
+ * The offset up to which the log was durable, according to the checkpoints. The log ends below it only after corruption, or if files were
+ * removed or replaced. The high watermark is ignored, because with `write.caching` any power failure loses records below it.
  */
 export function durableEndOf({ partition: { topicName, index }, directory }: Held): number {
   const { recoveryPoints, cleanerOffsets } = directory.checkpoints
@@ -76,8 +74,8 @@ export function lowerCheckpoints({ partition, directory }: Held, offset: number)
   partition.removedDeletions.logEndsAt(offset)
   const { remoteStarts } = directory.checkpoints
   const { topicName: topic, index, log } = partition
-  // Without tiering, the partition starts wherever the truncated log does. Tiering may be enabled before the next checkpoint, and the offsets
-  // below a start that was not saved would count as a gap.
+  // Without tiering, the partition starts wherever the truncated log does. Tiering may be enabled before the next checkpoint, and the
+  // offsets below an unsaved start would be treated as a gap.
   if (!partition.isTiered) {
     const start = log.changes.restartOffset ?? -1
     if (partition.logStart.hasRemoteStart && start >= log.logStartOffset) remoteStarts.set(topic, index, start)

@@ -1,9 +1,9 @@
 /**
- * Opens the logs of this broker's partitions. Owns the logs that wait to be opened, those that are being opened, and those that
- * have failed and are tried again. The open partitions are in the register of partitions.ts.
+ * Opens the logs of this broker's partitions. Tracks the logs that are queued, being opened, or failed and awaiting a retry. The open
+ * partitions are in the registry in partitions.ts.
  *
- * Logs are opened while others serve, so the image may change meanwhile. Two logs of one directory name, of a deleted topic
- * and of a new topic of the same name, are never open or opening together: the second waits until the first has lost the name.
+ * Logs are opened while others are serving, so the image may change meanwhile. The logs of a deleted topic and of a new topic with the same
+ * name are never open or opening together: the second waits until the first one's directory is renamed.
  */
 
 import type { Random } from '@ottla/base'
@@ -26,7 +26,7 @@ import { OpeningProgress } from './storage/opening-progress.ts'
 import { directoryName, type PartitionDirectories } from './storage/partition-directories.ts'
 import type { TopicSettings } from './topic-settings.ts'
 
-/** A partition as an image has it, of which this broker has a replica. */
+/** The metadata of a partition of which this broker has a replica. */
 export interface Replica {
   readonly topic: TopicImage
   readonly image: PartitionImage
@@ -50,7 +50,7 @@ export interface LogOpenerOptions extends PortsOfLogs {
   readonly remoteStorage?: () => RemoteStorage | null
 }
 
-/** What the opener needs from the register of partitions. */
+/** What the opener needs from the partition registry. */
 export interface LogOpenerHost {
   readonly partitionDirectories: PartitionDirectories
   readonly missing: MissingDirectories
@@ -58,47 +58,47 @@ export interface LogOpenerHost {
   readonly health: DirectoryHealth
   readonly cluster: () => PartitionCluster
   readonly settings: () => TopicSettings
-  /** The partition in the newest image; null where this broker has no replica of it. */
+  /** The partition in the latest image; null if this broker has no replica of it. */
   readonly replicaOf: (topicId: Uuid, index: number) => Replica | null
   readonly heldAt: (topicId: Uuid, index: number) => Held | undefined
   /** See `Partitions`. */
   readonly isLost: (topicId: Uuid, index: number) => boolean
   /** See `FailedLogReports`. */
   readonly isLossTold: (topicId: Uuid, index: number) => boolean
-  /** The log is open. It takes the place of the failed one that was held, if any. */
+  /** Called when the log is open. It replaces the failed log, if any. */
   readonly hold: (held: Held) => Promise<void>
   readonly discard: (held: readonly Held[]) => Promise<void>
-  /** The log could not be opened, and the partition is not this broker's any more. */
+  /** Called if the log could not be opened, and the partition is no longer assigned to this broker. */
   readonly discardUnopened: (topic: TopicImage, indexes: readonly number[]) => void
-  /** An open log has failed. */
+  /** Called when an open log has failed. */
   readonly onOffline: (partition: Partition) => void
-  /** A log has failed, or could not be opened. */
+  /** Called when a log has failed, or could not be opened. */
   readonly onFailed: () => void
 }
 
-/** Logs that are recovered at one time: more would only compete for the disk. */
+/** The maximum number of concurrent recoveries: more would only compete for the disk. */
 const OPENING_MAX = 32
 
 export class LogOpener implements AsyncDisposable {
   readonly #options: LogOpenerOptions
   readonly #host: LogOpenerHost
   readonly #scratch = new Scratch()
-  /** What waits to be opened, by topic id and index, in the order in which it was asked for. */
+  /** The queue of logs to open, by topic id and index, in request order. */
   readonly #waiting = new Map<string, Replica>()
-  /** What is being opened, by the name of its directory. */
+  /** The logs that are being opened, by directory name. */
   readonly #opening = new Map<string, Opening>()
-  /** What could not be opened or has failed since. */
+  /** The logs that could not be opened or have since failed. */
   readonly #offline: OfflineLogs
-  /** For the logs that the start could not open, by key: the leader epoch in which the broker stopped. */
+  /** The leader epoch in which the broker stopped, by key, for the logs that could not be opened at startup. */
   readonly #stoppedIn = new Map<string, number>()
-  /** The logs, by key, that were not taken into use because they have lost durable records. */
+  /** The keys of the logs that are offline because they have lost durable records. */
   readonly #cut = new Set<string>()
-  /** While the logs of a broker that was not stopped cleanly are opened. */
+  /** Set while the logs are being opened after an unclean shutdown. */
   #progress: OpeningProgress | null = null
-  /** The logs of the first image are open, or have failed to. */
+  /** Every log of the first image has been opened or has failed to open. */
   #isStarted = false
   #isStopping = false
-  /** The broker was stopped before all logs were opened. */
+  /** Whether the broker was stopped before all logs were opened. */
   #isMissingSome = false
 
   constructor(options: LogOpenerOptions, host: LogOpenerHost) {
@@ -131,21 +131,21 @@ export class LogOpener implements AsyncDisposable {
     return this.#isStarted && !this.#isMissingSome && this.#offline.count === 0
   }
 
-  /** Has the log opened after the next `openNext`. */
+  /** Queues the log, to be opened after the next `openNext`. */
   add(replica: Replica): void {
     const opening = this.#opening.get(nameOf(replica))
-    // If the log is being opened already, that attempt reads the newest image at its end, or `#addAgain` does.
+    // If the log is already being opened, that attempt reads the latest image when it ends, or `#addAgain` does.
     if (opening === undefined || keyOfReplica(opening.replica) !== keyOfReplica(replica)) {
       this.#waiting.set(keyOfReplica(replica), replica)
     }
   }
 
-  /** Tells the operator how far the recovery is, from the first image on until `started`. */
+  /** Logs the recovery progress, from the first image until `started`. */
   showProgress(): void {
     this.#progress = OpeningProgress.begin({ ...this.#options, total: this.#waiting.size })
   }
 
-  /** The logs of the first image are open, or have failed to. */
+  /** Every log of the first image has been opened or has failed to open. */
   started(): void {
     this.#progress?.[Symbol.dispose]()
     this.#isStarted = true
@@ -156,17 +156,17 @@ export class LogOpener implements AsyncDisposable {
     this.#host.missing.started()
   }
 
-  /** Resolves when every log that was added so far is open, or has failed to. */
+  /** Resolves when every log that was added so far has been opened or has failed to open. */
   async opened(): Promise<void> {
     while (this.#opening.size > 0) await Promise.all(Array.from(this.#opening.values(), ({ done }) => done))
   }
 
-  /** An open log has failed: it is opened again after a while. */
+  /** Called when an open log has failed. It is reopened after a backoff. */
   failed(topicId: Uuid, index: number): void {
     if (!this.#isStopping) this.#offline.failed(keyOf(topicId, index))
   }
 
-  /** The partition's log is open, possibly after a failure. */
+  /** Called when the partition's log is open, possibly after a failure. */
   cameBack({ topicId, topicName, index, logEndOffset }: Partition): void {
     const key = keyOf(topicId, index)
     if (!this.#offline.has(key)) return
@@ -179,7 +179,7 @@ export class LogOpener implements AsyncDisposable {
     })
   }
 
-  /** The partition has gone. True: its log was still to be opened, and no opening of it is under way. */
+  /** Called when the partition is removed. Returns true if its log was still to be opened, and no attempt is in progress. */
   forget(topic: TopicImage, index: number): boolean {
     const key = keyOf(topic.id, index)
     const wasAwaited = this.#waiting.delete(key) || this.#offline.has(key)
@@ -206,8 +206,7 @@ export class LogOpener implements AsyncDisposable {
   }
 
   async #openAndGoOn(replica: Replica): Promise<void> {
-    // Opening a small log waits for nothing. Without the wait here a topic of a thousand partitions would hold the event loop
-    // for a second.
+    // Opening a small log never yields. Without this wait, a topic with a thousand partitions would block the event loop for a second.
     await nextTurn(this.#options.timers)
     await this.#open(replica).catch((error) => this.#notOpened(replica, error))
     this.#opening.delete(nameOf(replica))
@@ -217,8 +216,8 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /**
-   * The broker may have lost the replica during the opening, and got it back while the log was discarded. `add` left it to this
-   * opening then.
+   * The replica may have been removed while it was opening, and reassigned to this broker while the log was being discarded. `add` then
+   * left it to this attempt.
    */
   #addAgain({ topic, image }: Replica): void {
     const key = keyOf(topic.id, image.index)
@@ -227,7 +226,7 @@ export class LogOpener implements AsyncDisposable {
     if (newest !== null && !isOpen && !this.#offline.has(key) && !this.#isStopping) this.#waiting.set(key, newest)
   }
 
-  /** Other partitions go on without it. */
+  /** The failure does not affect other partitions. */
   #notOpened(replica: Replica, error: unknown): void {
     const { topic, image } = replica
     if (this.#host.replicaOf(topic.id, image.index) === null) return this.#host.discardUnopened(topic, [image.index])
@@ -238,11 +237,11 @@ export class LogOpener implements AsyncDisposable {
     )
   }
 
-  /** A log whose directory takes no file at all is left alone until it does: recovering it may read very much. */
+  /** A log is not retried until its directory is writable, because recovery may read a lot of data. */
   async #openAgain(keys: readonly string[]): Promise<void> {
     const { health, heldAt, replicaOf } = this.#host
     const failures = await Promise.all(this.#options.directories.map((directory) => health.probe(directory)))
-    // A change of its topic may have opened a log meanwhile. While the broker stops, logs that are offline stay so.
+    // A topic change may have opened a log meanwhile. During shutdown, offline logs stay offline.
     for (const key of keys.filter((one) => !this.#isStopping && this.#offline.has(one))) {
       const [topicId, index] = topicAndIndexOf(key)
       const replica = replicaOf(topicId, index)
@@ -256,8 +255,7 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /**
-   * A running broker waits for lost files of the only replica, because an operator may put them back. The next start of the
-   * broker does not wait for them.
+   * A running broker waits for the lost files of a sole replica, because an operator may restore them. After a restart it no longer waits.
    */
   #mayOpen(replica: Replica): boolean {
     const { topic, image } = replica
@@ -272,7 +270,7 @@ export class LogOpener implements AsyncDisposable {
     return mayStartEmpty(image, { brokerId, isTold: this.#host.isLossTold(topic.id, image.index) })
   }
 
-  /** Whether the only records of the partition may be in a log directory that the broker was started without. */
+  /** Whether the partition's only records may be in a log directory that was missing at startup. */
   #isMissing({ topic, image }: Replica): boolean {
     const { missing, partitionDirectories, settings } = this.#host
     if (!missing.isAny || partitionDirectories.has({ topicName: topic.name, index: image.index })) return false
@@ -289,7 +287,7 @@ export class LogOpener implements AsyncDisposable {
     const segmentJitter = random.float()
     const partitionName = { topicName: topic.name, index: image.index }
     const held = heldAt(topic.id, image.index)
-    // What the last clean stop has noted of a log does not hold after a failure.
+    // The log summary from the last clean shutdown is invalid after a failure.
     const recalled = held === undefined ? partitionDirectories.recall(partitionName, topic.id) : null
     const directory =
       recalled?.directory ??
@@ -301,7 +299,7 @@ export class LogOpener implements AsyncDisposable {
     const { recoveryPoints, logStarts, highWatermarks, cleanerOffsets, removedDeletions, cleanOffsets, remoteStarts } =
       directory.checkpoints
     const failed = held?.partition
-    // Two logs of one directory are never open together. Until it is closed, a truncation may still lower the checkpoints.
+    // Two logs of one directory are never open together. Until the failed log is closed, a truncation may still lower the checkpoints.
     await failed?.closeFailedLog()
     const compactedOffset = cleanerOffsets.get(topic.name, image.index) ?? 0
     const highWatermark = highWatermarks.get(topic.name, image.index) ?? 0
@@ -324,8 +322,8 @@ export class LogOpener implements AsyncDisposable {
       onOffline: this.#host.onOffline,
       failedEpoch: failed?.epochs.failed ?? this.#stoppedEpochOf(replica),
       highWatermark: failed?.highWatermark ?? highWatermark,
-      // A log that has begun after the last checkpoint may be a copy that lacks any deletion. Versions that did not note this may
-      // have removed deletions from everything that they compacted.
+      // A log that was created after the last checkpoint may be a copy that lacks any tombstone. Versions that did not record this offset
+      // may have removed tombstones from everything that they compacted.
       removedDeletionsEnd:
         failed?.removedDeletions.endOffset ??
         (highWatermark > 0 ? (removedDeletions.get(topic.name, image.index) ?? compactedOffset) : undefined),
@@ -357,7 +355,7 @@ export class LogOpener implements AsyncDisposable {
       },
     })
     const partition = await opening.catch(async (error: unknown) => {
-      // The partition has gone meanwhile. Its directory was left to this opening.
+      // The partition was removed meanwhile, and its directory was left for this attempt to discard.
       if (held !== undefined && this.#host.replicaOf(topic.id, image.index) === null) await this.#host.discard([held])
       throw error
     })
@@ -376,9 +374,9 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /**
-   * Throws DiskError if the log has lost durable records, and could be elected without them. It is taken into use when the controller
-   * knows of that. What is left of it may go on at once if no other replica has the records. `keptOffset` is that of the failed log
-   * that this one replaces: the checkpoints lag behind it, and without an unclean shutdown no election compares the logs.
+   * Throws DiskError if the log has lost durable records, and could be elected without them. It goes online once the controller knows of
+   * the loss, or immediately if no other replica has the records. `keptOffset` comes from the failed log that this one replaces: the
+   * checkpoints lag behind it, and without an unclean shutdown no election compares the logs.
    */
   #refuseCut(replica: Replica, held: Held, keptOffset: number): void {
     const { logStartOffset, logEndOffset } = held.partition.log
@@ -394,8 +392,9 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /**
-   * The segment from which a log with a hole is copied again; null if it has none, or if no other replica has the records. Replicas are
-   * compared by their ends only, so such a log must not lead or rejoin the ISR. Throws DiskError until the controller knows of the loss.
+   * Returns the segment from which a log with a hole is fetched again; null if it has no hole, or if no other replica has the records.
+   * Replicas are compared only by their ends, so such a log must not lead or rejoin the ISR. Throws DiskError until the controller knows of
+   * the loss.
    */
   #lostSegmentOf(
     replica: Replica,
@@ -413,19 +412,19 @@ export class LogOpener implements AsyncDisposable {
     return possibleLeaders(image).some((id) => id !== this.#options.brokerId)
   }
 
-  /** The leader epoch in which the broker stopped, for a log that is opened for the first time since. */
+  /** The leader epoch in which the broker stopped, for a log that is opened for the first time since then. */
   #stoppedEpochOf(replica: Replica): number {
     if (!this.#isStarted) return failedEpochOf(replica.image)
     return this.#stoppedIn.get(keyOfReplica(replica)) ?? NEVER_FAILED
   }
 
-  /** The broker begins to stop: no log that has failed is tried again. */
+  /** Called at the start of shutdown: failed logs are no longer retried. */
   stop(): void {
     this.#isStopping = true
     this.#progress?.[Symbol.dispose]()
   }
 
-  /** Resolves when nothing is being opened any more. */
+  /** Resolves when no log is being opened. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.stop()
     this.#offline[Symbol.dispose]()
@@ -437,7 +436,7 @@ export class LogOpener implements AsyncDisposable {
 
 /**
  * The offset up to which a failed log must be complete when it is reopened. A truncation removes whole batches, so it may end below its
- * target: then only committed records count.
+ * target; in that case only committed records are required.
  */
 function keptOffsetOf({ log, highWatermark }: Partition): number {
   const target = log.changes.failedTruncation

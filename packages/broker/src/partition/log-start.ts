@@ -1,6 +1,6 @@
 /**
- * Owns where one partition begins, and every move of that offset: by retention, by DeleteRecords, and by its leader. With tiered storage
- * the partition begins before its log does, so this also opens the `Tiers` when tiering is enabled, and closes them.
+ * Owns a partition's start offset, and every change of it: by retention, by DeleteRecords, and by its leader. With tiered storage the
+ * partition starts before its local log, so this also opens and closes the `Tiers` as tiering is enabled and disabled.
  */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { RetainedSegment } from '@ottla/storage'
@@ -9,7 +9,7 @@ import { Tiers } from './remote/tiers.ts'
 
 interface StartingPartition extends TieredPartition {
   readonly isTiered: boolean
-  /** Why nothing can be appended now; null if it can. */
+  /** The error that currently prevents appends, or null. */
   readonly refusal: ErrorName | null
 }
 
@@ -26,7 +26,7 @@ export class LogStart {
   readonly #onMoved: () => void
   #tiers: Tiers | null = null
 
-  /** The caller calls `openTiers` next. */
+  /** The caller must call `openTiers` next. */
   constructor(partition: StartingPartition, { remoteStorage, onMoved }: LogStartOptions) {
     this.#partition = partition
     this.#remoteStorage = remoteStorage
@@ -43,12 +43,12 @@ export class LogStart {
     return this.#partition.isTiered && this.#tiers!.isStartUnknown
   }
 
-  /** Whether `LogDirectoryCheckpoints.remoteStarts` keeps the start: also while tiering may still be enabled. */
+  /** Whether the start is saved in `LogDirectoryCheckpoints.remoteStarts`. Also true if tiering could be enabled later. */
   get hasRemoteStart(): boolean {
     return this.#partition.isTiered || this.#remoteStorage !== null
   }
 
-  /** `startOffset` is null if it is not known where the partition begins. */
+  /** `startOffset` is null if the partition's start offset is unknown. */
   openTiers(startOffset: number | null): void {
     const { remote, deletesRemote } = this.#partition.rules
     const isNeeded = remote !== null || deletesRemote
@@ -56,7 +56,7 @@ export class LogStart {
     this.#tiers = isNeeded ? new Tiers(this.#partition, { storage: this.#remoteStorage, startOffset }) : null
   }
 
-  /** The partition has new rules. Before the first upload, and after the last one, it begins where the log does. */
+  /** Called when the partition's rules change. Before the first upload, and after tiering ends, the partition starts where the log does. */
   rulesChanged(before: TieredPartition['rules']): void {
     const { rules, log } = this.#partition
     if (isTieredAs(before) === isTieredAs(rules)) return
@@ -67,7 +67,7 @@ export class LogStart {
   }
 
   /**
-   * The new start that a DeleteRecords request asks for: `offset`, or the high watermark for −1. Throws ProtocolError
+   * The start offset that a DeleteRecords request specifies: `offset`, or the high watermark for −1. Throws ProtocolError
    * OFFSET_OUT_OF_RANGE, NOT_LEADER_OR_FOLLOWER or KAFKA_STORAGE_ERROR.
    */
   deletionTarget(offset: number): number {
@@ -79,7 +79,7 @@ export class LogStart {
     return target
   }
 
-  /** Hides the records below `offset`. The caller has saved the new start on disk before. */
+  /** Hides the records below `offset`. The caller must already have persisted the new start. */
   advance(offset: number): void {
     this.#partition.log.changes.advanceLogStartOffset(offset)
     if (this.#partition.isTiered) this.#tiers!.advanceStart(offset)
@@ -93,13 +93,13 @@ export class LogStart {
     this.#onMoved()
   }
 
-  /** As `LogChanges.removeOldest`. */
+  /** See `LogChanges.removeOldest`. */
   async removeOldestSegment(offset: number): Promise<RetainedSegment | null> {
     const partition = this.#partition
     const { log, logStartOffset } = partition
     const tiers = this.#tiers
     const removed = await log.changes.removeOldest(offset)
-    // The topic has become tiered meanwhile. The object store has no copy of what is removed, and never will.
+    // Tiering was enabled meanwhile. The object store has no copy of the removed segment, and never will.
     if (partition.isTiered && this.#tiers !== tiers) this.#tiers!.advanceStart(log.logStartOffset)
     if (partition.logStartOffset > logStartOffset) this.#onMoved()
     return removed

@@ -1,4 +1,4 @@
-/** Answers the controller of this process what the broker's own replica has, for an unclean recovery or election. */
+/** Reports the state of this broker's own replica to the controller in the same process, for an unclean recovery or election. */
 import type { ReplicaQuestion } from '../cluster/controller/replica-log-questions.ts'
 import type { ReplicaLog } from '../cluster/controller/replica-logs.ts'
 import type { Partition } from './partition.ts'
@@ -8,7 +8,7 @@ interface OwnPartitions {
   isOffline(topicId: string, index: number): boolean
 }
 
-/** Undefined while the log is opened or truncated, or if the partition is in another leader epoch. */
+/** Returns undefined while the log is being opened or truncated, or if the partition is in another leader epoch. */
 export function ownReplicaLog(
   partitions: OwnPartitions,
   { topicId, index, leaderEpoch }: ReplicaQuestion,

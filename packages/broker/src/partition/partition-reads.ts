@@ -1,6 +1,6 @@
 /**
- * Reads the records of one partition, from its log or from the object store, as far as each kind of reader may see them. Leader and
- * followers serve reads alike.
+ * Reads the records of one partition, from its log or from the object store, up to the offset that each kind of reader may see. Leaders and
+ * followers serve reads in the same way.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
@@ -27,7 +27,7 @@ interface TimestampLookup {
   maxTimestampOffset(): Promise<TimestampOffset | null>
 }
 
-/** Between two log lines about failed reads. Otherwise a client that retries its fetch would fill the broker's log. */
+/** The minimum interval between log lines about failed reads. Otherwise a client that retries its fetch would flood the broker's log. */
 const FAILURE_INTERVAL_MS = 60_000
 
 export class PartitionReads {
@@ -43,14 +43,14 @@ export class PartitionReads {
     this.#logger = logger
   }
 
-  /** The end of the records that this reader may get. */
+  /** The end offset of the records that are visible to this reader. */
   readableEnd(reader: Reader): number {
     const partition = this.#partition
     if (reader === 'follower') return partition.log.logEndOffset
     return reader === 'consumer' ? partition.highWatermark : partition.lastStableOffset
   }
 
-  /** Whole batches below `readableEnd`. The caller has checked that the offset is within the partition. */
+  /** Reads whole batches below `readableEnd`. The caller has checked that the offset is within the partition. */
   read(request: ReadRequest, reader: Reader = 'consumer'): ReadLease | Promise<ReadLease> {
     const { maxOffset = Infinity } = request
     const read = { ...request, maxOffset: Math.min(maxOffset, this.readableEnd(reader)) }
@@ -59,19 +59,19 @@ export class PartitionReads {
     return isOwn ? this.#partition.log.read(read) : tiers.read(read)
   }
 
-  /** As `Log.abortedTransactions`. */
+  /** See `Log.abortedTransactions`. */
   abortedTransactions(from: number, to: number): AbortedTransaction[] | Promise<AbortedTransaction[] | null> {
     const { tiers } = this.#partition.logStart
     return (tiers?.isRemote(from) ? tiers : this.#partition.log).abortedTransactions(from, to)
   }
 
-  /** Finds records by their timestamps: in both tiers, if the partition has two. */
+  /** Looks up records by timestamp, in both tiers if the partition is tiered. */
   get timestamps(): TimestampLookup {
     const { isTiered, logStart, log } = this.#partition
     return isTiered ? logStart.tiers! : log
   }
 
-  /** A read has found damage, or the disk has failed. */
+  /** Called when a read has found corruption, or the disk has failed. */
   failed(error: Error): void {
     const nowMs = this.#clock.monotonicMs()
     if (this.#failureLoggedMs !== null && nowMs - this.#failureLoggedMs < FAILURE_INTERVAL_MS) return

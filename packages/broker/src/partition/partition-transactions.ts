@@ -1,6 +1,6 @@
 /**
- * What the coordinators of transactions ask of one partition, and end there. The state is that of the log's producers; guards against late
- * batches are those of the leader (leader/transaction-guards.ts).
+ * The transaction operations of one partition: queries from coordinators, and markers. The state is the log's producer state; the guards
+ * against late batches belong to the leader (leader/transaction-guards.ts).
  */
 
 import type { Logger } from '@ottla/base/logging'
@@ -13,7 +13,7 @@ import type { AppendResult, TransactionMarker } from './leader/partition-request
 import type { TransactionGuard } from './leader/transaction-guards.ts'
 import { unlessFailing } from './storage/unless-failing.ts'
 
-/** How long a transaction's coordinator waits for a marker to be replicated, as Kafka's `request.timeout.ms` has it. */
+/** How long a transaction coordinator waits for a marker to be replicated. Equal to Kafka's `request.timeout.ms`. */
 export const MARKER_TIMEOUT_MS = 30_000
 
 export const LOST_MARKER =
@@ -24,7 +24,7 @@ interface TransactionalPartition {
   readonly index: number
   readonly log: Log
   readonly leaderRole: LeaderRole | null
-  /** Why nothing can be appended here now; null if it can. */
+  /** The error that currently prevents appends, or null. */
   readonly refusal: ErrorName | null
 }
 
@@ -37,7 +37,7 @@ export class PartitionTransactions {
     this.#logger = logger
   }
 
-  /** Whether the producer has begun a transaction here with this epoch: its next batches need no guard. */
+  /** Whether the producer has an open transaction here with this epoch, so that its next batches need no guard. */
   isOpen(producerId: number, epoch: number): boolean {
     return unlessFailing(() => this.#partition.log.producers.hasOpenTransaction(producerId, epoch)) === true
   }
@@ -53,8 +53,8 @@ export class PartitionTransactions {
   }
 
   /**
-   * Before the coordinator of a producer's transaction is asked: see transaction-guards.ts. Throws `refusal`, and
-   * INVALID_PRODUCER_EPOCH for a producer whose successor has been here.
+   * Takes a guard before the verification request: see transaction-guards.ts. Throws `refusal`, or INVALID_PRODUCER_EPOCH for a producer
+   * that is fenced in this partition.
    */
   guard(asked: TransactionGuard): TransactionGuard {
     const { refusal, leaderRole } = this.#partition
@@ -64,21 +64,21 @@ export class PartitionTransactions {
     return leaderRole!.appends.guards.take(asked)
   }
 
-  /** See `forgottenTransaction`. For a coordinator, whose state shows the records of transactions. */
+  /** See `forgottenTransaction`. For a coordinator, whose state includes transactional records. */
   forgotten(first: Pick<TransactionMarker, 'producerId' | 'epoch'>): TransactionMarker | null {
     return unlessFailing(() => forgottenTransaction(this.#partition.log.producers, first))
   }
 
   /**
-   * The marker as it is written here. With version 2 it has the epoch above that of its transaction. If an earlier one is open, that has
-   * lost its own marker, and is aborted: see `forgottenTransaction`.
+   * Returns the marker to write. With version 2 its epoch is one above its transaction's. If an earlier transaction is open, it has lost
+   * its own marker, and is aborted: see `forgottenTransaction`.
    */
   marking(marker: TransactionMarker): TransactionMarker {
     const forgotten = marker.version >= 2 ? this.forgotten({ ...marker, epoch: marker.epoch - 1 }) : null
     return forgotten === null ? marker : { ...marker, outcome: 'abort', replacesLost: true }
   }
 
-  /** Ends a producer's transaction here. `internal` where a coordinator waits for the high watermark itself. */
+  /** Ends a producer's transaction in this partition. `acks` is `internal` if a coordinator waits for the high watermark itself. */
   end(marker: TransactionMarker, acks: -1 | 'internal'): AppendResult {
     const { refusal, leaderRole } = this.#partition
     if (refusal !== null) return refuse(refusal)
@@ -86,15 +86,15 @@ export class PartitionTransactions {
   }
 
   /**
-   * Resolves when everything that is in the log now is as safe as `acks=all` asks for. Rejects as the promise of `end`. The caller
-   * has checked `refusal`.
+   * Resolves when everything that is currently in the log satisfies `acks=all`. Rejects like the promise of `end`. The caller has checked
+   * `refusal`.
    */
   async whenSafe(): Promise<void> {
     const { leaderRole, log } = this.#partition
     await leaderRole!.whenRepeatedIsSafe(log.logEndOffset - 1, MARKER_TIMEOUT_MS)
   }
 
-  /** Only once the abort is committed: a deposed leader lacks markers that its successor has, and its own appends are truncated. */
+  /** Logs only once the abort is committed: a deposed leader lacks markers that its successor has, and its own appends are truncated. */
   reportLostMarker(producerId: number): void {
     const fields = { topic: this.#partition.topicName, partition: this.#partition.index, producerId }
     this.whenSafe().then(

@@ -1,7 +1,8 @@
 /**
- * Gives one partition on this broker the role that the newest image assigns: leader (leader/leader-role.ts) or follower
- * (follower/follower-role.ts). It owns what outlives a role, above all the log and the high watermark, and decides whether an append is
- * possible now. Reads (partition-reads.ts), the start offset (log-start.ts) and transactions (partition-transactions.ts) are parts of their own.
+ * Runs one partition on this broker in the role that the latest image assigns: leader (leader/leader-role.ts) or follower
+ * (follower/follower-role.ts). It owns the state that outlives a role, mainly the log and the high watermark, and decides whether an append
+ * is currently possible. Reads (partition-reads.ts), the start offset (log-start.ts) and transactions (partition-transactions.ts) are
+ * separate parts.
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -38,7 +39,7 @@ export interface PartitionOptions {
   readonly timers: Timers
   /** Shared with the broker's other partitions. */
   readonly scratch: Scratch
-  /** The last high watermark that this replica knew. Default: the start of the log. */
+  /** The last high watermark that this replica knew. Default: the log start offset. */
   readonly highWatermark?: number
   /** See `DeletionBounds.endOffset`. Default: the end of the log. */
   readonly removedDeletionsEnd?: number | undefined
@@ -52,16 +53,13 @@ export interface PartitionOptions {
   /** Null without `remote.log.storage.system.enable`. */
   readonly remoteStorage?: RemoteStorage | null
   readonly cluster: PartitionCluster
-  /**
-   * The leader epoch in which the log failed before it was opened again, or in which the broker stopped. Default:
-   * NEVER_FAILED.
-   */
+  /** The leader epoch in which the log failed before it was reopened, or in which the broker stopped. Default: NEVER_FAILED. */
   readonly failedEpoch?: number
-  /** The log is new, or was closed by a clean shutdown. */
+  /** Whether the log is new, or was closed by a clean shutdown. */
   readonly isIntact?: boolean
-  /** The replica was assigned to this broker before its start, or its log has failed since. */
+  /** Whether the replica was assigned to this broker before it started, or its log has failed since. */
   readonly isReopened?: boolean
-  /** A write or sync has failed: the partition refuses everything from now on. Called once at most. */
+  /** Called at most once, when a write or fsync has failed. The partition then rejects all requests. */
   readonly onOffline?: (partition: Partition) => void
   readonly log: LogOptions
 }
@@ -71,9 +69,9 @@ export interface PartitionCluster extends LeaderCluster {
   /** See `LogObserver`. */
   readonly lowerCheckpoints: (partition: Partition, offset: number) => Promise<void>
   readonly advanceLogStart: (partition: Partition, offset: number) => Promise<void>
-  /** The log of a follower has a new start, and the leader does not know it yet. */
+  /** Called when a follower has a new log start offset that the leader does not know yet. */
   readonly logStartMoved: (partition: Partition) => void
-  /** The controller has to raise the leader epoch of a partition that this broker leads. */
+  /** Called when the controller must bump the leader epoch of a partition that this broker leads. */
   readonly epochNeeded: () => void
 }
 
@@ -103,15 +101,15 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly #highWatermark: HighWatermark
   #image: PartitionImage
   #rules: PartitionRules
-  /** This broker does not hold the partition any more. */
+  /** Whether this broker no longer hosts the partition. */
   #isResigned = false
   #isOffline = false
   /** Set while this broker leads. */
   #leader: LeaderRole | null = null
-  /** Set while another broker leads, or none. */
+  /** Set while this broker is not the leader. */
   #follower: FollowerRole | null = null
   readonly #followerWork: FollowerWork = { underWay: null, recoveredEpoch: null }
-  /** The log was intact when it was opened, and the replica has been in the ISR or the ELR since. */
+  /** Whether the log was intact when it was opened, and the replica has been in the ISR or the ELR since. */
   #isIntact: boolean
   readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']
   readonly #truncatedRecords: TruncatedRecords
@@ -148,7 +146,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       remoteStorage: options.remoteStorage ?? null,
       onMoved: () => this.#logStartMoved(),
     })
-    // Recovery ended with a sync: everything that the only replica has is committed.
+    // Recovery ended with an fsync, so all records of a sole replica are committed.
     const isAlone = options.image.replicas.length === 1
     const failed = options.failedEpoch ?? NEVER_FAILED
     this.epochs = new LeadingEpochs(options.image, { ofLog: log.leaderEpochs, failed })
@@ -176,11 +174,11 @@ export class Partition implements FollowedPartition, TieredPartition {
   get isLeader(): boolean {
     return this.#image.leader === this.#localBrokerId && !this.#isResigned && !this.awaitsNewEpoch
   }
-  /** The image names this broker as the leader, in an epoch in which it must not lead: see `LeadingEpochs`. */
+  /** Whether the image lists this broker as the leader in an epoch in which it must not lead: see `LeadingEpochs`. */
   get awaitsNewEpoch(): boolean {
     return this.#image.leader === this.#localBrokerId && this.epochs.mustWait(this.#image)
   }
-  /** The image names this broker as the leader, in no later epoch than those of the copied log. */
+  /** Whether the image lists this broker as the leader in an epoch that is not above those of the copied log. */
   get isBehindCopy(): boolean {
     return this.#image.leader === this.#localBrokerId && this.#image.leaderEpoch <= this.epochs.copied
   }
@@ -188,37 +186,35 @@ export class Partition implements FollowedPartition, TieredPartition {
     return this.#image.leaderEpoch
   }
   /**
-   * All replicas are in sync, also those that a reassignment adds. False while this broker has no session, as its image may be
-   * old then.
+   * Whether all replicas are in sync, including those that a reassignment adds. False while this broker has no session, because its image
+   * may be stale.
    */
   get areAllInSync(): boolean {
     const { isr, replicas } = this.#image
     return isr.length === replicas.length && (replicas.length === 1 || !this.#cluster.session.isExpired)
   }
-  /**
-   * Null while another broker leads, or none. After `resign` it is still there, for requests that wait.
-   */
+  /** Null while this broker is not the leader. It remains set after `resign`, for waiting requests. */
   get leaderRole(): LeaderRole | null {
     return this.#leader
   }
-  /** Only while another broker leads, or none. */
+  /** Must not be accessed while this broker is the leader. */
   get followerRole(): FollowerRole {
     assert(this.#follower !== null, 'Only a replica that is not the leader has a follower role')
     return this.#follower
   }
-  /** Records below it are visible to consumers. */
+  /** Records below this offset are visible to consumers. */
   get highWatermark(): number {
     return this.#highWatermark.offset
   }
-  /** Records below it are visible to consumers with read_committed. */
+  /** Records below this offset are visible to read_committed consumers. */
   get lastStableOffset(): number {
     return unlessFailing(() => this.#log.lastStableOffset(this.highWatermark, { isExact: true })) ?? this.logStartOffset
   }
-  /** As `lastStableOffset`, but reads nothing from the disk: transactions may be missing that were open at the last start. */
+  /** Like `lastStableOffset`, but reads nothing from disk, so it may miss transactions that were open at the last start. */
   get knownStableOffset(): number {
     return this.#log.lastStableOffset(this.highWatermark, { isExact: false })
   }
-  /** With tiered storage, the log of this broker may begin later. */
+  /** With tiered storage, the local log may start later. */
   get logStartOffset(): number {
     return this.isTiered ? this.logStart.tiers!.startOffset : this.#log.logStartOffset
   }
@@ -230,7 +226,10 @@ export class Partition implements FollowedPartition, TieredPartition {
   get lowWatermark(): number {
     return this.leaderRole?.lowWatermark ?? -1
   }
-  /** Readers may have valid positions beyond the end of this leader's log. Only appends wait for an empty log that is not in doubt. */
+  /**
+   * Whether consumers may have valid positions beyond the end of this leader's log. For an empty log that is not in doubt, only appends
+   * wait.
+   */
   get isEndUnknown(): boolean {
     return this.#awaitsManifest && !this.remote!.comparison.isVerified
   }
@@ -242,7 +241,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   get isTiered(): boolean {
     return this.#rules.remote !== null
   }
-  /** Null without tiered storage, and where this broker has no object store. */
+  /** Null without tiered storage, or if this broker has no object store. */
   get remote(): RemoteRecords | null {
     return this.logStart.tiers?.remote ?? null
   }
@@ -257,12 +256,12 @@ export class Partition implements FollowedPartition, TieredPartition {
   get recoveredEpoch(): number {
     return this.#followerWork.recoveredEpoch ?? -1
   }
-  /** A write or sync failed: the log refuses everything. Its owner opens another one in its place. */
+  /** Whether a write or fsync has failed. The log then rejects all requests, and its owner opens a new one in its place. */
   get isOffline(): boolean {
     return this.#isOffline
   }
 
-  /** The state that the controller published. */
+  /** Applies the partition state that the controller has published. */
   update(image: PartitionImage): void {
     this.#isIntact &&= isTrusted(image, this.#localBrokerId)
     assert(image.index === this.index, 'A partition keeps its index')
@@ -283,7 +282,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#leader?.update(image)
   }
 
-  /** At the start, in each new leader epoch, and where the log was cut after the election. */
+  /** Called at the start, in each new leader epoch, and if the log was truncated after the election. */
   #takeRole(): void {
     this.#cluster.probes?.reach(this.isLeader ? 'partition.leading' : 'partition.following')
     if (!this.isLeader) {
@@ -294,7 +293,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     }
     this.#follower = null
     this.#followerWork.recoveredEpoch ??= this.#isIntact ? -1 : this.leaderEpoch
-    // The copy of another log may have ended early. What comes from now on has all its deletions.
+    // The copy from another log may have ended early. The records from here on have all their tombstones.
     this.removedDeletions.logEndsAt(this.#log.logEndOffset)
     if (this.#leader === null) {
       this.#prepareComparison()
@@ -318,15 +317,15 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#leader = null
   }
 
-  /** When a role begins, and when tiering does. */
+  /** Called when a role begins, and when tiering is enabled. */
   #prepareComparison(): void {
     if (this.#mayLackCommitted) this.remote?.comparison.doubt()
     if (this.isLeader) this.remote?.comparison.elected()
   }
 
   /**
-   * The election of a leader that is alone in the ISR may have been unclean. A replica outside the ISR may join that of such a leader
-   * before its comparison.
+   * The election of a leader that is alone in the ISR may have been unclean. A replica outside the ISR may join such a leader's ISR before
+   * that leader's comparison.
    */
   get #mayLackCommitted(): boolean {
     const { isr, replicas } = this.#image
@@ -367,7 +366,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.waiters.changed()
     if (this.#leader === null) return
     this.remote?.comparison.elected()
-    // This broker was elected meanwhile, or before: its epoch begins where the log ends now.
+    // This broker was elected during or before the truncation, so its epoch starts at the new log end.
     assert(this.#leader.producersWaiting === 0, 'No producer waits for truncated records')
     this.#takeRole()
   }
@@ -409,14 +408,14 @@ export class Partition implements FollowedPartition, TieredPartition {
     }
   }
 
-  /** Whether the replica has all that is committed, as the leader knows it, or as this follower knows it of itself. */
+  /** Whether the replica has all committed records, according to the leader, or to this follower about itself. */
   isNearlyInSync(replicaId: number): boolean {
     if (this.#follower !== null) return replicaId === this.#localBrokerId && this.#follower.hasCommitted
     return this.#leader!.isNearlyInSync(replicaId)
   }
 
   #logStartMoved(): void {
-    // The leader of a follower may have deleted records that this replica does not know to be committed.
+    // A follower's leader may have deleted records that this replica does not yet know to be committed.
     if (this.#highWatermark.advance(this.#log.logStartOffset)) this.waiters.wake()
     this.waiters.changed()
     if (this.#follower !== null) this.#cluster.logStartMoved(this)
@@ -432,26 +431,26 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#leader?.configure(rules)
   }
 
-  /** FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH where a client's epoch differs from ours; −1 claims none. */
+  /** Returns FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH if a client's epoch differs from the current one. −1 skips the check. */
   checkLeaderEpoch(claimed: number): ErrorName | null {
     if (claimed < 0 || claimed === this.#image.leaderEpoch) return null
     return claimed < this.#image.leaderEpoch ? 'FENCED_LEADER_EPOCH' : 'UNKNOWN_LEADER_EPOCH'
   }
 
-  /** Why nothing can be appended here now; null if it can. */
+  /** The error that currently prevents appends, or null. */
   get refusal(): 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR' | null {
     if (!this.isLeader || this.#awaitsManifest) return 'NOT_LEADER_OR_FOLLOWER'
     if (this.#isOffline || this.#isHomeless) return 'KAFKA_STORAGE_ERROR'
-    // This broker was elected while it cuts its log: what is in the log now may be gone in a moment.
+    // This broker was elected while truncating its log, so the current records may be about to be removed.
     return this.#log.isUsable ? null : 'NOT_LEADER_OR_FOLLOWER'
   }
 
-  /** A new leader compares its log with the object store, and will accept batches in a moment. This is true for seconds at most. */
+  /** Whether a new leader is comparing its log with the object store, and will accept batches shortly. This lasts a few seconds at most. */
   get isComparing(): boolean {
     return this.remote?.comparison.isRecent === true && this.#awaitsManifest
   }
 
-  /** Without an object store, this broker has no place for the records of a diskless partition. */
+  /** Without an object store, this broker cannot store the records of a diskless partition. */
   get #isHomeless(): boolean {
     return this.#rules.isDiskless && this.logStart.tiers?.diskless == null
   }
@@ -465,12 +464,12 @@ export class Partition implements FollowedPartition, TieredPartition {
     return result
   }
 
-  /** See rejected-batches.ts. For every rejection of a producer's batch, also one before `append`. */
+  /** See rejected-batches.ts. Called for every rejected producer batch, even if it is rejected before `append`. */
   noteRejected(batch: BatchSequence, error: ErrorName): void {
     if (this.isTiered) this.#leader?.appends.rejected.add(batch, error)
   }
 
-  /** The log, or the object store, has this leader epoch of another cluster, or of a later state of the metadata. */
+  /** Called when the log or the object store contains this leader epoch from another cluster, or from a later state of the metadata. */
   needsEpochAbove(epoch: number): void {
     this.epochs.willCopy(epoch)
     if (this.isBehindCopy) this.#cluster.epochNeeded()
@@ -490,8 +489,8 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   /**
-   * The broker's session has expired; called again and again until there is a new one. Producers that wait for followers of an
-   * abandoned leader get an error, so that they look for the new leader.
+   * Called repeatedly while the broker's session is expired. Fails the producers that wait for the followers of an abandoned leader, so
+   * that they look for the new leader.
    */
   sessionExpired(): void {
     if (this.#leader?.isAbandoned !== true) return
@@ -517,13 +516,13 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#onOffline(this)
   }
 
-  /** Closes the files of a log that has failed, so that it can be opened again. Requests still get KAFKA_STORAGE_ERROR here. */
+  /** Closes the files of a failed log, so that it can be reopened. Requests still fail with KAFKA_STORAGE_ERROR. */
   async closeFailedLog(): Promise<void> {
     assert(this.#isOffline, 'Only a failed log is closed while its partition is still open')
     await this.#log[Symbol.asyncDispose]()
   }
 
-  /** This broker does not hold the partition any more: requests that wait here are answered with NOT_LEADER_OR_FOLLOWER. */
+  /** Called when this broker no longer hosts the partition. Waiting requests fail with NOT_LEADER_OR_FOLLOWER. */
   resign(): void {
     this.#isResigned = true
     this.#leader?.resign()

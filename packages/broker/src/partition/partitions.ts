@@ -1,6 +1,6 @@
 /**
- * The register of all partitions that this broker holds: it takes over new images, and adds, changes and removes partitions as
- * they say. log-opener.ts opens their logs, and partition-directories.ts knows which directory belongs to which partition.
+ * The registry of all partitions that this broker hosts. It applies new images by adding, updating and removing partitions. log-opener.ts
+ * opens their logs, and partition-directories.ts maps partitions to directories.
  */
 
 import { basename } from 'node:path'
@@ -29,24 +29,24 @@ export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
   /** The log directory that also holds the cluster's metadata, if there is one. */
   readonly metadataDirectory?: LogDirectory | undefined
   readonly cluster: ClusterPorts
-  /** Every log directory has failed with an error that does not pass by itself, or the one with the metadata was emptied. */
+  /** Called when every log directory has failed with a permanent error, or the one with the metadata was emptied. */
   readonly onFailure: (error: unknown) => void
-  /** A partition's log is open: called in the turn from which on `find` returns the partition. */
+  /** Called when a partition's log is open, in the turn in which `find` starts to return the partition. */
   readonly onOpened?: (partition: Partition) => void
-  /** A partition is about to be removed. */
+  /** Called before a partition is removed. */
   readonly onGone?: (partition: Partition) => void
 }
 
-/** Each log that is closed opens a few files for it. */
+/** The maximum number of logs that are closed concurrently, because closing a log opens a few files. */
 const CLOSING_MAX = 64
 
 export class Partitions implements AsyncDisposable {
   readonly #options: PartitionsOptions
   readonly #directories: PartitionDirectories
-  /** The broker tells it, before the first image, what it was started without. */
+  /** The log directories that were missing at startup. The broker sets them before the first image. */
   readonly missing: MissingDirectories
   readonly #removals: DelayedRemovals
-  /** Also tells what it has deleted so far. */
+  /** Also counts the deleted segments and bytes. */
   readonly retention: LogRetention
   readonly #replication: Replication
   readonly #held = new Map<string, (Held | undefined)[]>()
@@ -108,17 +108,17 @@ export class Partitions implements AsyncDisposable {
     return this.#closedWhole
   }
 
-  /** Undefined where this broker has no replica of the partition, or has not opened its log yet. */
+  /** Returns undefined if this broker has no replica of the partition, or has not opened its log yet. */
   find(topicId: string, index: number): Partition | undefined {
     return this.#held.get(topicId)?.[index]?.partition
   }
 
-  /** Whether this broker has a replica whose log failed or could not be opened. Requests get KAFKA_STORAGE_ERROR. */
+  /** Whether this broker has a replica whose log failed or could not be opened. Requests fail with KAFKA_STORAGE_ERROR. */
   isOffline(topicId: string, index: number): boolean {
     return this.#opener.isOffline(topicId, index)
   }
 
-  /** Whether the log is not open because its files, or some of its durable records, are gone. The log that replaces it lacks them. */
+  /** Whether the log is offline because its files, or some of its durable records, are lost. The log that replaces it lacks them. */
   isLost(topicId: string, index: number): boolean {
     if (this.#opener.isCut(topicId, index)) return true
     const held = this.#held.get(topicId)?.[index]
@@ -141,7 +141,7 @@ export class Partitions implements AsyncDisposable {
     return this.#replication.quotas
   }
 
-  /** Files and directories that were deleted and wait to be removed. */
+  /** The number of deleted files and directories that await removal. */
   get removalCount(): number {
     return this.#removals.count
   }
@@ -151,9 +151,8 @@ export class Partitions implements AsyncDisposable {
   }
 
   /**
-   * Takes over a new image, synchronously. New logs are opened later; `opened` tells when. When the first image comes, the log
-   * directories must be known to belong to this broker, because directories of deleted partitions are removed from them. Only
-   * the first call throws DiskError.
+   * Applies a new image synchronously. New logs are opened later; see `opened`. Before the first image, the log directories must be known
+   * to belong to this broker, because directories of deleted partitions are removed from them. Only the first call throws DiskError.
    */
   publish(image: MetadataImage, config: BrokerConfig): void {
     const before = this.#image
@@ -187,7 +186,7 @@ export class Partitions implements AsyncDisposable {
     return this.#topicSettings
   }
 
-  /** Resolves when every partition that was published so far is open, or has failed to. */
+  /** Resolves when every partition that was published so far has been opened or has failed to open. */
   opened(): Promise<void> {
     return this.#opener.opened()
   }
@@ -199,7 +198,7 @@ export class Partitions implements AsyncDisposable {
     this.#opener.started()
   }
 
-  /** For a DeleteRecords request. Resolves to the new log start when that is saved on disk. Throws ProtocolError. */
+  /** Executes DeleteRecords. Resolves to the new log start offset when it is durable. Throws ProtocolError. */
   async deleteRecords(partition: Partition, offset: number): Promise<number> {
     return this.#advanceLogStart(partition, partition.logStart.deletionTarget(offset))
   }
@@ -219,7 +218,7 @@ export class Partitions implements AsyncDisposable {
     return this.#heldOf(partition).directory.checkpoints
   }
 
-  /** The bounds for a copy of the log that begins now. Below the cleaner's offset, deletions may be removed during the copy. */
+  /** The bounds for a copy of the log that starts now. Below the cleaner's offset, tombstones may be removed during the copy. */
   deletionBoundsOf(partition: Partition): DeletionBounds {
     const compactedOffset = this.checkpointsOf(partition).cleanerOffsets.get(partition.topicName, partition.index) ?? 0
     const { endOffset, cleanOffset } = partition.removedDeletions
@@ -236,7 +235,7 @@ export class Partitions implements AsyncDisposable {
     return held
   }
 
-  /** `known` is the topic as all its partitions have taken it over. */
+  /** `known` is the topic image that all its partitions have already applied. */
   #update(topic: TopicImage, known: TopicImage | undefined): void {
     const areSettingsKnown = known?.configs === topic.configs
     for (const image of topic.partitions) {
@@ -263,7 +262,7 @@ export class Partitions implements AsyncDisposable {
     const wasTiered = partition.isTiered
     partition.configure(this.#settings.rules(topic), this.#settings.log(topic, segmentJitter))
     if (wasTiered || !partition.isTiered) return
-    // Another replica may upload older records. After a crash, the offsets between them and this log would count as a gap.
+    // Another replica may upload older records. After a crash, the offsets between them and this log would be treated as a gap.
     checkpoints.noteRemoteStart({ topic: topic.name, partition: partition.index }, partition.logStartOffset)
     // The periodic checkpoint retries, and logs the error.
     checkpoints.remoteStarts.flush().catch(() => undefined)
@@ -275,7 +274,7 @@ export class Partitions implements AsyncDisposable {
     if (this.#held.get(topicId)?.[index] !== undefined) this.#opener.failed(topicId, index)
   }
 
-  /** Takes a log that was just opened into the register. The image may have changed since the opening began. */
+  /** Adds a newly opened log to the registry. The image may have changed while it was opening. */
   async #hold(held: Held): Promise<void> {
     const { partition } = held
     const replica = this.#replicaOf(partition.topicId, partition.index)
@@ -283,7 +282,7 @@ export class Partitions implements AsyncDisposable {
     const { topic, image } = replica
     const partitions = this.#held.get(topic.id) ?? []
     this.#held.set(topic.id, partitions)
-    // Requests that still wait at the failed partition, which this one replaces, are sent again.
+    // Requests that still wait on the failed partition, which this one replaces, are failed so that clients retry them.
     this.#resign(partitions[partition.index]?.partition)
     partitions[partition.index] = held
     this.#replication.failedLogReports.logOpened(partition.topicId, partition.index)
@@ -295,7 +294,7 @@ export class Partitions implements AsyncDisposable {
     this.#options.onOpened?.(partition)
   }
 
-  /** The partition as the newest image has it; null where this broker is none of its replicas. */
+  /** The partition in the latest image; null if this broker is not one of its replicas. */
   #replicaOf(topicId: string, index: number): Replica | null {
     const topic = this.#image?.topicsById.get(topicId)
     const image = topic?.partitions[index]
@@ -317,7 +316,7 @@ export class Partitions implements AsyncDisposable {
     if (gone.length > 0) void this.#discard(gone)
   }
 
-  /** This broker has no replica of the partition any more, or never had one. */
+  /** Called if this broker no longer has a replica of the partition, or never had one. */
   #removePartition(topic: TopicImage, index: number): void {
     const isUnopened = this.#opener.forget(topic, index)
     const held = this.#held.get(topic.id)?.[index]
@@ -326,7 +325,7 @@ export class Partitions implements AsyncDisposable {
       return
     }
     delete this.#held.get(topic.id)![index]
-    // Where a failed log is being opened anew, `LogOpener` discards it afterwards.
+    // If a failed log is being reopened, `LogOpener` discards it afterwards.
     if (this.#opener.isOpening(topic, index)) this.#resign(held.partition)
     else void this.#discard([held])
   }
@@ -356,7 +355,7 @@ export class Partitions implements AsyncDisposable {
     return this.#directories.remove(gone, this.#config!.int('log.segment.delete.delay.ms'))
   }
 
-  /** Closes every log whole, then writes the checkpoints. Idempotent. */
+  /** Closes every log cleanly, then writes the checkpoints. Idempotent. */
   [Symbol.asyncDispose](): Promise<void> {
     this.#disposing ??= this.#close()
     return this.#disposing
@@ -375,19 +374,19 @@ export class Partitions implements AsyncDisposable {
     await this.#removals[Symbol.asyncDispose]()
     await this.health.tryCheckpoint()
     const hasFailed = Array.from(this.all()).some((partition) => partition.isOffline)
-    // A log that was not opened since the start may not have been closed whole before.
+    // A log that was never opened in this run may not have been closed cleanly before.
     this.#closedWhole = this.#opener.areAllOpen && wereClosed && !hasFailed
     if (this.#closedWhole) rememberLogs({ ...this.#options, removals: this.#removals }, [...this.#allHeld()])
   }
 }
 
-/** A bounded number at a time. False: at least one of them could not be closed. */
+/** Closes a bounded number of partitions at a time. Returns false if any of them could not be closed. */
 async function closePartitions(partitions: Iterator<Partition>, logger: Logger): Promise<boolean> {
   const closed = await Promise.all(Array.from({ length: CLOSING_MAX }, () => closeEach(partitions, logger)))
   return closed.every((wereClosed) => wereClosed)
 }
 
-/** One after the other. Several calls share the iterator. */
+/** Closes partitions sequentially. Several concurrent calls share the iterator. */
 async function closeEach(partitions: Iterator<Partition>, logger: Logger): Promise<boolean> {
   let wereClosed = true
   for (let next = partitions.next(); !next.done; next = partitions.next()) {
@@ -417,8 +416,8 @@ interface RememberOptions {
 }
 
 /**
- * Writes down the state of the logs at a clean stop, so that the next start does not need to read their files.
- * All logs have to be closed completely, with their checkpoints written.
+ * Writes the log summaries at a clean shutdown, so that the next start does not need to read the logs' files. All logs must be closed, and
+ * their checkpoints written.
  */
 function rememberLogs({ disk, directories, logger, removals }: RememberOptions, closed: readonly HeldLog[]): void {
   try {
@@ -437,7 +436,7 @@ function rememberLogs({ disk, directories, logger, removals }: RememberOptions, 
   }
 }
 
-/** Null if the files on disk differ from what the log expects. Then the next start reads them. */
+/** Returns null if the files on disk differ from what the log expects. The next start then reads them. */
 function remembered(disk: Disk, { topicId, log }: Partition): RememberedLog | null {
   const { summary } = log
   const stamp = summary && stampOf(disk, log.directory, summary)

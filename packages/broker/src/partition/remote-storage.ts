@@ -1,6 +1,6 @@
 /**
- * Tiered storage of one broker (KIP-405): one object store for all partitions with `remote.storage.enable`. Runs the work of those that
- * this broker leads, a few at a time (remote-writer.ts). The controller also deletes the objects of topics that are gone.
+ * The tiered storage of one broker (KIP-405): one object store for all partitions with `remote.storage.enable`. Runs the writers of the
+ * partitions that this broker leads, a few at a time (remote-writer.ts). The controller also deletes the objects of deleted topics.
  *
  * A broker without `remote.log.storage.system.enable` does not load this file.
  */
@@ -25,20 +25,20 @@ import { ReplicationQuota } from './throttle/replication-quota.ts'
 export interface ObjectRemoteStorageOptions extends Omit<SharedObjectsOptions, 'store' | 'stored'> {
   readonly store: ObjectStore
   readonly openSegments: OpenSegments
-  /** For what was read from the object store, and may be read again; and as much for records on their way there. */
+  /** The size of the read cache, and also the memory limit for records that wait for upload. */
   readonly cacheBytesMax: number
-  /** Whether the cluster has the topic now, or had it until a moment ago. Rejects if that is not certain. */
+  /** Whether the topic exists in the cluster, or did until very recently. Rejects if that cannot be determined. */
   readonly hasTopic: (topicId: Uuid) => Promise<boolean>
   readonly partitions: () => Iterable<TieredPartition>
-  /** As a DeleteRecords request. */
+  /** Has the effect of a DeleteRecords request. */
   readonly deleteRecords: (topicId: string, index: number, offset: number) => Promise<unknown>
 }
 
-/** How soon a new leader begins, and the work after a change of the metadata. */
+/** The delay before a new leader's first run, and before the work that follows a metadata change. */
 const SOON_MS = 1000
-/** Between two looks of the controller for topics that are gone. */
+/** The interval between the controller's scans for deleted topics. */
 const SWEEP_INTERVAL_MS = 600_000
-/** Parts of uploads that did not end are removed after this time. No upload lasts so long. */
+/** Incomplete multipart uploads are removed after this time, which no upload reaches. */
 const UPLOAD_MS_MAX = 24 * 3_600_000
 const LEASE_WARNING_INTERVAL_MS = 600_000
 /** How long a shutdown waits for the release of the lease. */
@@ -50,9 +50,9 @@ interface Work {
   readonly writer: RemoteWriter
   /** When the next run is due. */
   dueMs: number
-  /** In which the last run began. */
+  /** The leader epoch in which the last run began. */
   leaderEpoch: number
-  /** In which the manifest was last taken over ahead of a run. */
+  /** The leader epoch in which the manifest was last taken over ahead of a run. */
   takeoverEpoch: number
 }
 
@@ -61,19 +61,19 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   readonly #store: FencedStore
   readonly #parts: RemoteParts
   readonly #works = new WeakMap<TieredPartition, Work>()
-  /** What is due and has not begun, in order. */
+  /** The queue of runs that are due. */
   readonly #due = new Set<Work>()
-  /** Those with a run in flight, perhaps of a writer that was closed: its successor waits for it. */
+  /** The partitions with a run in flight. The run may belong to a closed writer, whose successor then waits for it. */
   readonly #busy = new Set<TieredPartition>()
   readonly #running = new Set<Promise<void>>()
-  /** Partitions whose work is under way. */
+  /** The number of partitions with a run in progress. */
   readonly working = new Gauge()
   readonly #shared: SharedObjects
   #timer: Timer | null = null
   #sweptMs = Number.NEGATIVE_INFINITY
   readonly #deletedTopics: DeletedTopics
   readonly #catalog: TopicCatalog
-  /** At the last call of `look`. */
+  /** Whether the lease was held at the last call of `look`. */
   #heldLease = false
   #leaseWarnedMs = Number.NEGATIVE_INFINITY
   #takeovers = 0
@@ -138,7 +138,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     return this.#shared.figures
   }
 
-  /** The broker has taken over a new image. */
+  /** Called when the broker has applied a new image. */
   publish(image: MetadataImage): void {
     // A deleted topic may have had objects.
     if (this.#deletedTopics.publish(image.topicsById)) this.#sweptMs = Number.NEGATIVE_INFINITY
@@ -158,7 +158,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     return this.#options.config().int('remote.log.manager.task.interval.ms')
   }
 
-  /** Finds what is due. */
+  /** Finds the work that is due. */
   look(): void {
     const { clock, partitions, isController, probes } = this.#options
     this.#configure()
@@ -248,7 +248,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     return this.#options.config().int('remote.log.manager.copier.thread.pool.size')
   }
 
-  /** Producers and followers wait until a new leader has taken over its manifest. So that does not queue behind uploads. */
+  /** Producers and followers wait until a new leader has taken over its manifest, so takeovers do not queue behind uploads. */
   #takeOverNext(): void {
     const runsMax = this.#runsMax
     for (const work of this.#due) {
@@ -274,7 +274,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       if (this.working.value >= runsMax || this.#isOver) return
       this.#due.delete(work)
       const { isLeader, rules } = work.partition
-      // A partition that is gone or was replaced is in the set until its turn.
+      // A removed or replaced partition stays in the queue until it reaches the head.
       const isHeld = this.#works.get(work.partition) === work
       if (isHeld && isLeader && (rules.remote !== null || rules.deletesRemote)) this.#begin(work)
     }
@@ -305,7 +305,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   #failed({ partition, remote, leaderEpoch }: Work, error: unknown): void {
     if (this.#isOver || !partition.isLeader || partition.leaderEpoch !== leaderEpoch) return
     remote.trouble = error as Error
-    // Leaders change, and logs are cut.
+    // Leader changes and truncations are expected.
     if (error instanceof RemoteLogError) return
     if (error instanceof ObjectStoreError) return remote.errors.log(error)
     const { topicName: topic, index } = partition
@@ -360,7 +360,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
 
 type FencedStoreOptions = HedgedRequestsOptions & Omit<StoreLeaseOptions, 'store'>
 
-/** The object store of a broker. Every request that changes it passes here, and needs the lease (store-lease.ts). */
+/** The object store of a broker. Every mutating request passes through here, and requires the lease (store-lease.ts). */
 class FencedStore extends TimedStore {
   readonly lease: StoreLease
   readonly #image: FencedStoreOptions['image']
@@ -376,7 +376,7 @@ class FencedStore extends TimedStore {
   }
 
   override async put(key: string, source: ObjectSource, options?: PutOptions): Promise<string> {
-    // The key of a shared object names this process, so it replaces nothing, and producers do not have to wait for the lease.
+    // The key of a shared object is unique to this process, so it overwrites nothing, and producers need not wait for the lease.
     if (key.startsWith(objectPrefix(this.#image().clusterId))) this.lease.assertNotInUse()
     else if (!this.lease.isHeld) await this.lease.assertHeld()
     return await super.put(key, source, options)

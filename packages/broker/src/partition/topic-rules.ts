@@ -9,10 +9,10 @@ import type { RemoteRules } from './remote/remote-records.ts'
 import type { CompactionRules } from './storage/cleanable-log.ts'
 import { type ThrottleRules, throttledReplicas } from './throttle/throttled-replicas.ts'
 
-/** The topic's settings that a partition obeys; replaced as a whole when they change. */
+/** The topic settings that apply to a partition. The object is replaced when they change. */
 export interface PartitionRules extends LeaderRules {
   readonly compaction: CompactionRules
-  /** Whether DeleteRecords is allowed. It is refused if the cleanup policy is exactly compact. */
+  /** Whether DeleteRecords is allowed. It is rejected if the cleanup policy is exactly compact. */
   readonly deletable: boolean
   /** `unclean.leader.election.enable` */
   readonly mayLoseRecords: boolean
@@ -52,7 +52,7 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
       follower: throttledReplicas(config.list('follower.replication.throttled.replicas')),
     },
     mayLoseRecords: config.boolean('unclean.leader.election.enable'),
-    // A mirror follows the log start of its source, whose segments have other borders and expire at other times.
+    // A mirror follows the log start offset of its source, whose segments have different boundaries and expire at different times.
     retention: {
       deletes: config.deleted,
       retentionMs: isMirror ? -1 : config.retentionMs,
@@ -71,8 +71,8 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
 }
 
 /**
- * As in Kafka, not for internal topics, and not for compacted ones. But a topic stays tiered if only the brokers' default becomes `compact`:
- * otherwise its records in the object store would be lost, and the references of a diskless topic would be taken for records.
+ * As in Kafka, internal and compacted topics are not tiered. But a topic stays tiered if only the broker default becomes `compact`:
+ * otherwise its records in the object store would be lost, and the references of a diskless topic would be mistaken for records.
  */
 function isTiered({ configs, internal = false }: SettingsOf, config: TopicConfig): boolean {
   const isCompacted = config.compacted && configs.has('cleanup.policy')
@@ -81,7 +81,7 @@ function isTiered({ configs, internal = false }: SettingsOf, config: TopicConfig
 
 function remoteRules(config: TopicConfig): RemoteRules {
   if (config.boolean('diskless.enable')) {
-    // The references of copied records are of no more use.
+    // References are no longer needed once their records are merged.
     return { local: { deletes: true, retentionMs: -1, retentionBytes: 0 }, copies: true, copyLagMs: 0, copyLagBytes: 0 }
   }
   const { localRetentionMs: retentionMs, localRetentionBytes: retentionBytes } = config
@@ -93,10 +93,7 @@ function remoteRules(config: TopicConfig): RemoteRules {
   }
 }
 
-/**
- * `segmentJitter`, in [0, 1), is the log's own share of the jitter that the topic allows. It stays the same when settings
- * change.
- */
+/** `segmentJitter`, in [0, 1), is the log's fraction of the topic's maximum jitter. It stays the same when settings change. */
 export function logSettings(broker: BrokerConfig, topic: SettingsOf, segmentJitter: number): LogSettings {
   const config = new TopicConfig(broker, topic.configs)
   return {
@@ -110,7 +107,8 @@ export function logSettings(broker: BrokerConfig, topic: SettingsOf, segmentJitt
     fileDeleteDelayMs: config.number('file.delete.delay.ms'),
     producerIdExpirationMs: broker.producerIdExpirationMs,
     isTiered: isTiered(topic, config),
-    // A power failure must not lose a transaction's state and keep its records, so the broker's default does not apply to that state.
+    // A power failure must not lose a transaction's state and keep its records, so the broker default does not apply to the transaction
+    // log.
     writeCaching:
       config.boolean('write.caching') && (topic.name !== '__transaction_state' || topic.configs.has('write.caching')),
   }

@@ -1,4 +1,4 @@
-/** Computes the settings of each topic's partitions and logs under the broker's configuration, once for each topic. */
+/** Computes and caches the partition and log settings of each topic under the broker's configuration. */
 
 import type { BrokerConfig } from '@ottla/config'
 import type { TopicImage } from '@ottla/metadata'
@@ -9,7 +9,7 @@ const WHOLE_JITTER = 1
 
 interface Settings {
   readonly rules: PartitionRules
-  /** With the full jitter that the topic allows. */
+  /** The log settings with the topic's maximum jitter. */
   readonly log: LogSettings
 }
 
@@ -26,7 +26,7 @@ export class TopicSettings {
     return this.#of(topic).rules
   }
 
-  /** Shared by all logs of the topic if it allows no jitter. */
+  /** The result is shared by all logs of the topic if it has no jitter. */
   log(topic: TopicImage, segmentJitter: number): LogSettings {
     const { log } = this.#of(topic)
     return log.segmentJitterMs === 0 ? log : logSettings(this.#config, topic, segmentJitter)

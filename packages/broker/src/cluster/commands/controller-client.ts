@@ -1,10 +1,10 @@
 /**
- * The interface through which the other parts of a broker ask the controller for changes.
- * Owns the types of commands and outcomes. `Controller` carries commands out; `ForwardingClient` sends them to it.
+ * The interface through which the other parts of a broker request changes from the controller, with the types of commands and outcomes.
+ * `Controller` executes commands; `ForwardingClient` sends them to it.
  *
- * Every implementation promises:
- * - Outcomes have the order of the commands.
- * - A call resolves when this broker's own image shows the change, so a created topic can be used at once.
+ * Every implementation guarantees:
+ * - Outcomes are in the order of the commands.
+ * - A call resolves when this broker's own image reflects the change, so a created topic can be used immediately.
  * - An unknown outcome is REQUEST_TIMED_OUT, and the command is never sent twice.
  */
 
@@ -21,11 +21,11 @@ import type {
   RunningReassignment,
 } from './partition-commands.ts'
 
-/** One change of one user. */
+/** A change to the SCRAM credential of one user. */
 export interface ScramChange {
   readonly user: string
   readonly mechanism: ScramMechanism
-  /** Null deletes what the user logs in with. */
+  /** Null deletes the credential. */
   readonly credential: ScramUser | null
 }
 
@@ -34,17 +34,17 @@ export interface CreateToken {
   readonly owner: string
   readonly requester: string
   readonly renewers: readonly string[]
-  /** Not positive: as long as the settings allow. */
+  /** If not positive, the maximum lifetime that the settings allow. */
   readonly lifetimeMs: number
 }
 
 export interface AlterToken {
   readonly id: string
-  /** The principal that asks for the change. */
+  /** The principal that requests the change. */
   readonly requester: string
-  /** `expire` also lengthens. With a negative period it removes the token. */
+  /** `expire` can also extend the token. With a negative period it removes the token. */
   readonly action: 'renew' | 'expire'
-  /** From now on. Not positive with `renew`: as long as the settings allow. */
+  /** Measured from now. If not positive, `renew` uses the maximum that the settings allow. */
   readonly periodMs: number
 }
 
@@ -59,77 +59,77 @@ export interface ControllerClient {
   deleteTopics(ids: readonly Uuid[], options?: PaidOptions): Promise<Outcome<Paused | null>[]>
   createPartitions(commands: readonly CreatePartitions[], options: MutationOptions): Promise<Outcome<Paused | null>[]>
   alterConfigs(commands: readonly AlterConfig[], options: MutationOptions): Promise<Outcome<null>[]>
-  /** Entries that exist already stay as they are. */
+  /** Existing ACLs are left unchanged. */
   createAcls(acls: readonly Acl[]): Promise<Outcome<null>[]>
-  /** Answers what each filter found. */
+  /** Returns the ACLs that each filter matched. */
   deleteAcls(filters: readonly AclFilter[]): Promise<Outcome<Acl[][]>>
   alterScramUsers(changes: readonly ScramChange[]): Promise<Outcome<null>[]>
   createToken(command: CreateToken): Promise<Outcome<TokenImage>>
-  /** Answers when the token expires from now on. */
+  /** Returns the token's new expiry time. */
   alterToken(command: AlterToken): Promise<Outcome<number>>
-  /** An entity that comes twice is refused. */
+  /** Rejects an entity that occurs twice. */
   alterQuotas(alterations: readonly AlterQuotas[], options: MutationOptions): Promise<Outcome<null>[]>
   /** Applies all updates or none. */
   updateFeatures(updates: readonly FeatureUpdate[], options: MutationOptions): Promise<Outcome<null>>
   allocateProducerIds(): Promise<Outcome<ProducerIdBlock>>
-  /** Changes in-sync sets at the request of a leader (Kafka's AlterPartition). Several requests may share one commit. */
+  /** Changes ISRs at the request of a leader (Kafka's AlterPartition). Several requests may share one commit. */
   alterPartitions(request: AlterPartitions): Promise<Outcome<AlteredPartition[]>>
   electLeaders(elections: ElectLeaders): Promise<Outcome<ElectedPartition[]>>
   alterReassignments(command: AlterReassignments): Promise<Outcome<AlteredReassignment[]>>
-  /** The running reassignments of these partitions, or of all if null. The answer includes all changes answered before. */
+  /** Lists the ongoing reassignments of these partitions, or of all if null. The result reflects every change that completed earlier. */
   listReassignments(asked: ElectLeaders['partitions']): Promise<Outcome<RunningReassignment[]>>
   unregisterBroker(brokerId: number): Promise<Outcome<null>>
-  /** Reports logs of the calling broker that have failed, so that other replicas lead. May be repeated. */
+  /** Reports failed logs of the calling broker, so that other replicas are elected. Safe to retry. */
   reportFailedLogs(failed: FailedLogs): Promise<Outcome<null>>
 }
 
-/** The client for which a broker asks the controller. */
+/** The client on whose behalf a broker calls the controller. */
 export interface Caller {
   /** `type:name` */
   readonly principal: string
-  /** Its IP address. */
+  /** The client's IP address. */
   readonly address: string
 }
 
 export type Outcome<Success> = Success | ProtocolError
 
-/** The outcome of a command that the controller may have carried out, or not. */
+/** The outcome of a command that the controller may or may not have executed. */
 export function timedOut(): ProtocolError {
   return new ProtocolError('REQUEST_TIMED_OUT')
 }
 
-/** The outcome of a command that was not carried out, because the broker that got it is not the controller. */
+/** The outcome of a command that was not executed, because the receiving broker is not the controller. */
 export function notController(): ProtocolError {
   return new ProtocolError('NOT_CONTROLLER')
 }
 
 export interface PaidOptions {
-  /** The client whose quota counts the partitions that are created or deleted. Left out: they cost nothing. */
+  /** The quota entity that is charged for created or deleted partitions. If omitted, nothing is charged. */
   readonly payer?: Payer
 }
 
 export interface MutationOptions extends PaidOptions {
-  /** Makes all checks, and changes nothing. */
+  /** Runs all checks without changing anything. */
   readonly validateOnly: boolean
 }
 
 export interface CreateTopic {
   readonly name: string
-  /** -1: the broker's default. */
+  /** -1 uses the broker's default. */
   readonly partitionCount: number
-  /** -1: the broker's default. */
+  /** -1 uses the broker's default. */
   readonly replicationFactor: number
-  /** Empty: the controller places the replicas. */
+  /** If empty, the controller places the replicas. */
   readonly assignments: readonly ReplicaAssignment[]
   readonly configs: readonly { readonly name: string; readonly value: string | null }[]
 }
 
 export interface CreatedTopic extends Paused {
-  /** With `validateOnly` a random id, as in Kafka. */
+  /** A random id with `validateOnly`, as in Kafka. */
   readonly id: Uuid
   readonly partitionCount: number
   readonly replicationFactor: number
-  /** The topic's own values. */
+  /** The topic-level overrides. */
   readonly configs: ReadonlyMap<string, string>
 }
 
@@ -140,9 +140,9 @@ export interface ReplicaAssignment {
 
 export interface CreatePartitions {
   readonly name: string
-  /** The new total. */
+  /** The new partition count. */
   readonly count: number
-  /** The replicas of each added partition; null: the controller places them. */
+  /** The replicas of each added partition. If null, the controller places them. */
   readonly assignments: readonly (readonly number[])[] | null
 }
 
@@ -152,9 +152,9 @@ export type AlteredResourceType = 'topic' | 'broker' | 'group' | 'client-metrics
 
 export interface AlterConfig {
   readonly type: AlteredResourceType
-  /** Of type broker: an id, or empty for the default of all brokers. */
+  /** For the broker type, a broker id, or empty for the cluster-wide default. */
   readonly name: string
-  /** True for AlterConfigs: values that are not named are removed. */
+  /** True for AlterConfigs, which removes the values that it does not list. */
   readonly complete: boolean
   readonly changes: readonly ConfigChange[]
 }
@@ -168,24 +168,24 @@ export interface ConfigChange {
 
 export interface FeatureUpdate {
   readonly name: string
-  /** The level to finalize; 0 switches the feature off. */
+  /** The level to finalize; 0 disables the feature. */
   readonly level: number
   readonly direction: 'upgrade' | 'safe downgrade' | 'unsafe downgrade' | 'unknown'
 }
 
 export interface ElectLeaders {
-  /** `unclean`: elects a leader that lacks acknowledged records if there is no other, whatever the topic's settings are. */
+  /** `unclean` elects a leader that lacks acknowledged records if there is no other, regardless of the topic's settings. */
   readonly election: 'preferred' | 'unclean'
-  /** Null: all partitions. */
+  /** Null selects all partitions. */
   readonly partitions: readonly { readonly topic: string; readonly index: number }[] | null
 }
 
 export interface ElectedPartition {
   readonly topic: string
   readonly index: number
-  /** Null: elected. */
+  /** Null if a leader was elected. */
   readonly error: ErrorName | null
-  /** What each replica has, in words, if an unclean election has compared them. Earlier versions leave this out. */
+  /** A description of each replica's log, if an unclean election compared them. Earlier versions omit it. */
   readonly replicas?: string
 }
 
@@ -199,22 +199,22 @@ export interface RegisterBroker {
   readonly incarnation: Uuid
   readonly rack: string | null
   readonly listeners: readonly BrokerListener[]
-  /** The ids of its log directories. */
+  /** The ids of the broker's log directories. */
   readonly directories: readonly Uuid[]
-  /** The generation of the data in each log directory, by its id. */
+  /** The data generation of each log directory, by directory id. */
   readonly generations: ReadonlyMap<Uuid, number>
-  /** Whether the log directory with this id has the log of a partition. Asked only if the broker has lost data. Left out: none has. */
+  /** Whether the log directory with this id contains the partition's log. Called only if the broker has lost data. Default: false. */
   readonly hasLog?: (directory: Uuid, partition: { readonly topicName: string; readonly index: number }) => boolean
-  /** The broker epoch of the last process, if it shut down cleanly; otherwise null. */
+  /** The broker epoch of the previous process if it shut down cleanly, otherwise null. */
   readonly stoppedEpoch: number | null
   /** The supported features. The first broker of a cluster finalizes their initial levels. */
   readonly features: readonly SupportedFeature[]
-  /** Whether it has an authorizer. */
+  /** Whether the broker has an authorizer. */
   readonly controlsAccess?: boolean
-  /** The settings that protect it, which all brokers should have in common, with their values. */
+  /** The broker's security settings, which should be equal on all brokers. */
   readonly protection?: ReadonlyMap<string, string>
-  /** A text that all brokers on its machine have, and no others. Null if the system has none. */
+  /** An identifier that only the brokers on the same machine share. Null if the system provides none. */
   readonly machine?: string | null
-  /** The log directories that its file cordons. */
+  /** The log directories that the broker's configuration file cordons. */
   readonly cordoned?: readonly string[]
 }

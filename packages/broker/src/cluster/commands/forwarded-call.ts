@@ -1,13 +1,13 @@
 /**
- * The form in which brokers send commands to the controller: JSON in the data of an Envelope request (58), which only brokers
- * of one cluster exchange. Pure. The commands are Ottla's own, because Kafka's requests lack some of their fields. An earlier
- * version answers UNSUPPORTED_VERSION to a method that it does not know.
+ * The format in which brokers send commands to the controller: JSON in the data of an Envelope request (58), which only brokers of one
+ * cluster exchange. Pure. The commands are Ottla's own, because Kafka's requests lack some of their fields. An earlier version responds to
+ * an unknown method with UNSUPPORTED_VERSION.
  *
  *   request   { v, method, args: [...], caller?: { principal, address } }
  *   response  { v, outcomes: [{ ok } | { error, message, pauseMs? }] }  or  { v, outcome: … } for methods with one outcome
  *
- * A map is written as { "map": [[key, value], …] }. `caller` is left out where a broker asks for itself. Versions before the first
- * release always leave it out, and do not read it.
+ * A map is written as { "map": [[key, value], …] }. `caller` is omitted if a broker acts on its own behalf. Versions before the first
+ * release always omit it, and ignore it.
  */
 import { type ErrorName, isErrorName, ProtocolError } from '@ottla/protocol'
 import type { Caller, ControllerClient, Outcome } from './controller-client.ts'
@@ -21,7 +21,7 @@ export type Result = Outcome<unknown> | Outcome<unknown>[]
 export interface ForwardedCall {
   readonly method: ControllerMethod
   readonly args: readonly unknown[]
-  /** Left out: the broker asks for itself. */
+  /** Omitted if the broker acts on its own behalf. */
   readonly caller?: Caller
 }
 
@@ -47,14 +47,14 @@ const METHODS: { readonly [name in ControllerMethod]: 'outcomes' | 'outcome' } =
   reportFailedLogs: 'outcome',
 }
 
-/** A client whose methods hand on their name and arguments. */
+/** Returns a client whose methods pass their name and arguments to `call`. */
 export function clientOf(call: (call: ForwardedCall) => Promise<Result>): ControllerClient {
   const methods = Object.keys(METHODS) as ControllerMethod[]
   const entries = methods.map((method) => [method, (...args: readonly unknown[]) => call({ method, args })])
   return Object.fromEntries(entries) as ControllerClient
 }
 
-/** Calls the method that `clientOf` was called with. */
+/** The inverse of `clientOf`: calls the named method of `client`. */
 export function carryOut(client: ControllerClient, { method, args }: ForwardedCall): Promise<Result> {
   return (client[method] as (...args: unknown[]) => Promise<Result>).apply(client, [...args])
 }
@@ -76,7 +76,7 @@ export function decodeCall(bytes: Buffer): ForwardedCall {
   return caller === undefined ? known : { ...known, caller: callerOf(caller) }
 }
 
-/** A caller that cannot be read is refused: without one, the command would be the broker's own. */
+/** Rejects a malformed caller: without a caller, the command would run as the broker itself. */
 function callerOf(value: unknown): Caller {
   const { principal, address } = (value ?? {}) as Fields
   if (typeof principal !== 'string' || typeof address !== 'string') {
@@ -88,7 +88,7 @@ function callerOf(value: unknown): Caller {
   return { principal, address }
 }
 
-/** Depends on the method, not on the result: a single outcome may be a list too. */
+/** The encoding depends on the method, not on the result, because a single outcome may also be a list. */
 export function encodeResult(method: ControllerMethod, result: Result): Buffer {
   const isOne = METHODS[method] === 'outcome'
   const body = isOne ? { outcome: written(result) } : { outcomes: (result as Outcome<unknown>[]).map(written) }
@@ -103,20 +103,20 @@ export function decodeResult(method: ControllerMethod, bytes: Buffer): Result {
   return result.outcomes.map(read)
 }
 
-/** The same error for each command of a call. */
+/** Returns the same error for each command of a call. */
 export function failAll(call: ForwardedCall, error: ProtocolError): Result {
   if (METHODS[call.method] === 'outcome') return error
   return (call.args[0] as readonly unknown[]).map(() => error)
 }
 
-/** Some commands of a call. */
+/** A subset of the commands of a call. */
 export interface PartOfCall {
   readonly call: ForwardedCall
-  /** Puts the outcomes of these commands into the outcomes of the whole call. */
+  /** Merges the outcomes of these commands into the outcomes of the whole call. */
   readonly complete: (result: Result) => Result
 }
 
-/** The commands of a call that were refused with NOT_CONTROLLER. Null if there is none. */
+/** The commands of a call that were rejected with NOT_CONTROLLER, or null if there are none. */
 export function refusedPart(call: ForwardedCall, result: Result): PartOfCall | null {
   const isRefused = (one: unknown): boolean => one instanceof ProtocolError && one.error === 'NOT_CONTROLLER'
   if (METHODS[call.method] === 'outcome') return isRefused(result) ? { call, complete: (later) => later } : null
@@ -124,7 +124,10 @@ export function refusedPart(call: ForwardedCall, result: Result): PartOfCall | n
   return partOf(call, outcomes, isRefused)
 }
 
-/** Carries out what `refusalOf` does not refuse. It is asked for each command, or once where a method has one outcome for all. */
+/**
+ * Executes the commands that `refusalOf` does not reject. `refusalOf` is called for each command, or once if the method has a single
+ * outcome.
+ */
 export async function carryOutAllowed(
   client: ControllerClient,
   call: ForwardedCall,
@@ -137,7 +140,7 @@ export async function carryOutAllowed(
   return part === null ? refusals : part.complete(await carryOut(client, part.call))
 }
 
-/** The commands whose outcomes fulfil the condition. */
+/** The commands whose outcomes match the predicate. */
 function partOf(
   call: ForwardedCall,
   outcomes: readonly Outcome<unknown>[],
@@ -160,7 +163,7 @@ interface Written {
   readonly ok?: unknown
   readonly error?: string
   readonly message?: string
-  /** Of a QuotaExceededError. */
+  /** The throttle time of a QuotaExceededError. */
   readonly pauseMs?: number
 }
 

@@ -1,10 +1,10 @@
 /**
- * The controller client of a broker in a cluster. If this broker is the controller, it makes a local call. Otherwise it sends a
- * request to the listener that the controller has named for other brokers: `inter.broker.listener.name` may differ between
- * brokers while an operator changes it.
+ * The controller client of a broker in a cluster. If this broker is the controller, it makes a local call. Otherwise it sends a request to
+ * the inter-broker listener that the controller has published: `inter.broker.listener.name` may differ between brokers while an operator
+ * changes it.
  *
- * A call that reached a broker which is not the controller is sent again to the right one. A change whose answer was lost is
- * REQUEST_TIMED_OUT, and is never sent twice. A call to a controller that does not answer ends when another one is elected.
+ * A call that reached a broker other than the controller is retried at the right one. A change whose response was lost fails with
+ * REQUEST_TIMED_OUT, and is never sent twice. A call to an unresponsive controller ends when another one is elected.
  */
 import type { Network } from '@ottla/base/network'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -35,28 +35,28 @@ import {
 export interface ForwardingOptions {
   readonly brokerId: number
   readonly local: ControllerClient
-  /** Whether this broker is the controller at this moment. */
+  /** Whether this broker is currently the controller. */
   readonly isController: () => boolean
   readonly store: Pick<MetadataStore, 'read'>
   readonly watcher: MetadataWatcher
-  /** This broker's `inter.broker.listener.name`, used if the controller's version does not name its listener. */
+  /** This broker's `inter.broker.listener.name`, used if the controller's version does not publish its listener. */
   readonly listener: string
   readonly network: Network
   readonly clock: Clock
   readonly timers: Timers
 }
 
-/** Half of the waits that the watcher allows. Clients determine how many calls wait here, and other parts wait too. */
+/** Half of the waiters that the watcher allows: clients determine how many calls wait here, and other parts need waiters too. */
 export const WAITING_MAX = IMAGE_WAITERS_MAX / 2
-/** The time limit of a call, including the search for the controller. */
+/** The timeout of a call, including controller discovery. */
 const CALL_TIMEOUT_MS = 30_000
 const SEARCH_AGAIN_MS = 50
-/** The longest wait until this broker's image shows the change. */
+/** The maximum wait until this broker's image reflects the change. */
 const CATCH_UP_MS_MAX = 5_000
-/** Changes nothing, so it can be sent again after a lost answer. */
+/** This method is read-only, so it can be retried after a lost response. */
 const QUESTION: ForwardedCall['method'] = 'listReassignments'
 
-/** A broker in its term as controller. */
+/** The controller of one term. */
 interface Elected {
   readonly host: string
   readonly port: number
@@ -66,14 +66,14 @@ interface Elected {
 /** The connection for the calls of one term. */
 interface Line {
   readonly controllerEpoch: number
-  /** That of the image by which it was opened. */
+  /** The revision of the image that was current when the connection was opened. */
   readonly revision: number
   readonly opened: Promise<BrokerConnection>
   readonly end: AbortController
 }
 
 export class ForwardingClient implements AsyncDisposable {
-  /** For what this broker itself needs. */
+  /** The client for this broker's own requests. */
   readonly client: ControllerClient
   readonly #options: ForwardingOptions
   #waiting = 0
@@ -84,15 +84,12 @@ export class ForwardingClient implements AsyncDisposable {
     this.client = clientOf((call) => this.#call(call))
   }
 
-  /** For what a client of this broker asks for: a controller on another broker checks the client's rights again. */
+  /** Returns a client for requests on behalf of a caller. A controller on another broker authorizes the caller again. */
   clientFor(caller: Caller): ControllerClient {
     return clientOf((call) => this.#call({ ...call, caller }))
   }
 
-  /**
-   * Resolves when this broker's image shows everything that was committed before the call, and at the latest after
-   * CATCH_UP_MS_MAX.
-   */
+  /** Resolves when this broker's image reflects everything that was committed before the call, or after CATCH_UP_MS_MAX. */
   async caughtUp(): Promise<void> {
     const { store, watcher } = this.#options
     await this.#within(CATCH_UP_MS_MAX, async (signal) => {
@@ -106,9 +103,8 @@ export class ForwardingClient implements AsyncDisposable {
   }
 
   /**
-   * Sends the refused commands of a call again, to the next controller: a controller that was replaced during the call has
-   * carried out only some of them. If Java's admin client got the refusals, it would send all commands again, and report those
-   * that were carried out as failed.
+   * Retries the rejected commands of a call at the next controller: a controller that was replaced during the call has executed only some
+   * of them. If Java's admin client received the errors, it would retry all commands, and report the executed ones as failed.
    */
   async #call(call: ForwardedCall): Promise<Result> {
     const { clock, timers } = this.#options
@@ -133,7 +129,7 @@ export class ForwardingClient implements AsyncDisposable {
     const image = watcher.image
     const broker = image.brokers.get(image.controllerId)
     const endpoint = broker && endpointOf(broker, image.controllerListener ?? this.#options.listener)
-    // This broker's own id: its election is not complete yet, or its term has just ended.
+    // If the id is this broker's, its election is not complete yet, or its term has just ended.
     if (endpoint === undefined || image.controllerId === this.#options.brokerId) return failAll(call, notController())
     return this.#forward(call, { ...endpoint, controllerEpoch: image.controllerEpoch, timeoutMs: leftMs })
   }
@@ -144,7 +140,7 @@ export class ForwardingClient implements AsyncDisposable {
     try {
       connection = await line.opened
     } catch {
-      // Nothing was sent, so the call can be tried again.
+      // Nothing was sent, so the call can be retried.
       await this.#drop(line)
       return failAll(call, notController())
     }
@@ -153,7 +149,7 @@ export class ForwardingClient implements AsyncDisposable {
       const answer = await connection.requestAt(Envelope, 0, { value, timeoutMs: to.timeoutMs })
       if (answer.errorCode !== 0) return await this.#refused(call, { line, error: errorName(answer.errorCode) })
       const result = decodeResult(call.method, answer.responseData!)
-      // The caller finds the change in this broker's image.
+      // The caller must find the change in this broker's image.
       await this.caughtUp()
       return result
     } catch {
@@ -163,13 +159,13 @@ export class ForwardingClient implements AsyncDisposable {
   }
 
   /**
-   * Nothing was carried out. A connection that began before this broker knew that the controller controls access brought no proof
-   * that this is a broker (peer-network.ts). The next one brings it.
+   * Handles a call that was not executed. A connection that was opened before this broker knew that the controller has an authorizer
+   * carried no proof of broker identity (peer-network.ts). The next connection carries it.
    */
   async #refused(call: ForwardedCall, { line, error }: { line: Line; error: ErrorName }): Promise<Result> {
     if (error !== 'CLUSTER_AUTHORIZATION_FAILED') return failAll(call, new ProtocolError(error))
     if (this.#line === line) this.#line = null
-    // Other calls still get their answers.
+    // Keep the connection while other calls wait for their responses.
     const { inFlightCount } = await line.opened
     if (inFlightCount === 0) await this.#drop(line)
     await this.caughtUp()
@@ -177,7 +173,7 @@ export class ForwardingClient implements AsyncDisposable {
     return failAll(call, isOutdated ? notController() : new ProtocolError(error))
   }
 
-  /** Whether the wait ended in time. False at once if too many calls are waiting. */
+  /** Returns whether the wait ended before the timeout. Returns false immediately if too many calls are waiting. */
   async #within(timeoutMs: number, wait: (signal: AbortSignal) => Promise<unknown>): Promise<boolean> {
     if (this.#waiting >= WAITING_MAX) return false
     this.#waiting += 1
@@ -205,14 +201,14 @@ export class ForwardingClient implements AsyncDisposable {
     this.#line = line
     const drop = (): Promise<void> => this.#drop(line)
     opened.then(({ closed }) => closed).then(drop, drop)
-    // While no controller is elected, the answer may still arrive.
+    // Until another controller is elected, the response may still arrive.
     const isReplaced = (image: MetadataImage): boolean =>
       image.controllerId !== NO_CONTROLLER && image.controllerEpoch !== controllerEpoch
     watcher.until(isReplaced, { signal }).then(drop, () => undefined)
     return line
   }
 
-  /** Ends the calls on this connection only. There may already be a connection to the next controller. */
+  /** Fails only the calls on this connection. There may already be a connection to the next controller. */
   async #drop(line: Line): Promise<void> {
     if (this.#line === line) this.#line = null
     line.end.abort()

@@ -1,30 +1,30 @@
 /**
- * How a broker shows that it belongs to the cluster: it knows the incarnations of the brokers, random ids that only the
- * metadata store has. It sends the proof as the principal of an Envelope request (58) without a command.
+ * A broker proves its cluster membership by knowing the brokers' incarnations, random ids that exist only in the metadata store. It sends
+ * the proof as the principal of an Envelope request (58) without a command.
  *
- *   { v, broker, proof }      proof: HMAC-SHA256 in base64url, with the incarnation of the sender as the key, over that of
- *                             the receiver. So a proof serves between these two processes alone.
+ *   { v, broker, proof }      proof: HMAC-SHA256 in base64url of the receiver's incarnation, keyed with the sender's.
+ *                             A proof is therefore valid only between these two processes.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { MetadataImage } from '@ottla/metadata'
 
 const VERSION = 1
-/** Longer than any proof. Every client can send something else. */
+/** Longer than any proof. The limit is needed because any client can send arbitrary bytes. */
 const BYTES_MAX = 1000
 
-/** The brokers from which and to which a connection goes. */
+/** The source and destination brokers of a connection. */
 export interface Peers {
   readonly from: number
   readonly to: number
 }
 
-/** Null if one of the two is not registered. */
+/** Returns null if either broker is not registered. */
 export function introduction(image: Pick<MetadataImage, 'brokers'>, peers: Peers): Buffer | null {
   const proof = proofOf(image, peers)
   return proof && Buffer.from(JSON.stringify({ v: VERSION, broker: peers.from, proof: proof.toString('base64url') }))
 }
 
-/** The id of the registered broker from which the bytes come. Null if they prove nothing. */
+/** Returns the id of the registered broker that sent the bytes, or null if they are not a valid proof. */
 export function introducedBroker(image: Pick<MetadataImage, 'brokers'>, to: number, bytes: Buffer): number | null {
   const { broker, proof } = fieldsOf(bytes, BYTES_MAX)
   if (typeof broker !== 'number' || typeof proof !== 'string') return null
@@ -43,7 +43,7 @@ export function isProof(proof: string, expected: Buffer | null): boolean {
   return expected !== null && told.length === expected.length && timingSafeEqual(told, expected)
 }
 
-/** The fields of a JSON object. Every client can send something else, which has none. */
+/** Returns the fields of a JSON object, or no fields for other input, which any client can send. */
 export function fieldsOf(bytes: Buffer, bytesMax: number): { readonly [name: string]: unknown } {
   if (bytes.length > bytesMax) return {}
   try {

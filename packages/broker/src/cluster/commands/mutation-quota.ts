@@ -1,28 +1,28 @@
 /**
- * The quota for changes (`controller_mutation_rate`): a client pays for each partition that its commands create or delete. Only the
- * controller counts, so a client has one rate for the whole cluster. Owns what travels with commands and their outcomes;
- * quotas/mutation-quotas.ts computes.
+ * The controller mutation quota (`controller_mutation_rate`): a client is charged for each partition that its commands create or delete.
+ * Only the controller tracks usage, so a client has one rate for the whole cluster. This file defines the data that travels with commands
+ * and outcomes; quotas/mutation-quotas.ts does the accounting.
  */
 import { ProtocolError } from '@ottla/protocol'
 
-/** The client that a command is carried out for. */
+/** The quota entity on whose behalf a command is executed. */
 export interface Payer {
   /** The name of the principal, without its type. */
   readonly user: string
   readonly clientId: string
-  /** Whether a client beyond its quota is refused. Otherwise the command is carried out, and the client pauses afterwards. */
+  /** Whether a client that exceeds its quota is rejected. Otherwise the command is executed, and the client is throttled afterwards. */
   readonly isStrict: boolean
 }
 
-/** What one request costs its client. */
+/** The quota usage of one request. */
 export interface Bill {
-  /** Takes the partitions from what the client may still use. False: the client is beyond its quota, and nothing is taken. */
+  /** Charges the partitions to the client's quota. Returns false, and charges nothing, if the quota is already exceeded. */
   take(partitions: number): boolean
-  /** How long the client must pause from now on. */
+  /** The client's remaining throttle time. */
   readonly pauseMs: number
 }
 
-/** An outcome after which the client must pause. */
+/** An outcome with a throttle time. */
 export interface Paused {
   readonly pauseMs?: number
 }
@@ -36,12 +36,12 @@ export class QuotaExceededError extends ProtocolError {
   }
 }
 
-/** Throws THROTTLING_QUOTA_EXCEEDED if the client is beyond its quota. */
+/** Throws THROTTLING_QUOTA_EXCEEDED if the client has exceeded its quota. */
 export function charge(bill: Bill | undefined, partitions: number): void {
   if (bill !== undefined && !bill.take(partitions)) throw new QuotaExceededError(bill.pauseMs)
 }
 
-/** The outcomes with the pause that is left after the commands were carried out. */
+/** Adds the throttle time that remains after the commands were executed to the outcomes. */
 export function withPause<Success>(
   outcomes: readonly (Success | ProtocolError)[],
   pauseMs: number,
@@ -52,7 +52,7 @@ export function withPause<Success>(
   })
 }
 
-/** The longest pause that an outcome demands, in ms. */
+/** The longest throttle time among the outcomes, in ms. */
 export function pauseOf(outcomes: readonly (Paused | ProtocolError | null)[]): number {
   return outcomes.reduce((longestMs, outcome) => {
     const pauseMs = outcome instanceof ProtocolError && !(outcome instanceof QuotaExceededError) ? 0 : outcome?.pauseMs

@@ -1,6 +1,6 @@
 /**
- * The commands that change existing partitions: new in-sync sets (AlterPartition), new replicas (AlterPartitionReassignments),
- * and failed logs. Types only; the plans in `controller/` carry them out.
+ * The commands that change existing partitions: ISR changes (AlterPartition), reassignments (AlterPartitionReassignments), and failed logs.
+ * Types only; the plans in `controller/` execute them.
  */
 
 import type { PartitionImage, Uuid } from '@ottla/metadata'
@@ -19,11 +19,11 @@ export interface AlterIsr {
   readonly partitionEpoch: number
   /** A broker epoch of −1 is not compared. */
   readonly isr: readonly { readonly id: number; readonly brokerEpoch: number }[]
-  /** The request was sent before without an answer, and that copy may still arrive. Earlier versions leave this out. */
+  /** Whether this is a retry of a request that had no response and may still arrive. Earlier versions omit it. */
   readonly isRepeated?: boolean
 }
 
-/** The new state of the partition, or the error because of which it did not change. */
+/** The new state of the partition, or the error that prevented the change. */
 export type AlteredPartition = PartitionImage | ErrorName
 
 export interface FailedLogs {
@@ -37,16 +37,16 @@ export interface FailedLog {
   readonly index: number
   /** The leader epoch in which the log failed; −1 if it has not been open since the broker started. */
   readonly failedEpoch: number
-  /** Files or durable records are gone, and the log will lack them. Left out: the log will have everything that was synced. */
+  /** Whether files or durable records are lost. If omitted, the reopened log will contain everything that was fsynced. */
   readonly isLost?: boolean
   /**
-   * The partition's leader epoch when the broker sent the report. A late report must not take the partition from a replica that has
-   * recovered and leads since. Earlier versions leave it out, or send it only with `isLost`.
+   * The partition's leader epoch when the broker sent the report. A stale report must not take the leadership from a replica that has since
+   * recovered and been elected. Earlier versions omit it, or send it only with `isLost`.
    */
   readonly knownEpoch?: number
   /**
-   * The log has not failed: its files were copied from another cluster, where `failedEpoch` was a leader epoch. The partition needs
-   * a later one. Earlier versions of the controller take this for a failure, after which the epoch rises by one.
+   * The log has not failed: its files were copied from another cluster, where `failedEpoch` was a leader epoch. The partition needs a
+   * higher epoch. Earlier controller versions treat this as a failure, and bump the epoch by one.
    */
   readonly isCopied?: boolean
 }
@@ -67,7 +67,7 @@ export interface WantedReplicas {
 export interface AlteredReassignment {
   readonly topic: string
   readonly index: number
-  /** Null: the reassignment runs, has ended already, or was cancelled. */
+  /** Null if the reassignment is in progress, has already completed, or was cancelled. */
   readonly error: { readonly name: ErrorName; readonly message: string } | null
 }
 

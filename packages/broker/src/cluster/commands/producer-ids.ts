@@ -1,6 +1,6 @@
 /**
- * Gives producer ids to this broker's clients, each id once. Gets them from the controller in blocks. The unused ids of a block
- * are lost when the broker stops, as in Kafka.
+ * Assigns unique producer ids to this broker's clients, from blocks that the controller allocates. The unused ids of a block are lost when
+ * the broker stops, as in Kafka.
  */
 import { ProtocolError } from '@ottla/protocol'
 import type { ControllerClient } from './controller-client.ts'
@@ -16,7 +16,7 @@ export class ProducerIds {
     this.#controller = controller
   }
 
-  /** Throws COORDINATOR_LOAD_IN_PROGRESS if it gets no block. Older producers fail for good on other errors (KAFKA-14417). */
+  /** Throws COORDINATOR_LOAD_IN_PROGRESS if no block can be allocated. Older producers treat other errors as fatal (KAFKA-14417). */
   async next(): Promise<number> {
     while (this.#left === 0) {
       this.#allocating ??= this.#allocate()

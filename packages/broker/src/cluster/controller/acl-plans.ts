@@ -1,4 +1,4 @@
-/** Creates and deletes entries of access control lists. Pure; Kafka's errors. */
+/** Creates and deletes ACLs, with Kafka's errors. Pure. */
 
 import { aclKey, encodeAcl, findAcls, type MetadataImage } from '@ottla/metadata'
 import { type Acl, type AclFilter, ProtocolError } from '@ottla/protocol'
@@ -7,7 +7,7 @@ import { cut, type Plan } from './plan.ts'
 /** Kafka's limit for one request. */
 const ACLS_CHANGED_MAX = 10_000
 
-/** One plan for each entry. An entry that exists, or that the request names twice, is created once. */
+/** Returns one plan for each ACL. An ACL that already exists, or occurs twice in the request, is created only once. */
 export function planCreateAcls(image: MetadataImage, acls: readonly Acl[]): (Plan<null> | ProtocolError)[] {
   if (acls.length > ACLS_CHANGED_MAX) return acls.map(tooMany)
   const known = new Set(image.acls.keys())

@@ -1,4 +1,4 @@
-/** Registration of brokers, and blocks of producer ids. Pure. */
+/** Plans broker registrations and the allocation of producer id blocks. Pure. */
 
 import {
   brokerKey,
@@ -22,14 +22,14 @@ import type { ProducerIdBlock, RegisterBroker } from '../commands/controller-cli
 import { possibleLeaders } from './partition-change.ts'
 import type { Plan } from './plan.ts'
 
-/** Kafka's size of a block. Ids that a broker has not used when it stops are lost. */
+/** Kafka's block size. Ids that a broker has not used when it stops are lost. */
 export const PRODUCER_ID_BLOCK = 1000
-/** The logs that a registration lists as intact: 660 KB at worst, which fits into a commit. Further ones are treated as lost. */
+/** The maximum number of intact logs in a registration: at most 660 KB, which fits into a commit. Further logs are treated as lost. */
 export const INTACT_LOGS_MAX = 20_000
 
 /**
- * Registers a new incarnation of a broker. Its broker epoch is the revision of this commit. The broker is fenced until it has
- * a session, and no other process with this id may have one. The controller then moves the partitions that it led.
+ * Registers a new incarnation of a broker. Its broker epoch is the revision of this commit. The broker is fenced until it has a session,
+ * and no other process with this id may have one. The controller then moves the leaderships that it held.
  */
 export function planRegisterBroker(
   image: MetadataImage,
@@ -81,8 +81,8 @@ export function planRegisterBroker(
 }
 
 /**
- * The logs that a broker with lost data has in a log directory of the current generation, of the partitions that it may lead. A log
- * that an earlier, unfinished start has found lost stays so: that start may have created it empty.
+ * For a broker that has lost data: the logs of partitions that it may lead which are in a log directory of the current generation. A log
+ * that an earlier, unfinished start found lost remains lost, because that start may have recreated it empty.
  */
 function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMap<Uuid, ReadonlySet<number>> {
   const { id, directories, hasLog = () => false } = command
@@ -106,8 +106,8 @@ function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMa
 }
 
 /**
- * The ids of the log directories whose data are older than when the broker ran last: they were restored from a copy. What a
- * directory holds that the broker did not have then does not count, because the broker was in sync without it.
+ * Returns the ids of the log directories whose data is older than the broker's last run, because they were restored from a copy. The
+ * contents of a directory that the broker did not have in that run are ignored, because the broker was in sync without it.
  */
 export function outdatedDirectories(
   image: MetadataImage,
@@ -119,8 +119,8 @@ export function outdatedDirectories(
 }
 
 /**
- * The paths of the log directories that the broker had and does not have now, by their ids. A directory that only an earlier version
- * has registered has no known path. Asked before the broker registers.
+ * Returns the paths of the broker's previous log directories that are now missing, by directory id. The path is unknown if only an earlier
+ * version registered the directory. Called before the broker registers.
  */
 export function missingDirectories(
   image: MetadataImage,
@@ -143,10 +143,10 @@ function formattedCluster(clusterId: Uuid, features: readonly SupportedFeature[]
 }
 
 /**
- * A block starts after the last one, and not below the present time in ms. So no id is given twice after the store was restored from a
- * backup, while producers live on that have got their ids since. And a log that was copied from another cluster, or from Apache Kafka,
- * knows other ids than those that this cluster gives. With a used id, the first records of a new producer could be taken for
- * duplicates. If a clock is wrong, the revision helps where the restored store has a raised one.
+ * A block starts after the previous block, and not below the current time in ms. So ids that running producers still use are not reassigned
+ * after the store is restored from a backup. The ids also differ from those in a log that was copied from another cluster or from Apache
+ * Kafka. With a reused id, the first records of a new producer could be mistaken for duplicates. If a clock is wrong, the revision protects
+ * a restored store whose revision was bumped.
  */
 export function planProducerIds(image: MetadataImage, nowMs: number): Plan<ProducerIdBlock> {
   const { next, revision } = image.producerIds

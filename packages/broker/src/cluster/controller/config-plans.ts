@@ -1,4 +1,4 @@
-/** Changes the configuration of topics, brokers, groups and client metrics. Pure; Kafka's errors. */
+/** Changes the configuration of topics, brokers, groups and client metrics, with Kafka's errors. Pure. */
 
 import {
   BROKER_KEYS,
@@ -41,7 +41,7 @@ import { checkTiering, checkTopicConfigs } from './topic-plans.ts'
 
 type Values = ReadonlyMap<string, string>
 
-/** Settings of topics in earlier versions of Kafka. Scripts may still remove them. */
+/** Topic settings of earlier Kafka versions, which scripts may still delete. */
 const FORMER_KEYS: ReadonlySet<string> = new Set([
   'message.downconversion.enable',
   'message.format.version',
@@ -120,7 +120,7 @@ const KEY_OF: { readonly [T in ConfigResourceType]: (name: string) => ConfigKey 
   link: (name) => LINK_RESOURCE_KEYS.get(name),
 }
 
-/** The value that applies if the resource has none of its own. */
+/** The value that applies if the resource has no override. */
 function behind(type: ConfigResourceType, key: ConfigKey, config: BrokerConfig): string {
   if (type === 'group') return groupValue(key, new Map(), config)
   const isStatic = type === 'broker' && BROKER_KEYS.has(key.name)
@@ -149,7 +149,7 @@ function checkLevel({ features }: MetadataImage): void {
   throw new ProtocolError('UNSUPPORTED_VERSION', `Links require a higher feature level in this cluster. ${advice}`)
 }
 
-/** A topic becomes a mirror when it is created, and is one, of the same source, until its copy has ended. */
+/** A topic can become a mirror only at its creation, and keeps its source until it is promoted. */
 function checkMirror(before: Values, after: Values): void {
   const setting = ['mirror.link', 'mirror.source.id'].find((name) => before.get(name) !== after.get(name))
   if (setting === undefined || (!after.has(setting) && before.has('mirror.promote'))) return
@@ -194,7 +194,7 @@ function checkBroker(
   config: BrokerConfig,
 ): void {
   const isForAll = command.name === ''
-  // The settings of the broker that is changed, as far as this broker knows them. The static settings are this broker's own.
+  // The settings of the target broker, as far as this broker knows them. The static settings are this broker's own.
   const withOwn = (changed: Values): BrokerConfig =>
     config.withDynamic(isForAll ? { cluster: changed, broker: new Map() } : { broker: changed })
   const before = withOwn(own)
@@ -206,13 +206,13 @@ function checkBroker(
     const problem = dynamicBrokerProblem({ name, value, cluster: isForAll }, before)
     if (problem !== null) throw new ProtocolError('INVALID_REQUEST', problem)
   }
-  // A combination of values that a broker refuses at its start is refused here too.
+  // Also reject a combination of values that would prevent a broker from starting.
   const known = brokenRules(before)
   const broken = brokenRules(withOwn(values)).find((problem) => !known.includes(problem))
   if (broken !== undefined) throw new ProtocolError('INVALID_REQUEST', broken)
 }
 
-/** Kafka refuses names of directories that the broker does not have. */
+/** As in Kafka, rejects directories that the broker does not have. */
 function checkCordoned(image: MetadataImage, { name, changes }: AlterConfig): void {
   const wanted = changes.find(({ key, operation }) => key === CORDONED_SETTING && operation !== 'delete')
   const directories = image.brokerData.get(Number(name))?.directories
@@ -230,20 +230,20 @@ interface Lookups {
   readonly current: (key: ConfigKey) => string
 }
 
-/** The resource's own values after the changes, not yet checked. */
+/** The resource's overrides after the changes, not yet validated. */
 function changed(command: AlterConfig, own: Values, lookups: Lookups): Map<string, string> {
   const { keyOf } = lookups
-  // The settings of a mirror are its link's: a client that replaces all others does not know them.
+  // The mirror settings belong to the link, and a client that replaces all settings is unaware of them.
   const kept = command.complete ? [...own].filter(([name]) => name.startsWith('mirror.')) : own
   const values = new Map(kept)
   for (const change of command.changes) {
     if (change.operation === 'delete') {
       const isMisspelt = !own.has(change.key) && !FORMER_KEYS.has(change.key) && keyOf(change.key) === undefined
-      // The name stays, so that the check refuses it as it does when a value is set.
+      // Keep the name, so that validation rejects it as it does when a value is set.
       if (isMisspelt) values.set(change.key, '')
       else values.delete(change.key)
     }
-    // Kafka drops blanks around values of every type.
+    // Kafka trims whitespace from values of every type.
     else if (change.operation === 'set') values.set(change.key, change.value!.trim())
     else values.set(change.key, changedList(change, lookups))
   }

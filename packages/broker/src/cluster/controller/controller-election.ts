@@ -1,10 +1,10 @@
 /**
- * The controller election: this broker writes the `controller` document, tied to a lease, if there is none. The broker
- * whose lease holds the document is the controller; the others wait until the document is removed, and try again.
- * Does not own what the controller does in its term: `controller.ts`.
+ * The controller election: if there is no `controller` document, this broker writes it, attached to a lease. The broker whose lease holds
+ * the document is the controller; the others wait until the document is removed, and try again. `controller.ts` implements what the
+ * controller does during its term.
  *
- * The authorizer of the controller decides who may change the cluster. So a broker without one leaves the election, and its term, to
- * those that have one. It stands only while none of them serves.
+ * The controller's authorizer decides who may change the cluster. A broker without an authorizer therefore yields the election, and its
+ * term, to brokers that have one. It is a candidate only while none of them is serving.
  */
 import type { Logger } from '@ottla/base/logging'
 import { retry, type Timers } from '@ottla/base/time'
@@ -30,15 +30,15 @@ export interface ControllerElectionOptions {
   readonly config: () => BrokerConfig
   readonly timers: Timers
   readonly logger: Logger
-  /** The broker stops. */
+  /** Aborted when the broker stops. */
   readonly stopping: AbortSignal
-  /** Resolves when the image shows everything that the store held at the call. */
+  /** Resolves when the image reflects everything that the store contained at the time of the call. */
   readonly catchUp: () => Promise<void>
-  /** The term of this broker as controller, from its election until `ended` aborts. `epoch`: the controller epoch. */
+  /** Runs this broker's term as controller, from its election until `ended` aborts. `epoch` is the controller epoch. */
   readonly serve: (epoch: number, ended: AbortSignal) => Promise<void>
 }
 
-/** The pause after a candidacy whose outcome the store did not tell. */
+/** The backoff after a candidacy with an unknown outcome. */
 const UNKNOWN_PAUSE_MS = 200
 
 export class ControllerElection {
@@ -48,7 +48,7 @@ export class ControllerElection {
     this.#options = options
   }
 
-  /** Takes part in each election until the broker stops. Rejects when the store has failed for good. */
+  /** Takes part in each election until the broker stops. Rejects if the store fails permanently. */
   async run(): Promise<void> {
     const { stopping, logger, timers } = this.#options
     const canRetry = (error: unknown): boolean => {
@@ -63,7 +63,7 @@ export class ControllerElection {
     while (!stopping.aborted) await retry(() => this.#takePart(), options)
   }
 
-  /** One term of this broker, or one wait for the end of another broker's term. */
+  /** Serves one term as controller, or waits for the end of another broker's term. */
   async #takePart(): Promise<void> {
     const { store, brokerId, config, timers } = this.#options
     if (this.#isForOthers(this.#options.watcher.image)) {
@@ -92,7 +92,7 @@ export class ControllerElection {
     await serve(epoch, AbortSignal.any([lease.lost, stopping, this.#deposed(epoch)]))
   }
 
-  /** Whether a broker that serves has an authorizer, and this one has none. */
+  /** Whether a serving broker has an authorizer while this broker has none. */
   #isForOthers(image: MetadataImage): boolean {
     const { brokerId, config } = this.#options
     if (config().hasAuthorizer) return false
@@ -114,12 +114,12 @@ export class ControllerElection {
   }
 
   async #waitForVacancy(): Promise<void> {
-    // An older image may show the vacancy before the election of the present controller.
+    // A stale image may still show the vacancy from before the current controller's election.
     await this.#options.catchUp()
     await this.#until((image) => image.controllerId === NO_CONTROLLER)
   }
 
-  /** A watcher that closes ends the wait, too. The next round then finds the store closed. */
+  /** The wait also ends if the watcher closes. The next round then finds the store closed. */
   async #until(isSeen: (image: MetadataImage) => boolean): Promise<void> {
     const { watcher, stopping } = this.#options
     await watcher.until(isSeen, { signal: stopping }).catch(() => undefined)

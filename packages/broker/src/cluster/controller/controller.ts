@@ -1,10 +1,9 @@
 /**
- * The controller: it alone changes topics, partitions, settings and producer ids, and fences and unfences brokers
- * (ARCHITECTURE.md, decision 7). Each broker of a cluster has a Controller; the elected one acts, and the others answer
- * NOT_CONTROLLER. `controller-election.ts` elects, `reconciler.ts` reacts to brokers that come and go.
+ * The controller is the only writer of topics, partitions, settings and producer ids, and it fences and unfences brokers (ARCHITECTURE.md,
+ * decision 7). Each broker of a cluster has a Controller; the elected one is active, and the others return NOT_CONTROLLER.
+ * `controller-election.ts` runs the election, and `reconciler.ts` reacts to brokers that join and leave.
  *
- * It carries out one operation at a time: plan (pure) on the newest image, commit, wait until the image shows the change,
- * answer.
+ * Operations run one at a time: plan (pure) against the latest image, commit, wait until the image reflects the change, respond.
  */
 
 import { aborted, assert, deferred, type Random } from '@ottla/base'
@@ -85,26 +84,26 @@ export interface ControllerOptions extends WithProbes {
   readonly store: MetadataStore
   readonly watcher: MetadataWatcher
   readonly brokerId: number
-  /** What this process can work at. */
+  /** The feature levels that this process supports. */
   readonly features: readonly SupportedFeature[]
-  /** Whether the disk takes names that differ only in case for the same. Left out: it does not. */
+  /** Whether the file system is case-insensitive. Default: false. */
   readonly ignoresCase?: boolean
-  /** Charges clients for the partitions of one request. Left out: clients have no quotas. */
+  /** Charges a client's quota for the partitions of one request. If omitted, there are no quotas. */
   readonly billOf?: (payer: Payer) => Bill
-  /** With the dynamic changes of the newest image. */
+  /** Includes the dynamic settings of the latest image. */
   readonly config: () => BrokerConfig
-  /** Asks brokers what their replicas have, before an unclean recovery or election. */
+  /** Queries brokers for the state of their replicas' logs, before an unclean recovery or election. */
   readonly replicaLogs: Pick<ReplicaLogQuestions, 'ask'>
   readonly random: Random
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger
-  /** Elections cannot go on: the store failed. */
+  /** Called if elections cannot continue because the store has failed. */
   readonly onFailure: (error: unknown) => void
 }
 
 const OPERATIONS_WAITING_MAX = 1000
-/** The longest delay of a timer: 24 days. */
+/** The maximum delay of a timer: 24 days. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 const CONFLICT: CommitOutcome = { type: 'conflict' }
 
@@ -114,7 +113,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
   readonly #writer: MetadataWriter
   readonly #election: ControllerElection
   readonly #isrRequests: IsrRequests
-  /** A new one for each term as controller; null between the terms. */
+  /** The reconciler of the current term, or null between terms. */
   #term: Reconciler | null = null
   #elected = deferred<void>()
   #lastOperation: Promise<unknown> = Promise.resolve()
@@ -134,15 +133,12 @@ export class Controller implements ControllerClient, AsyncDisposable {
     this.#isrRequests = new IsrRequests({ timers: options.timers, alter: (requests) => this.#alterIsr(requests) })
   }
 
-  /**
-   * Takes part in controller elections from now on. Called once, when other brokers can reach this one, or will be able to
-   * soon.
-   */
+  /** Starts to take part in controller elections. Called once, when other brokers can reach this one, or soon will. */
   stand(): void {
     this.#electing = this.#election.run().catch((error) => this.#failed(error))
   }
 
-  /** For the metrics: what this controller has changed at partitions. */
+  /** The counters of this controller's partition changes, for the metrics. */
   get changes(): PartitionChangeCounters {
     return this.#writer.changes
   }
@@ -151,7 +147,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     return this.#term !== null
   }
 
-  /** Resolves when this broker is the controller for the first time, or again. */
+  /** Resolves when this broker becomes the controller. */
   elected(): Promise<void> {
     return this.#elected.promise
   }
@@ -227,7 +223,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     return this.#operateOne((image) => planAlterReassignments(image, command, config()))
   }
 
-  /** Changes nothing. It waits for its turn, so that the answer shows the operations before it. */
+  /** Read-only, but queued like other operations, so that the result reflects all earlier ones. */
   listReassignments(asked: ElectLeaders['partitions']): Promise<Outcome<RunningReassignment[]>> {
     return this.#operateOne((image) => ({ sets: [], success: runningReassignments(image, asked) }))
   }
@@ -270,7 +266,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     return this.#operateOne((image) => planAlterPartitions(image, requests, config()))
   }
 
-  /** The client learns its pause when the operation is over. */
+  /** The throttle time is computed when the operation has completed. */
   async #charging<Success>(
     { payer }: PaidOptions,
     operate: (bill: Bill | undefined) => Promise<Outcome<Success>[]>,
@@ -288,7 +284,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     return outcome!
   }
 
-  /** Outcomes in the order of `commands`; `plan` is called in the operation's turn. */
+  /** Returns the outcomes in the order of `commands`. `plan` is called when the operation reaches the head of the queue. */
   async #operate<Success>(
     commands: readonly unknown[],
     plan: (image: MetadataImage) => (Plan<Success> | ProtocolError)[],
@@ -299,7 +295,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
       if (this.#writer.isBehind && !(await this.#writer.catchUpInTime())) return commands.map(timedOut)
       const term = this.#term
       if (term === null) return commands.map(notController)
-      // A partition without a leader waits for one operation at most, however many wait before it.
+      // A leaderless partition waits for at most one operation, however many are queued.
       if (term.isDue && !(await term.reconcile())) return commands.map(timedOut)
       const plans = plan(this.#options.watcher.image)
       assert(plans.length === commands.length, 'Each command has a plan or an error')
@@ -312,15 +308,12 @@ export class Controller implements ControllerClient, AsyncDisposable {
     const result = this.#lastOperation.then(operation).finally(() => {
       this.#operationsWaiting -= 1
     })
-    // A failure is for the caller, who gets `result`. The next operation starts in any case.
+    // The caller receives a failure through `result`. The next operation starts regardless.
     this.#lastOperation = result.catch(() => undefined)
     return result
   }
 
-  /**
-   * Commits only in the term in which the plans were made. The next term begins with the removal of what an unfinished plan
-   * has left.
-   */
+  /** Commits only during the term in which the plans were made. The next term first removes the leftovers of an unfinished plan. */
   async #commitPlans<Success>(
     plans: readonly (Plan<Success> | ProtocolError)[],
     term: Reconciler,
@@ -343,7 +336,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
   async #serve(epoch: number, ended: AbortSignal): Promise<void> {
     const { watcher, logger, probes } = this.#options
     probes?.reach('controller.elected')
-    // Before the first operation: a later one may write in several commits, which would look like garbage until the last.
+    // This must precede the first operation, which may span several commits and would look like garbage until the last one.
     for (const set of planRemoveGarbage(watcher.image)) await this.#writer.commit(set, epoch)
     const term = new Reconciler({
       ...this.#options,
@@ -369,7 +362,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     logger.debug('No longer controller', { event: 'controller.resigned', controllerEpoch: epoch })
   }
 
-  /** Elects preferred leaders at each interval of the term. An election that fails is tried again at the next one. */
+  /** Periodically elects preferred leaders during the term. A failed election is retried at the next interval. */
   async #balanceLeaders(ended: AbortSignal): Promise<void> {
     const { config } = this.#options
     if (!config().boolean('auto.leader.rebalance.enable')) return
@@ -398,7 +391,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     }
   }
 
-  /** An error after the broker began to stop is a consequence of the stop, and is not reported. */
+  /** An error during shutdown is a consequence of the shutdown, and is not reported. */
   #failed(error: unknown): void {
     if (!this.#stop.signal.aborted) this.#options.onFailure(error)
   }

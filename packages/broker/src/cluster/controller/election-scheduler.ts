@@ -1,9 +1,9 @@
 /**
- * Starts the elections that compare logs, for one term of the controller, and owns the wait for unavailable candidates.
- * `leader-election-plans.ts` says which partitions need one, and `unclean-elections.ts` carries it out.
+ * Starts the elections that compare logs during one controller term, and manages the wait for unavailable candidates.
+ * `leader-election-plans.ts` determines which partitions need such an election, and `unclean-elections.ts` runs it.
  *
- * A partition waits for `unclean.recovery.timeout.ms` from when a replica in doubt could lead it. The time is not stored: a new
- * controller starts it again, which only makes the wait longer.
+ * A partition waits for `unclean.recovery.timeout.ms` from the moment that a replica in doubt could lead it. The time is not stored: a new
+ * controller restarts it, which can only lengthen the wait.
  */
 import type { Logger } from '@ottla/base/logging'
 import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
@@ -13,7 +13,7 @@ import type { ElectedPartition, Outcome } from '../commands/controller-client.ts
 import type { DueElection, Recovery } from './leader-election-plans.ts'
 
 export interface ElectionSchedulerOptions {
-  /** Asks the replicas what they have, and elects the one that has the most. */
+  /** Queries the replicas' logs, and elects the most complete one. */
   readonly electUncleanly: (
     partitions: readonly DueElection[],
     recovery: Recovery,
@@ -22,37 +22,37 @@ export interface ElectionSchedulerOptions {
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger
-  /** The end of the term. */
+  /** Aborted at the end of the term. */
   readonly ended: AbortSignal
-  /** The store failed: the term cannot go on. */
+  /** Called if the term cannot continue because the store has failed. */
   readonly onFailure: (error: unknown) => void
 }
 
-/** Before an election that has failed is retried. */
+/** The backoff before a failed election is retried. */
 const RETRY_MS = 1000
 /** A live candidate may take this long to report its log before the wait is logged. */
 const REPORT_WAIT_MS = 5000
-/** The number of partitions that one log line names. */
+/** The maximum number of partitions in one log line. */
 const NAMED_MAX = 10
 
 export class ElectionScheduler implements AsyncDisposable {
   readonly #due: () => readonly DueElection[]
   readonly #options: ElectionSchedulerOptions
-  /** The elections in progress, by `keyOf`. A call for many partitions is there for each of them. */
+  /** The elections in progress, by `keyOf`. A call that covers many partitions has an entry for each. */
   readonly #running = new Map<string, Promise<void>>()
-  /** Since when each election has been due, by `keyOf`. */
+  /** The time at which each election became due, by `keyOf`. */
   #dueSinceMs: ReadonlyMap<string, number> = new Map()
   /** The due elections for which a missing report was logged, by `keyOf`. */
   #logged = new Set<string>()
   #timer: Timer | null = null
 
-  /** `due` returns the elections that the newest image needs. */
+  /** `due` returns the elections that the latest image requires. */
   constructor(due: () => readonly DueElection[], options: ElectionSchedulerOptions) {
     this.#due = due
     this.#options = options
   }
 
-  /** Starts the elections that can take place now. Does not wait for them: other partitions need leaders meanwhile. */
+  /** Starts the elections that can run now. Does not wait for them, because other partitions need leaders in the meantime. */
   schedule(): void {
     const { config, clock, timers, ended } = this.#options
     this.#timer?.cancel()
@@ -92,7 +92,7 @@ export class ElectionScheduler implements AsyncDisposable {
     const isDone = !(outcome instanceof ProtocolError) && outcome.every(({ error }) => error === null)
     if (recovery === 'complete' && !(outcome instanceof ProtocolError)) this.#logUnreported(partitions, outcome)
     if (!isDone) await pause(RETRY_MS, { timers, signal: ended })
-    // After an error nothing follows, because the broker stops.
+    // This is skipped after an error, because the broker then stops.
     for (const one of partitions) this.#running.delete(keyOf(one))
     this.schedule()
   }

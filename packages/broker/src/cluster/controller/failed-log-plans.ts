@@ -1,13 +1,14 @@
 /**
- * Removes replicas whose log has failed from the in-sync sets, and elects other leaders. Pure. Such a replica joins again by
- * fetching, once its log is open again. If no other replica can lead, the broker stays the leader, in a new epoch: records
- * that were not synced may be lost, and in one epoch an offset must not stand for two records.
+ * Removes replicas whose log has failed from the ISR, and elects other leaders. Pure. Such a replica rejoins by fetching once its log is
+ * reopened. If no other replica can lead, the broker remains the leader, in a new epoch: records that were not fsynced may be lost, and
+ * within one epoch an offset must not refer to two different records.
  *
- * A replica whose files are gone can be elected no more, because its log will be empty. It begins that log only after the answer. So
- * also a replica in no set gets a new partition epoch: its leader may have asked already for it to be in sync.
+ * A replica whose files are lost is no longer electable, because its log will be empty. It creates that log only after the response. The
+ * partition epoch is therefore bumped even if the replica is in none of the sets: its leader may already have proposed adding it to the
+ * ISR.
  *
- * A log that was copied from another cluster brings the leader epochs of that cluster. Its partition gets a later epoch than all of
- * them, because replicas find out by the epochs of their records where their logs differ.
+ * A log that was copied from another cluster contains that cluster's leader epochs. Its partition gets a higher epoch than all of them,
+ * because replicas use the epochs of their records to find where their logs diverge.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -19,15 +20,12 @@ import { changePartition, lastKnownElrOf, possibleLeaders, withoutEarlierRequest
 import { electionRules, PartitionChanges, type TopicRules } from './partition-writes.ts'
 import type { Plan } from './plan.ts'
 
-/**
- * The copies of other replicas may come from brokers that took part in later elections. A new leader must not use the epochs of these
- * elections again.
- */
+/** The copies on other replicas may come from brokers that took part in later elections. A new leader must not reuse those epochs. */
 export const EPOCHS_SKIPPED = 1000
-/** Records and requests have 32 bits for it. */
+/** Record batches and requests store the leader epoch in 32 bits. */
 const LEADER_EPOCH_MAX = 0x7fff_ffff
 
-/** A late or repeated report changes nothing. */
+/** A stale or duplicate report changes nothing. */
 export function planFailedLogs(
   image: MetadataImage,
   { brokerId, brokerEpoch, logs }: FailedLogs,
@@ -72,7 +70,7 @@ function withoutLog(
   rules: TopicRules,
 ): PartitionImage {
   const { isr, leader, leaderEpoch } = before
-  // The broker tells it again, with this epoch, if it is still so.
+  // If the loss persists, the broker reports it again with the current epoch.
   if (isLost && leader === brokerId && (knownEpoch ?? leaderEpoch) < leaderEpoch) return before
   const lost = isLost ? [brokerId] : []
   const isInSync = leader === brokerId || isr.includes(brokerId)
@@ -80,21 +78,21 @@ function withoutLog(
   if (!isInSync && !possibleLeaders(before).includes(brokerId)) return withoutEarlierRequests(before)
   const isEligible = (id: number): boolean => id !== brokerId && rules.isEligible(id)
   const others = isr.filter((id) => id !== brokerId)
-  // Two ELR members with offline logs take turns as the leader. If that would starve a third replica, this one leaves the ELR.
+  // Two ELR members with offline logs would alternate as the leader. If that would starve a third replica, this one leaves the ELR.
   const successors = (rules.allowsUnclean ? before.replicas : possibleLeaders(before)).filter(isEligible)
   const doubted = leader === brokerId && others.length === 0 && successors.length > 1 ? [brokerId] : []
   const after = changePartition(before, { isr: others, lost, doubted }, { ...rules, isEligible })
   if (after.leader !== NO_LEADER || leader !== brokerId) return after
-  // The files of a log that was open in this process may be restored. If the log was never open, its records are lost for good.
+  // The files of a log that was open in this process may be restored. If the log was never open, its records are permanently lost.
   if (isLost && failedEpoch < 0) return after
-  // The log may still be offline in a later epoch than that of its failure: the first report has raised the epoch.
+  // The log may still be offline in a later epoch than the one in which it failed, because the first report bumped the epoch.
   const isLate = failedEpoch >= 0 && leaderEpoch > (knownEpoch ?? failedEpoch)
   if (!isLate && lastKnownElrOf(after).some(isEligible)) {
-    // A live replica in doubt may have all records. The logs are compared, also this one if it is open again in time.
+    // A live replica in doubt may have all records. The logs are compared, including this one if it is reopened in time.
     return changePartition(before, { isr: others, lost, doubted: [brokerId] }, { ...rules, isEligible })
   }
   if (rules.allowsUnclean && !isLate && before.replicas.some(isEligible)) {
-    // An unclean election follows. It asks this replica, too, whose log may be open again by then.
+    // An unclean election follows. It also queries this replica, whose log may be reopened by then.
     return changePartition(before, { isr: others, lost: [brokerId] }, { ...rules, isEligible })
   }
   return leaderEpoch > failedEpoch ? before : changePartition(before, { leader: 'renewed' }, rules)

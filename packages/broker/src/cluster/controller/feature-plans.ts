@@ -1,7 +1,7 @@
 /**
- * Changes the finalized feature levels (KIP-584, KIP-778): all of a request, or none. Pure. The checks have Kafka's order, and
- * fail with INVALID_UPDATE_VERSION. The controller and every registered broker must support a level. That includes stopped
- * brokers, which could not start again otherwise.
+ * Changes the finalized feature levels (KIP-584, KIP-778), atomically for a request. Pure. The checks run in Kafka's order, and fail with
+ * INVALID_UPDATE_VERSION. The controller and every registered broker must support a level. That includes stopped brokers, which otherwise
+ * could not restart.
  */
 
 import { encodeFeatures, FEATURES_KEY, type MetadataImage, rangesOf, type SupportedFeature } from '@ottla/metadata'
@@ -11,7 +11,7 @@ import { attempt, type Plan } from './plan.ts'
 
 type Levels = ReadonlyMap<string, number>
 
-/** If several updates name one feature, the last one counts. A feature at level 0 is removed from the document. */
+/** If several updates refer to one feature, the last one applies. A feature at level 0 is removed from the document. */
 export function planUpdateFeatures(
   image: MetadataImage,
   updates: readonly FeatureUpdate[],
@@ -43,7 +43,7 @@ function refusal({ name, level }: FeatureUpdate, problem: string): ProtocolError
 
 interface Proposal {
   readonly image: MetadataImage
-  /** Undefined: the controller does not know the feature. */
+  /** Undefined if the controller does not know the feature. */
   readonly feature: SupportedFeature | undefined
   readonly proposed: Levels
 }
@@ -64,7 +64,7 @@ function problemOf({ name, level, direction }: FeatureUpdate, { image, feature, 
   return lossyDowngrade(feature, level, current) ?? unmetNeed(feature, level, proposed)
 }
 
-/** A broker that does not know the feature supports level 0 alone. */
+/** A broker that does not know the feature supports only level 0. */
 function unableBroker(image: MetadataImage, name: string, level: number): string | null {
   for (const id of image.brokers.keys()) {
     const [min, max] = rangesOf(image, id).get(name) ?? [0, 0]
@@ -73,7 +73,7 @@ function unableBroker(image: MetadataImage, name: string, level: number): string
   return null
 }
 
-/** Kafka refuses it both as a safe and as an unsafe downgrade. */
+/** Kafka rejects a downgrade across a metadata change, whether it is requested as safe or unsafe. */
 function lossyDowngrade({ metadataChanges = [] }: SupportedFeature, level: number, current: number): string | null {
   const crossed = metadataChanges.find((change) => level < change && change <= current)
   return crossed === undefined ? null : `metadata may already use the format introduced by level ${crossed}`

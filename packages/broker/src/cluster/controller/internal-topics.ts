@@ -1,6 +1,6 @@
 /**
- * The settings with which brokers create topics automatically, Kafka's internal topics among them; and which changes of internal
- * topics are refused, because they would lose what is stored there. Pure.
+ * The settings of auto-created topics, including Kafka's internal topics, and the checks that reject changes to internal topics which would
+ * lose their state. Pure.
  */
 import { assert } from '@ottla/base'
 import { type BrokerConfig, TopicConfig } from '@ottla/config'
@@ -9,8 +9,8 @@ import { ProtocolError } from '@ottla/protocol'
 import type { CreateTopic } from '../commands/controller-client.ts'
 
 /**
- * The command that creates a topic automatically. An internal topic without a configured replication factor gets at most as
- * many replicas as there are brokers, so that a single broker can serve groups too.
+ * The command that auto-creates a topic. An internal topic without a configured replication factor gets at most as many replicas as there
+ * are brokers, so that a single broker can also coordinate groups.
  */
 export function automaticTopic(name: string, config: BrokerConfig, brokerCount: number): CreateTopic {
   const settings = INTERNAL[name]
@@ -24,7 +24,7 @@ export function automaticTopic(name: string, config: BrokerConfig, brokerCount: 
   }
 }
 
-/** The number of replicas that an internal topic should have; null for other topics, or if an operator has configured it. */
+/** The target replication factor of an internal topic; null for other topics, or if an operator has configured it. */
 export function wantedReplicas(name: string, config: BrokerConfig, brokerCount: number): number | null {
   const settings = INTERNAL[name]
   if (settings === undefined) return null
@@ -33,8 +33,8 @@ export function wantedReplicas(name: string, config: BrokerConfig, brokerCount: 
 }
 
 /**
- * Throws INVALID_PARTITIONS for an internal topic: coordinators find the partition of a group or a transactional id by its hash and
- * the number of partitions. Kafka adds the partitions, and its brokers lose the state when they start again.
+ * Throws INVALID_PARTITIONS for an internal topic: coordinators map a group or transactional id to a partition by its hash and the
+ * partition count. Kafka adds the partitions, and its brokers lose the state when they restart.
  */
 export function checkInternalGrowth({ name, partitions }: Pick<TopicImage, 'name' | 'partitions'>): void {
   const kept = INTERNAL[name]?.kept
@@ -44,8 +44,8 @@ export function checkInternalGrowth({ name, partitions }: Pick<TopicImage, 'name
 }
 
 /**
- * Throws INVALID_CONFIG if a change of its own values makes an internal topic delete old records, which it must keep. A topic that
- * does so already may keep its policy.
+ * Throws INVALID_CONFIG if a change of its overrides would make an internal topic delete old records, which it must retain. A topic that
+ * already has such a policy may keep it.
  */
 export function checkInternalPolicy(
   name: string,
@@ -64,7 +64,7 @@ export function checkInternalPolicy(
   throw new ProtocolError('INVALID_CONFIG', `${name} must keep cleanup.policy=compact: ${reason}`)
 }
 
-/** The values of a new topic: an internal one is compacted unless the caller names a policy. */
+/** The configuration of a new topic: an internal topic is compacted unless the caller specifies a policy. */
 export function withInternalPolicy(name: string, configs: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const policy = INTERNAL[name]?.configs['cleanup.policy']
   return policy !== 'compact' || configs.has('cleanup.policy')
@@ -79,9 +79,9 @@ function replicationFactor(key: string, config: BrokerConfig, brokerCount: numbe
 
 interface InternalTopic {
   readonly prefix: string
-  /** What its records hold, for messages. */
+  /** A description of the topic's contents, for error messages. */
   readonly kept: string
-  /** A string is the value; `of` names the broker key that has the value. */
+  /** A string is a literal value; `of` names the broker setting that supplies the value. */
   readonly configs: { readonly [name: string]: string | { readonly of: string } }
 }
 
@@ -114,7 +114,7 @@ const INTERNAL: { readonly [name: string]: InternalTopic } = {
       'compression.type': 'producer',
       'segment.bytes': { of: 'share.coordinator.state.topic.segment.bytes' },
       'min.insync.replicas': { of: 'share.coordinator.state.topic.min.isr' },
-      // The share coordinator deletes old records by itself.
+      // The share coordinator deletes old records itself.
       'retention.ms': '-1',
       'retention.bytes': '-1',
     },

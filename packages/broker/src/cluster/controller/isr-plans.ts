@@ -1,4 +1,4 @@
-/** AlterPartition (KIP-497, KIP-903): a leader proposes a new ISR. Pure; checks in Kafka's order. */
+/** AlterPartition (KIP-497, KIP-903): a leader proposes a new ISR. Pure. The checks run in Kafka's order. */
 
 import type { BrokerConfig } from '@ottla/config'
 import { isEligible, type MetadataImage, type PartitionImage } from '@ottla/metadata'
@@ -9,7 +9,7 @@ import { electionRules, PartitionChanges } from './partition-writes.ts'
 import type { Plan } from './plan.ts'
 
 /**
- * The requests of several leaders as one plan, because two of them may change one partitions document. The outcome of a
+ * Combines the requests of several leaders into one plan, because two of them may change the same partitions document. The outcome of a
  * request is the next state of its partitions, or STALE_BROKER_EPOCH if the leader is not the registered incarnation.
  */
 export function planAlterPartitions(
@@ -27,7 +27,7 @@ export function planAlterPartitions(
     const refusal = check(image, partition, wanted, leader)
     const isRefusedForGood = refusal === 'INELIGIBLE_REPLICA' && wanted.isRepeated === true
     if (refusal !== null && !isRefusedForGood) return refusal
-    // An earlier copy may arrive when the replica is eligible again, but the leader may have committed records without it by then.
+    // An earlier attempt may arrive when the replica is eligible again, but the leader may have committed records without it by then.
     const next = isRefusedForGood
       ? withoutEarlierRequests(partition)
       : changePartition(partition, { isr: wanted.isr.map(({ id }) => id) }, rulesOf(topic))
@@ -42,7 +42,7 @@ export function planAlterPartitions(
 }
 
 function check(image: MetadataImage, partition: PartitionImage, wanted: AlterIsr, leader: number): ErrorName | null {
-  // A leader with a newer epoch than this image got it from a later controller.
+  // A leader with a newer epoch than this image received it from a later controller.
   if (wanted.leaderEpoch > partition.leaderEpoch || wanted.partitionEpoch > partition.partitionEpoch) {
     return 'NOT_CONTROLLER'
   }

@@ -1,7 +1,4 @@
-/**
- * Gathers the AlterPartition requests of leaders for 50 ms. The death of one broker causes many requests, and one commit is
- * enough for all.
- */
+/** Batches the AlterPartition requests of leaders for 50 ms. The failure of one broker causes many requests, which can share one commit. */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
@@ -10,7 +7,7 @@ import type { AlteredPartition, AlterPartitions } from '../commands/partition-co
 
 export interface IsrRequestsOptions {
   readonly timers: Timers
-  /** One outcome for each request, in order, or one error for all. */
+  /** Returns one outcome for each request, in order, or one error for all. */
   readonly alter: (requests: readonly AlterPartitions[]) => Promise<Outcome<Outcome<AlteredPartition[]>[]>>
 }
 
@@ -30,7 +27,7 @@ export class IsrRequests {
     this.#options = options
   }
 
-  /** REQUEST_TIMED_OUT if too many requests are waiting. */
+  /** Returns REQUEST_TIMED_OUT if too many requests are waiting. */
   ask(request: AlterPartitions): Promise<Outcome<AlteredPartition[]>> {
     if (this.#waiting.length >= WAITING_MAX) return Promise.resolve(new ProtocolError('REQUEST_TIMED_OUT'))
     const done = deferred<Outcome<AlteredPartition[]>>()

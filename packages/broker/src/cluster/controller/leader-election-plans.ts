@@ -1,4 +1,4 @@
-/** Leader elections on request (ElectLeaders), the regular election of preferred leaders, and elections that compare logs. Pure. */
+/** Leader elections on request (ElectLeaders), periodic preferred leader elections, and elections that compare logs. Pure. */
 
 import type { BrokerConfig } from '@ottla/config'
 import {
@@ -38,7 +38,7 @@ type Places = NonNullable<ElectLeaders['partitions']>
  */
 export type Recovery = 'complete' | 'timeout' | 'unclean'
 
-/** A partition that has no leader in this leader epoch, and may get one by a comparison of logs. */
+/** A partition that has no leader in this leader epoch, and may get one through a comparison of logs. */
 export interface DueElection {
   readonly topicId: Uuid
   readonly topic: string
@@ -54,7 +54,7 @@ export interface DueElection {
 
 interface ElectionOptions {
   readonly config: BrokerConfig
-  /** The answers to `uncleanQuestions`. */
+  /** The responses to `uncleanQuestions`. */
   readonly known?: KnownReplicas
   /** Default: `unclean`. */
   readonly recovery?: Recovery
@@ -63,10 +63,9 @@ interface ElectionOptions {
 const NONE_KNOWN: KnownReplicas = new Map()
 
 /**
- * One outcome for each partition of the request, in order. If the request means all partitions, those that need no election
- * are left out. As in Kafka, a preferred election of a partition without a leader takes another replica if the preferred one
- * cannot lead, and an unclean election takes a replica that can lead cleanly if there is one. Otherwise it takes the replica
- * that has the most, by the answers to `uncleanQuestions`.
+ * Returns one outcome for each partition of the request, in order. A request for all partitions omits those that need no election. As in
+ * Kafka, a preferred election of a leaderless partition chooses another replica if the preferred one cannot lead, and an unclean election
+ * chooses a clean leader if there is one. Otherwise it chooses the most complete replica, according to the responses to `uncleanQuestions`.
  */
 export function planElectLeaders(
   image: MetadataImage,
@@ -95,13 +94,13 @@ export function planElectLeaders(
 }
 
 /**
- * Elects the preferred leader, the first replica, wherever it can lead and does not. Like Kafka with KRaft, it does not wait
- * until a share of the partitions is imbalanced.
+ * Elects the preferred leader (the first replica) wherever it is eligible and not yet the leader. Like Kafka with KRaft, it has no
+ * imbalance threshold.
  */
 export function planBalanceLeaders(image: MetadataImage, config: BrokerConfig): ChangeSet[] {
   const rulesOf = electionRules(image, config)
   return editPartitions(image, (partition, topic: TopicImage) => {
-    // `liveness-plans.ts` elects leaders for partitions without one.
+    // `liveness-plans.ts` handles leaderless partitions.
     if (!hasLeader(image, partition) || partition.leader === partition.replicas[0]) return partition
     const next = changePartition(partition, { leader: 'preferred' }, rulesOf(topic))
     return next.leader === partition.replicas[0] ? next : partition
@@ -109,8 +108,8 @@ export function planBalanceLeaders(image: MetadataImage, config: BrokerConfig): 
 }
 
 /**
- * What an unclean election of these partitions has to ask their live replicas; null: of all partitions. One question for a partition
- * that is named twice, because a broker refuses to answer twice.
+ * The queries that an unclean election of these partitions (all if null) must send to their live replicas. A partition that is listed twice
+ * gets one query, because a broker rejects duplicates.
  */
 export function uncleanQuestions(
   image: MetadataImage,
@@ -132,8 +131,8 @@ export function uncleanQuestions(
 }
 
 /**
- * Whether the answers to an earlier question about the partition still count. If not, a replica has come back meanwhile, or was started
- * again and may have lost records, or the partition has had another leader.
+ * Whether the responses to an earlier query are still valid. They are not if a replica has since returned, or has restarted and may have
+ * lost records, or if the partition has had another leader.
  */
 export function isAnswered(now: ReplicaQuestion, earlier: ReplicaQuestion): boolean {
   const isSameProcess = (id: number, i: number) =>
@@ -142,8 +141,8 @@ export function isAnswered(now: ReplicaQuestion, earlier: ReplicaQuestion): bool
 }
 
 /**
- * The partitions that only a comparison of logs can give a leader: a live replica is in doubt, no candidate is left, or
- * `unclean.leader.election.enable` is set. After the start of a cluster an unclean election waits for replicas whose brokers may come back.
+ * The partitions that need a comparison of logs to get a leader: a live replica is in doubt, no candidate is left, or
+ * `unclean.leader.election.enable` is set. After a cluster starts, an unclean election waits for replicas whose brokers may return.
  */
 export function dueElections(image: MetadataImage, options: LivenessOptions): DueElection[] {
   const rulesOf = electionRules(image, options.config)
@@ -177,13 +176,13 @@ const NOBODY = {
   unclean: 'ELIGIBLE_LEADERS_NOT_AVAILABLE',
 } as const satisfies { readonly [E in Election]: ErrorName }
 
-/** Whether a replica is live, but none can lead cleanly. */
+/** Whether the partition has a live replica, but none that can be elected cleanly. */
 function needsUnclean(partition: PartitionImage, rules: ElectionRules): boolean {
   if (partition.leader !== NO_LEADER || !partition.replicas.some(rules.isEligible)) return false
   return changePartition(partition, {}, rules).leader === NO_LEADER
 }
 
-/** `replicas`: what each replica has, if the leader may lack acknowledged records or there is none. */
+/** `replicas` describes each replica's log, if the leader may lack acknowledged records or no leader was elected. */
 function electedBy(
   election: Election,
   partition: PartitionImage,

@@ -1,10 +1,9 @@
 /**
- * Fences and unfences brokers by their sessions, and changes the leaders and in-sync sets of their partitions. Pure.
+ * Fences and unfences brokers according to their sessions, and changes the leaders and ISRs of their partitions. Pure.
  *
- * A plan depends on the image, the settings, and the sessions that this process has seen. So a new controller continues with the
- * same step, at the latest after one session timeout. If a controller dies between two
- * commits, nothing is broken: a dead broker is fenced first, and then leaves its partitions; a returning broker first gets
- * its partitions back, and is unfenced last.
+ * A plan depends on the image, the settings, and the sessions that this process has seen. A new controller therefore resumes at the same
+ * step, within one session timeout. A controller may safely fail between two commits: a dead broker is fenced before it leaves its
+ * partitions, and a returning broker gets its partitions back before it is unfenced.
  */
 
 import { LayeredMap } from '@ottla/base'
@@ -32,33 +31,32 @@ import { editPartitions, electionRules, type PartitionEdit } from './partition-w
 import { placeableBroker, spreadOverRacks } from './placement.ts'
 import type { Plan } from './plan.ts'
 
-/** The number of partitions that a refusal names. */
+/** The maximum number of partitions in an error message. */
 const NAMED_MAX = 3
 
 export interface LivenessOptions {
   readonly config: BrokerConfig
   /**
-   * Whether a broker without a session counts as gone. A new controller waits for one session timeout, because the whole
-   * cluster may have been restarted.
+   * Whether a broker without a session is considered dead. A new controller waits for one session timeout, because the whole cluster may
+   * have been restarted.
    */
   readonly isGraceOver: boolean
   /**
-   * The incarnation of each broker's last session that this process has seen, by broker id. If that session has ended, the
-   * broker is gone.
+   * The incarnation of each broker's last session that this process has seen, by broker id. If that session has ended, the broker is dead.
    */
   readonly seenSessions: ReadonlyMap<number, Uuid>
 }
 
 /**
- * The next changes to commit, in order. The controller calls this again after their commits, until it returns nothing: an
- * ended session first fences the broker, the next call elects leaders (`reconciler.ts`).
+ * Returns the next changes to commit, in order. The controller calls this again after committing them, until it returns nothing: when a
+ * session ends, one call fences the broker, and the next elects leaders (`reconciler.ts`).
  */
 export function planLiveness(image: MetadataImage, options: LivenessOptions): ChangeSet[] {
   for (const broker of image.brokers.values()) {
     if (!broker.fenced && isGone(image, broker, options)) return [fencing(broker, true)]
   }
   const changes = editPartitions(image, edit(image, options))
-  // Before a broker is unfenced: it must have left the sets of partitions whose data it has lost.
+  // A broker must leave the ISR and ELR of partitions whose data it has lost before it is unfenced.
   if (changes.length > 0) return changes
   for (const broker of image.brokers.values()) {
     if (broker.fenced && isReady(image, broker)) return planReturn(image, broker, options)
@@ -67,15 +65,14 @@ export function planLiveness(image: MetadataImage, options: LivenessOptions): Ch
 }
 
 /**
- * Whether `planLiveness` may return changes for `image` if it returned none for `before`. Either brokers or sessions have
- * changed, or settings: unclean.leader.election.enable may give a partition a leader, and min.insync.replicas may end its
- * eligible leader replicas. So may the level of the feature that they belong to. Also true if a partition without a leader
- * has changed, because an election may be due (`election-scheduler.ts`).
+ * Whether `planLiveness` may return changes for `image`, given that it returned none for `before`. True if brokers, sessions or settings
+ * have changed: unclean.leader.election.enable may give a partition a leader, and min.insync.replicas or the level of the ELR feature may
+ * clear its ELR. Also true if a leaderless partition has changed, because an election may be due (`election-scheduler.ts`).
  */
 export function needsReconciling(before: MetadataImage, image: MetadataImage): boolean {
   const { brokers, sessions, features, configs, topicsById } = before
   if (image.brokers !== brokers || image.sessions !== sessions || image.features !== features) return true
-  // Groups and other resources have settings too. They do not matter here.
+  // The settings of groups and other resources are irrelevant here.
   const ofBrokers = configKey('broker', '')
   if (LayeredMap.changedKeys(configs, image.configs).some((key) => key.startsWith(ofBrokers))) return true
   return LayeredMap.changedKeys(topicsById, image.topicsById).some((id) => {
@@ -92,9 +89,9 @@ export function needsReconciling(before: MetadataImage, image: MetadataImage): b
 }
 
 /**
- * Removes a broker for good (UnregisterBroker). Refused while the broker is live, because it would register again at once.
- * Also refused while only this broker has all acknowledged records of a partition: a new broker with its id would be taken
- * for the holder of these records, whatever is on its disk.
+ * Removes a broker permanently (UnregisterBroker). Rejected while the broker is live, because it would register again immediately. Also
+ * rejected while only this broker has all acknowledged records of a partition: a new broker with its id would be assumed to have these
+ * records, regardless of what is on its disk.
  */
 export function planUnregisterBroker(
   image: MetadataImage,
@@ -141,7 +138,7 @@ export function planUnregisterBroker(
 }
 
 /**
- * The one answer to whether a broker is gone. Also true if it was restarted before its session expired: the session then belongs to
+ * The single definition of whether a broker is dead. Also true if it restarted before its session expired: the session then belongs to
  * another incarnation.
  */
 function isGone(image: MetadataImage, broker: BrokerRegistration, options: LivenessOptions): boolean {
@@ -163,8 +160,8 @@ function isReady(image: MetadataImage, broker: BrokerRegistration): boolean {
 }
 
 /**
- * Unfences a broker that comes back. The partitions that it still leads, which have a single replica, get a new leader epoch first: it
- * may have lost records that were not synced, and consumers detect that truncation only by the epoch (KIP-320).
+ * Unfences a returning broker. The single-replica partitions that it still leads first get a new leader epoch: it may have lost records
+ * that were not fsynced, and consumers detect that truncation only by the epoch (KIP-320).
  */
 function planReturn(image: MetadataImage, broker: BrokerRegistration, { config }: LivenessOptions): ChangeSet[] {
   const eligible = (id: number): boolean => id === broker.id || isEligible(image, id)
@@ -178,10 +175,9 @@ function planReturn(image: MetadataImage, broker: BrokerRegistration, { config }
 }
 
 /**
- * Internal topics were created with at most as many replicas as there were brokers. They get more replicas as brokers join,
- * up to the number that a new topic would get now. They are added as by a reassignment, so that the topics take records
- * meanwhile. A replica on a broker that was unregistered would never be in sync again, so it is replaced, or removed if there is no
- * other broker.
+ * Internal topics were created with at most as many replicas as there were brokers. They gain replicas as brokers join, up to the number
+ * that a new topic would get now. The replicas are added through a reassignment, so that the topics remain writable. A replica on an
+ * unregistered broker can never rejoin the ISR, so it is replaced, or removed if there is no other broker.
  */
 function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions): ChangeSet[] {
   const eligible = [...image.brokers.keys()].filter((id) => isEligible(image, id) && !isCordoned(image, id))
@@ -193,7 +189,7 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
     (partition, topic) => {
       const { index } = partition
       const { adding, removing } = assignmentOf(partition)
-      // An operator moves the partition.
+      // An operator is reassigning the partition.
       if (removing.length > 0) return partition
       const replicas = partition.replicas.filter((id) => image.brokers.has(id))
       const missing = wantedReplicas(topic.name, config, brokers.length)! - replicas.length
@@ -204,7 +200,8 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
       const added = spreadOverRacks(known(inTurn), { beside: known(replicas), count: missing })
       const next = [...replicas, ...added]
       const joiners = next.filter((id) => adding.includes(id) || added.includes(id))
-      // Some of them take the places of unregistered brokers. These count at once, so that a record needs as many copies as before.
+      // Some joiners replace unregistered brokers. They become full replicas immediately, so that a commit needs as many replicas as
+      // before.
       const replacing = joiners.length - (next.length - (partition.replicas.length - adding.length))
       const assignment = { replicas: next, adding: joiners.slice(replacing), removing }
       return changePartition(partition, { assignment }, rulesOf(topic))
@@ -213,7 +210,7 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
   )
 }
 
-/** Removes ineligible brokers from the in-sync sets and from leadership, and elects leaders for partitions without one. */
+/** Removes ineligible brokers from ISRs and leaderships, and elects leaders for leaderless partitions. */
 function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
   const rulesOf = electionRules(image, options.config)
   const eligible = new Set(image.brokers.keys().filter((id) => isEligible(image, id)))
@@ -224,7 +221,7 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
     if (isLedByIsrAlone(partition) && partition.isr.every((id) => eligible.has(id))) return partition
     const isr = partition.isr.filter((id) => eligible.has(id))
     if (partition.replicas.length === 1) {
-      // A single replica leads whatever it has lost. It stays the leader while its broker starts, which saves a change.
+      // A sole replica leads even if it has lost records. It remains the leader while its broker starts, which saves a metadata change.
       const isKept = mayComeBack(image, partition.leader, options)
       return isKept ? partition : changePartition(partition, { isr }, rulesOf(topic))
     }
@@ -238,7 +235,7 @@ function isLedByIsrAlone({ leader, elr, lastKnownElr }: PartitionImage): boolean
   return leader !== NO_LEADER && elr === undefined && lastKnownElr === undefined
 }
 
-/** Compares the revision, because the broker may register again at the same moment. */
+/** Compares the revision, because the broker may register again concurrently. */
 function fencing(broker: BrokerRegistration, fenced: boolean): ChangeSet {
   const key = brokerKey(broker.id)
   const stoppedUncleanly = fenced && broker.stoppedUncleanly === true

@@ -1,12 +1,12 @@
-/** Checks a list of replicas from a client: for a new topic, added partitions, or a reassignment. Pure. */
+/** Validates a client's list of replicas for a new topic, added partitions, or a reassignment. Pure. */
 
 import type { MetadataImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import { isCordoned } from './cordoned-brokers.ts'
 
 /**
- * Throws INVALID_REPLICA_ASSIGNMENT unless it names registered brokers, once each, and at least one. `added` are the replicas that the
- * partition does not have yet: their brokers have to take new partitions.
+ * Throws INVALID_REPLICA_ASSIGNMENT unless the list is a non-empty set of registered brokers. `added` are the replicas that are new to the
+ * partition: their brokers must not be cordoned.
  */
 export function checkManualAssignment(
   image: MetadataImage,

@@ -1,10 +1,9 @@
 /**
- * Commits the controller's changes to the metadata store, and waits until this broker's image shows them. Each commit
- * compares the revision at which the controller was elected, and each document that it replaces. So neither a deposed
- * controller nor a delayed write can undo a later change.
+ * Commits the controller's changes to the metadata store, and waits until this broker's image reflects them. Each commit compares the
+ * revision at which the controller was elected, and each document that it replaces. So neither a deposed controller nor a delayed write can
+ * undo a later change.
  *
- * After a conflict or an unknown outcome the image may be older than the store. `catchUp` must succeed before the next
- * change is planned.
+ * After a conflict or an unknown outcome the image may be stale. `catchUp` must succeed before the next change is planned.
  */
 
 import type { WithProbes } from '@ottla/base/probes'
@@ -24,7 +23,7 @@ export interface MetadataWriterOptions extends WithProbes {
   readonly store: MetadataStore
   readonly watcher: MetadataWatcher
   readonly timers: Timers
-  /** Ends every wait: the broker stops. */
+  /** Aborted when the broker stops, which ends every wait. */
   readonly stopping: AbortSignal
 }
 
@@ -41,12 +40,12 @@ export class MetadataWriter {
     this.#options = options
   }
 
-  /** Whether the store may hold changes, or may still get a delayed one, that the image does not show. */
+  /** Whether the store may contain changes that the image does not reflect, or may still receive a delayed one. */
   get isBehind(): boolean {
     return this.#isBehind
   }
 
-  /** `epoch`: the controller's. When a committed change resolves, the image shows it. */
+  /** `epoch` is the controller epoch. If the commit succeeds, the image reflects it when the promise resolves. */
   async commit(set: ChangeSet, epoch: number): Promise<CommitOutcome> {
     const { store, watcher, stopping, probes } = this.#options
     const ifRevision = [{ key: CONTROLLER_KEY, revision: epoch }, ...set.ifRevision]
@@ -63,7 +62,7 @@ export class MetadataWriter {
     return outcome
   }
 
-  /** Resolves when the image shows everything that the store held at the call. Rejects with StoreUnavailable. */
+  /** Resolves when the image reflects everything that the store contained at the time of the call. Rejects with StoreUnavailable. */
   async catchUp(signal = this.#options.stopping): Promise<void> {
     const { store, watcher } = this.#options
     const { revision } = await store.read(CONTROLLER_KEY, { signal })
@@ -72,8 +71,8 @@ export class MetadataWriter {
   }
 
   /**
-   * False if the image did not catch up within CATCH_UP_MS_MAX: the store does not answer, or its watch does not deliver
-   * what it holds (an etcd that is full while other programs write to it).
+   * Returns false if the image did not catch up within CATCH_UP_MS_MAX: the store is unavailable, or its watch does not deliver events (a
+   * full etcd to which other applications write).
    */
   async catchUpInTime(): Promise<boolean> {
     const { timers, stopping } = this.#options
@@ -91,8 +90,8 @@ export class MetadataWriter {
   }
 
   /**
-   * Keeps at least as much history as the embedded stores do, and at most twice as much. A broker that is further behind
-   * reads all documents again.
+   * Retains at least as much history as the embedded stores do, and at most twice as much. A broker that lags further reloads all
+   * documents.
    */
   async #compactBehind(revision: number): Promise<void> {
     if (revision - this.#compactedAt < HISTORY_REVISIONS_MAX) return

@@ -1,11 +1,11 @@
-/** Counts what the controller has changed at partitions. `unclean-elections.ts` counts its own elections. */
+/** Counts the controller's partition changes. `unclean-elections.ts` counts its own elections. */
 import { Counter } from '@ottla/base'
 import { imageChange, type MetadataImage, type PartitionImage } from '@ottla/metadata'
 
 export class PartitionChangeCounters {
-  /** Leaders that may lack acknowledged records. */
+  /** Elections of leaders that may lack acknowledged records. */
   readonly uncleanElections = new Counter()
-  /** Leaders that were chosen among replicas in doubt: with the logs of all candidates, or after the timeout. */
+  /** Elections among replicas in doubt: with the logs of all candidates, or after the timeout. */
   readonly uncleanRecoveries = { complete: new Counter(), timeout: new Counter() }
   readonly isrShrinks = new Counter()
   readonly isrExpansions = new Counter()

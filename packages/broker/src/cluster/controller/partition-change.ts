@@ -1,23 +1,23 @@
 /**
- * The next state of one partition when replicas are added, removed or fall behind: its in-sync set (ISR), its leader, its
- * eligible leader replicas (ELR, KIP-966) and last known ELR, its reassignment (KIP-455) and its epochs. Pure. `liveness-plans.ts`,
- * `isr-plans.ts` and `reassignment-plans.ts` build their plans with it.
+ * Computes the next state of one partition when replicas are added, are removed or lag: its ISR, its leader, its eligible leader replicas
+ * (ELR, KIP-966) and last known ELR, its reassignment (KIP-455) and its epochs. Pure. `liveness-plans.ts`, `isr-plans.ts` and
+ * `reassignment-plans.ts` build their plans with it.
  *
  * Invariants:
- * - A leader is in the ISR. A partition without a leader accepts no writes. The three sets share no member.
- * - A replica that leaves the ISR while fewer than `requiredInSync` stay in it joins the ELR. The high watermark does
- *   not move until enough replicas are back, so this replica has everything that was ever acknowledged.
- * - Only brokers with a session count as enough. After a crash of the whole cluster, the ISR still names brokers that are dead.
- * - A replica that may have lost records in a crash is in doubt: it moves to the last known ELR, for as long as it would have
- *   been in the ELR. It leads only after the logs were compared (`replica-logs.ts`), or if there is nothing to compare it with.
- * - The change that brings the last target replica of a reassignment into the ISR also ends the reassignment.
- * - When a broker stops being a replica, the leader epoch rises, so that its late requests are refused.
+ * - A leader is in the ISR. A partition without a leader accepts no writes. The three sets are disjoint.
+ * - A replica that leaves the ISR while fewer than `requiredInSync` remain joins the ELR. The high watermark does not advance until enough
+ *   replicas are back, so this replica has every acknowledged record.
+ * - Only brokers with a session count toward that minimum. After a crash of the whole cluster, the ISR still lists dead brokers.
+ * - A replica that may have lost records in a crash is in doubt: it moves to the last known ELR, for as long as it would have been in the
+ *   ELR. It leads only after the logs were compared (`replica-logs.ts`), or if there is no log to compare it with.
+ * - The change that adds the last target replica of a reassignment to the ISR also completes the reassignment.
+ * - When a broker stops being a replica, the leader epoch is bumped, so that its stale requests are rejected.
  */
 import { assert } from '@ottla/base'
 import { NO_LEADER, type PartitionImage, requiredInSync } from '@ottla/metadata'
 
 export interface ElectionRules {
-  /** Whether the broker may lead or be in sync: alive, not fenced, not being stopped. */
+  /** Whether the broker may lead or be in the ISR: it is alive, unfenced, and not shutting down. */
   readonly isEligible: (brokerId: number) => boolean
   /** False for an eligible broker while a new controller waits for its session. */
   readonly hasSession: (brokerId: number) => boolean
@@ -36,25 +36,28 @@ export interface Assignment {
 }
 
 export interface PartitionChange {
-  /** Left out: as it is. */
+  /** If omitted, the assignment is unchanged. */
   readonly assignment?: Assignment
-  /** The new ISR; left out: as it is. */
+  /** The new ISR. If omitted, the ISR is unchanged. */
   readonly isr?: readonly number[]
-  /** Replicas whose data is gone. They leave all sets. */
+  /** Replicas that have lost their data. They leave all three sets. */
   readonly lost?: readonly number[]
-  /** Replicas that may lack acknowledged records. They leave the ISR and the ELR for the last known ELR. */
+  /** Replicas that may lack acknowledged records. They move from the ISR and the ELR to the last known ELR. */
   readonly doubted?: readonly number[]
-  /** `keep` the leader where it can stay, elect the `preferred` one where it can lead, or make a `renewed` epoch. */
+  /**
+   * `keep` retains the leader if possible, `preferred` elects the preferred replica if it is eligible, and `renewed` bumps the leader
+   * epoch.
+   */
   readonly leader?: 'keep' | 'preferred' | 'renewed'
-  /** If no member of the ISR or the ELR can lead, this replica does, which the comparison of the logs has chosen. */
+  /** The replica that the comparison of logs has chosen. It is elected if no member of the ISR or the ELR can lead. */
   readonly recoveredLeader?: number
-  /** An unclean election: if no other replica can lead, this one does, although it may lack acknowledged records. */
+  /** For an unclean election: this replica is elected if no other can lead, although it may lack acknowledged records. */
   readonly uncleanLeader?: number
 }
 
 /**
- * A partition that has no record yet. While too few replicas are in sync for an acknowledged record, the others lack nothing, and may
- * lead later: the only live replica may lose its disk.
+ * The state of a new, empty partition. While the ISR is too small to commit a record, the other replicas lack nothing, and remain
+ * electable: the only live replica may lose its disk.
  */
 export function createdPartition(index: number, replicas: readonly number[], rules: ElectionRules): PartitionImage {
   const isr = replicas.filter(rules.isEligible)
@@ -65,13 +68,13 @@ export function createdPartition(index: number, replicas: readonly number[], rul
   return { index, replicas, isr, leader, leaderEpoch: 0, partitionEpoch: 0, ...(elr.length > 0 && { elr }) }
 }
 
-/** The partition after the change, or the same object where nothing changes. */
+/** Returns the partition after the change, or the same object if nothing changes. */
 export function changePartition(before: PartitionImage, change: PartitionChange, rules: ElectionRules): PartitionImage {
   const { assignment, sets } = nextMembers(before, change, rules)
   const held = { ...before, replicas: assignment.replicas }
   const { leader, ...elected } = electLeader(held, sets, { change, rules })
   const { isr } = elected
-  // From now on the high watermark moves without the replicas outside the ISR.
+  // From now on the high watermark advances without the replicas outside the ISR.
   const mayCommit = leader !== NO_LEADER && isEnough(isr, { ...held, addingReplicas: assignment.adding }, rules)
   const { elr, lastKnownElr } = mayCommit ? { elr: [], lastKnownElr: [] } : elected
   const isOneGone = before.replicas.some((id) => !assignment.replicas.includes(id))
@@ -109,7 +112,7 @@ export function replicationFactorOf(partition: PartitionImage): number {
   return staying(assignmentOf(partition)).length
 }
 
-/** The next replicas, ISR and ELR. Ends a reassignment that is complete. */
+/** Returns the next replicas, ISR and ELR. Completes a reassignment whose target replicas are in sync. */
 function nextMembers(
   before: PartitionImage,
   change: PartitionChange,
@@ -124,7 +127,7 @@ function nextMembers(
   return { assignment, sets: nextSets(after, { ...change, isr: sets.isr }, rules) }
 }
 
-/** Whether all target replicas are in sync, also those that the partition had before. Only then may a replica be removed. */
+/** Whether all target replicas are in sync, including the original ones. Only then may a replica be removed. */
 function isComplete(assignment: Assignment, isr: readonly number[]): boolean {
   const { adding, removing } = assignment
   if (adding.length === 0 && removing.length === 0) return false
@@ -155,8 +158,8 @@ export function possibleLeaders({ isr, elr = [], lastKnownElr = [] }: PartitionI
 }
 
 /**
- * The same sets with a new partition epoch, which makes earlier requests of the leader out of date. One that is still on its way may
- * name a replica that is not complete any more.
+ * Returns the same sets with a new partition epoch, which fences the leader's earlier requests. A request that is still in flight may list
+ * a replica that has since lost records.
  */
 export function withoutEarlierRequests(partition: PartitionImage): PartitionImage {
   return { ...partition, partitionEpoch: partition.partitionEpoch + 1 }
@@ -174,14 +177,14 @@ function nextSets(before: PartitionImage, change: PartitionChange, rules: Electi
   const wanted = (change.isr ?? before.isr).filter((id) => hasLog(id) && !doubted.includes(id))
   if (isEnough(wanted, before, rules)) return { isr: wanted, elr: [], lastKnownElr: [] }
   const outside = [...lastKnownElrOf(before), ...elrOf(before)]
-  // In the order in which they left, so the leader is the last.
+  // Ordered by when they left the ISR, so the leader is last.
   const inSync = before.isr.toSorted((a, b) => Number(a === before.leader) - Number(b === before.leader))
   const candidates = [...outside, ...inSync].filter((id) => hasLog(id) && !wanted.includes(id))
   const isInDoubt = (id: number): boolean => doubted.includes(id) || lastKnownElrOf(before).includes(id)
   const lastKnownElr = candidates.filter(isInDoubt)
   const elr = candidates.filter((id) => !isInDoubt(id))
   if (rules.usesElr) return { isr: wanted, elr, lastKnownElr }
-  // Without the ELR feature, the last in-sync replica stays in the ISR in its place.
+  // Without the ELR feature, the last in-sync replica stays in the ISR instead.
   return { isr: wanted.length > 0 ? wanted : elr.slice(-1), elr: [], lastKnownElr }
 }
 
@@ -201,7 +204,7 @@ function electLeader(
   const alone = eligible ?? onlyChoice(sets, live) ?? live.find((id) => id === change.recoveredLeader)
   if (alone !== undefined) return leadsAlone(alone, sets)
   const unclean = live.find((id) => id === change.uncleanLeader)
-  // The other sets are cleared: records that only their members have are given up, so none of them may lead later.
+  // The other sets are cleared: records that only their members have are discarded, so none of them may lead later.
   if (unclean !== undefined) return { leader: unclean, isr: [unclean], elr: [], lastKnownElr: [] }
   return { ...sets, leader: NO_LEADER }
 }

@@ -1,4 +1,4 @@
-/** Turns changes of single partitions into writes of whole partitions documents, whose revisions are compared. Pure. */
+/** Turns changes of individual partitions into conditional writes of whole partitions documents. Pure. */
 import { assert } from '@ottla/base'
 import { type BrokerConfig, TopicConfig } from '@ottla/config'
 import {
@@ -20,7 +20,7 @@ const ELR_FEATURE = 'eligible.leader.replicas.version'
 /** Returns the next state of the partition, or the same object if nothing changes. */
 export type PartitionEdit = (partition: PartitionImage, topic: TopicImage) => PartitionImage
 
-/** One set for each partitions document in which the edit changes something; partitions that no topic shows are left alone. */
+/** Returns one change set for each partitions document that the edit changes. Skips partitions that belong to no topic. */
 export function editPartitions(image: MetadataImage, edit: PartitionEdit, only?: readonly Uuid[]): ChangeSet[] {
   const sets: ChangeSet[] = []
   for (const topicId of only ?? image.partitionsDocuments.keys()) {
@@ -38,7 +38,7 @@ export function editPartitions(image: MetadataImage, edit: PartitionEdit, only?:
   return sets
 }
 
-/** Brokers ignore a partition whose epochs are not newer, and late requests of a former leader would be obeyed. */
+/** Brokers would ignore a change that does not bump the epochs, and stale requests of a former leader would be accepted. */
 function assertNext({ brokers }: MetadataImage, before: PartitionImage, next: PartitionImage): void {
   if (next === before) return
   assert(next.index === before.index, 'A partition keeps its place in its document')
@@ -49,7 +49,7 @@ function assertNext({ brokers }: MetadataImage, before: PartitionImage, next: Pa
   assert(areKnown, 'Only registered brokers get new replicas')
 }
 
-/** Gathers the changes of one plan. A later change of a partition builds on an earlier one: a request may name it twice. */
+/** Collects the changes of one plan. A later change of a partition builds on an earlier one, because a request may list it twice. */
 export class PartitionChanges {
   readonly #image: MetadataImage
   readonly #changed = new Map<Uuid, Map<number, PartitionImage>>()
@@ -75,11 +75,11 @@ export class PartitionChanges {
 }
 
 export interface TopicRules extends ElectionRules {
-  /** `unclean.leader.election.enable`: rather a leader that lacks acknowledged records than no leader. */
+  /** `unclean.leader.election.enable`: prefers a leader that lacks acknowledged records to no leader. */
   readonly allowsUnclean: boolean
 }
 
-/** The election rules of each topic in this image. The returned function computes them once for each topic. */
+/** Returns a function that computes and caches the election rules of each topic in this image. */
 export function electionRules(
   image: MetadataImage,
   config: BrokerConfig,

@@ -1,16 +1,15 @@
 /**
- * Places replicas on brokers: leaders round robin, followers spread over machines and racks. Pure: the caller gives the random
- * start.
+ * Places replicas on brokers: leaders round robin, followers spread over machines and racks. Pure: the caller supplies the random start.
  *
- * Replicas share a machine only if there are too few machines, and a rack only if there are too few racks. Where all brokers are
- * in one rack, or none has a rack, the machines take the part of racks.
+ * Replicas share a machine only if there are too few machines, and a rack only if there are too few racks. If all brokers are in one rack,
+ * or none has a rack, machines are treated as racks.
  *
- * Brokers are put in one circle in which racks alternate, and partitions are placed in rounds of one for each broker. Each replica
- * goes to the allowed broker that has the fewest of the topic so far. Ties are broken by an order that is the same for each leader,
- * seen from its place in the circle. So with racks of equal size, a full round gives each broker the same number of leaders and replicas.
- * That order shifts with each round, and the followers of a leader take turns as the second replica, so that the leaderships of a failed
- * broker spread. With unequal racks they spread less evenly, because even replica counts come first. A fenced broker (which may come
- * back) is chosen only when no unfenced one is left, and never leads.
+ * Brokers are arranged in a ring in which racks alternate, and partitions are placed in rounds of one for each broker. Each replica goes to
+ * the allowed broker with the fewest replicas of the topic so far. Ties are broken by an order that is the same for each leader, relative
+ * to its position in the ring. So with racks of equal size, a full round gives each broker the same number of leaders and replicas. That
+ * order shifts with each round, and the followers of a leader take turns as the second replica, so that the leaderships of a failed broker
+ * are spread out. With unequal racks they are spread less evenly, because balanced replica counts take precedence. A fenced broker (which
+ * may return) is chosen only when no unfenced one is left, and never as the leader.
  */
 import { assert, getOrInsert } from '@ottla/base'
 import { isEligible, type MetadataImage } from '@ottla/metadata'
@@ -22,17 +21,17 @@ const EXISTING_ROUNDS_MAX = 32
 export interface PlaceableBroker {
   readonly id: number
   readonly rack: string | null
-  /** Brokers with the same text run on the same machine. Left out: on one of its own. */
+  /** Brokers with the same value run on the same machine. If omitted, the broker has its own machine. */
   readonly machine?: string
   readonly fenced: boolean
 }
 
 export interface PlacementRequest {
-  /** The replicas of the partitions that the topic has already, the preferred leader first. */
+  /** The replicas of the topic's existing partitions, each with the preferred leader first. */
   readonly existing?: readonly (readonly number[])[]
   readonly count: number
   readonly replicationFactor: number
-  /** Any whole number from 0: where the first leader is, and by how many rounds its followers are shifted. */
+  /** Any non-negative integer. It selects the first leader, and by how many rounds its followers are shifted. */
   readonly start: number
 }
 
@@ -41,7 +40,9 @@ export function placeableBrokers(image: MetadataImage): PlaceableBroker[] {
   return [...image.brokers.keys()].filter((id) => !isCordoned(image, id)).map((id) => placeableBroker(image, id)!)
 }
 
-/** Null if the broker is not registered. A stopping broker counts as fenced, because a leadership would not leave it any more. */
+/**
+ * Returns null if the broker is not registered. A stopping broker is treated as fenced, because it would not hand over a new leadership.
+ */
 export function placeableBroker(image: MetadataImage, id: number): PlaceableBroker | null {
   const broker = image.brokers.get(id)
   if (broker === undefined) return null
@@ -74,7 +75,7 @@ export function placeReplicas(brokers: readonly PlaceableBroker[], request: Plac
         candidates: [...followerOrder(leader, circle, shift), ...fenced],
       }
     })
-    // All second replicas of the round come first, then all third ones. Each such pass gives each broker one, if racks are equal.
+    // All second replicas of the round are placed first, then all third ones. With equal racks, each pass gives each broker one replica.
     for (let size = 1; size < replicationFactor; size++) {
       for (const { replicas, candidates } of round) {
         const left = candidates.filter((broker) => !replicas.includes(broker))
@@ -96,7 +97,7 @@ class Successors {
     }
   }
 
-  /** The same replicas. Second is the follower that has been so least often for this leader, in another rack if possible. */
+  /** Reorders the replicas: the second is the follower that has least often been second for this leader, in another rack if possible. */
   ordered(replicas: readonly PlaceableBroker[]): readonly PlaceableBroker[] {
     const [leader, ...followers] = replicas
     if (leader === undefined || followers.length === 0) return replicas
@@ -119,7 +120,7 @@ class Tally {
     return broker
   }
 
-  /** Those with the lowest count, in their order. */
+  /** Returns the brokers with the lowest count, in their original order. */
   fewest(brokers: readonly PlaceableBroker[]): PlaceableBroker[] {
     return lowest(brokers, ({ id }) => this.#of(id))
   }
@@ -129,7 +130,7 @@ class Tally {
   }
 }
 
-/** The other brokers of the circle, by the distance of their rack from the leader's, and of their place in the rack from the leader's. */
+/** The other brokers of the ring, sorted by the distance from the leader's rack, and from the leader's position within its rack. */
 function followerOrder(leader: PlaceableBroker, circle: readonly PlaceableBroker[], shift: number): PlaceableBroker[] {
   const racks = [...Map.groupBy(circle, (broker) => broker.rack).values()]
   const ownRack = racks.findIndex((members) => members.includes(leader))
@@ -145,7 +146,7 @@ function turned<Item>(items: readonly Item[], by: number): readonly Item[] {
   return [...items.slice(first), ...items.slice(0, first)]
 }
 
-/** The ids of `count` of the candidates, the first ones where machines and racks leave the choice; fewer where there are fewer. */
+/** Returns the ids of up to `count` candidates, preferring earlier ones where machines and racks leave a choice. */
 export function spreadOverRacks(
   candidates: readonly PlaceableBroker[],
   { beside, count }: { beside: readonly PlaceableBroker[]; count: number },
@@ -158,7 +159,9 @@ export function spreadOverRacks(
   return chosen.map((broker) => broker.id)
 }
 
-/** The candidates that share the fewest machines with the replicas, and then the fewest racks. Fenced ones only if all are fenced. */
+/**
+ * The candidates that share the fewest machines with the replicas, and then the fewest racks. Includes fenced ones only if all are fenced.
+ */
 function bestSpread(candidates: readonly PlaceableBroker[], replicas: readonly PlaceableBroker[]): PlaceableBroker[] {
   const unfenced = candidates.filter((broker) => !broker.fenced)
   return lowest(unfenced.length > 0 ? unfenced : candidates, ({ machine, rack }) => {
@@ -173,11 +176,11 @@ function lowest(brokers: readonly PlaceableBroker[], costOf: (broker: PlaceableB
   return brokers.filter((_, i) => costs[i] === least)
 }
 
-/** Unchanged if there are several racks, or if no two brokers share a machine. */
+/** Returns the brokers unchanged if there are several racks, or if no two brokers share a machine. */
 function withMachinesAsRacks(brokers: readonly PlaceableBroker[]): readonly PlaceableBroker[] {
   const machines = Map.groupBy(brokers, ({ id, machine }) => machine ?? id)
   if (machines.size === brokers.length || new Set(brokers.map(({ rack }) => rack)).size > 1) return brokers
-  // The lowest id, because the name of a machine may change when it starts again.
+  // Name each machine by its lowest broker id, because a machine's own id may change when it reboots.
   const names = new Map([...machines].map(([machine, all]) => [machine, Math.min(...all.map(({ id }) => id))]))
   return brokers.map((broker) => ({
     ...broker,
@@ -197,7 +200,7 @@ function alternateMachines(brokers: readonly PlaceableBroker[]): PlaceableBroker
   return columnsOf([...Map.groupBy(brokers, ({ id, machine }) => machine ?? id).values()])
 }
 
-/** The first of each rack, then the second of each, and so on. */
+/** The first broker of each rack, then the second of each, and so on. */
 function columnsOf(racks: readonly (readonly PlaceableBroker[])[]): PlaceableBroker[] {
   const deepest = Math.max(0, ...racks.map((members) => members.length))
   return Array.from({ length: deepest }, (_, column) => racks.flatMap((members) => members[column] ?? [])).flat()

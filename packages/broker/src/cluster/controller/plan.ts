@@ -1,4 +1,4 @@
-/** The result of a planner, and how plans become commits within the limits of the store. Pure. */
+/** The result of a planner, and the packing of plans into commits within the limits of the store. Pure. */
 import { assert } from '@ottla/base'
 import {
   type ChangeSet,
@@ -11,7 +11,7 @@ import { ProtocolError } from '@ottla/protocol'
 
 /** A command that passed all checks: the changes in order, and the outcome once all of them are committed. */
 export interface Plan<Success> {
-  /** Usually one; none if there is nothing to change; several if the changes do not fit into one commit. */
+  /** Usually one set; none if there is nothing to change; several if the changes do not fit into one commit. */
   readonly sets: readonly ChangeSet[]
   readonly success: Success
 }
@@ -22,11 +22,11 @@ export interface PackedCommit {
   readonly finishes: readonly number[]
 }
 
-/** The controller adds the compare of its own epoch to each commit. */
+/** One operation is reserved, because the controller adds a comparison of its epoch to each commit. */
 export const SET_OPERATIONS_MAX = COMMIT_OPERATIONS_MAX - 1
 export const SET_BYTES_MAX = COMMIT_BYTES_MAX - 1024
 
-/** Runs a planner. A ProtocolError that it throws is its outcome. Any other error is a bug, and is thrown on. */
+/** Runs a planner, and returns a thrown ProtocolError as its outcome. Any other error is a bug, and is rethrown. */
 export function attempt<Success>(plan: () => Success): Success | ProtocolError {
   try {
     return plan()
@@ -36,7 +36,7 @@ export function attempt<Success>(plan: () => Success): Success | ProtocolError {
   }
 }
 
-/** Joins the plans into few commits. The sets of each plan stay in order. */
+/** Packs the plans into few commits, preserving the order of each plan's sets. */
 export function pack(plans: readonly (readonly ChangeSet[])[]): PackedCommit[] {
   const commits: { set: ChangeSet; finishes: number[] }[] = []
   for (const [i, sets] of plans.entries()) {
@@ -52,7 +52,7 @@ export function pack(plans: readonly (readonly ChangeSet[])[]): PackedCommit[] {
   return commits
 }
 
-/** Cuts changes that may be committed in any order into sets that fit. Each key is compared in the commit that writes it. */
+/** Splits order-independent changes into sets that fit into a commit. Each key is compared in the commit that writes it. */
 export function cut({ ifRevision, puts, deletes }: ChangeSet): ChangeSet[] {
   const compared = new Map(ifRevision.map((compare) => [compare.key, [compare]]))
   const single: ChangeSet[] = [
@@ -66,7 +66,9 @@ function fits(set: ChangeSet): boolean {
   return changeSetOperations(set) <= SET_OPERATIONS_MAX && changeSetBytes(set) <= SET_BYTES_MAX
 }
 
-/** A commit may write a key only once. The second of two such commits is a conflict, because the first changes the revision. */
+/**
+ * A commit may write a key only once. If the sets are committed separately, the second conflicts, because the first changes the revision.
+ */
 function overlap(first: ChangeSet, second: ChangeSet): boolean {
   const written = new Set(writtenKeys(first))
   return writtenKeys(second).some((key) => written.has(key))

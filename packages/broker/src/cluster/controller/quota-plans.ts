@@ -1,4 +1,4 @@
-/** Changes client quotas. Pure; Kafka's checks and errors. */
+/** Changes client quotas, with Kafka's checks and errors. Pure. */
 
 import { encodeQuotas, type MetadataImage, quotasKey } from '@ottla/metadata'
 import {
@@ -15,12 +15,12 @@ import type { Plan } from './plan.ts'
 const FRACTIONS: ReadonlySet<string> = new Set(['request_percentage', 'controller_mutation_rate'])
 /** Kafka's tools and scripts write this number for a client without a limit. */
 const INT64_MAX = 2 ** 63
-/** The largest rate of connections. As in Kafka it means that there is no limit. */
+/** The maximum connection rate. As in Kafka, it means unlimited. */
 const INT32_MAX = 2 ** 31 - 1
-/** Kafka accepts rounding errors of this size in a whole number. */
+/** Kafka accepts rounding errors of this size in an integer. */
 const ROUNDING = 1e-6
 
-/** One plan for each alteration. An alteration is made completely or not at all. */
+/** Returns one plan for each alteration. Each alteration is atomic. */
 export function planAlterQuotas(
   image: MetadataImage,
   alterations: readonly AlterQuotas[],

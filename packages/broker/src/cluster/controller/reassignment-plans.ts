@@ -1,11 +1,11 @@
 /**
- * Starts and cancels reassignments (KIP-455). Pure. The start only records the added and the removed replicas. `partition-change.ts`
- * ends the reassignment with the change that brings the last target replica into the ISR.
+ * Starts and cancels reassignments (KIP-455). Pure. Starting one only records the adding and removing replicas. `partition-change.ts`
+ * completes it with the change that adds the last target replica to the ISR.
  *
- * A second reassignment of a partition starts from the replicas before the first one. An added replica of the first that is
- * not a target of the second is removed at once; the others continue. (Kafka treats an added replica of the first as an
- * original replica.) An added replica that may lead (ELR, last known ELR) stays until the target is in sync: so few replicas are in sync that it may
- * have the last copy of some records.
+ * A second reassignment of a partition starts from the replicas before the first one. An adding replica of the first that is not a target
+ * of the second is removed immediately; the others continue. (Kafka treats an adding replica of the first as an original replica.) An
+ * adding replica that is electable (ELR, last known ELR) stays until the target is in sync: the ISR is then so small that it may have the
+ * last copy of some records.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -36,7 +36,7 @@ import {
 import { electionRules, PartitionChanges } from './partition-writes.ts'
 import { attempt, type Plan } from './plan.ts'
 
-/** The partitions under reassignment among `asked`, or among all if that is null. Unknown partitions are left out. */
+/** The partitions under reassignment among `asked`, or among all if that is null. Unknown partitions are omitted. */
 export function runningReassignments(
   image: MetadataImage,
   asked: readonly { readonly topic: string; readonly index: number }[] | null,
@@ -101,7 +101,7 @@ function reassigned(partition: PartitionImage, target: readonly number[]): Assig
   return { replicas: [...target, ...removing], adding, removing }
 }
 
-/** All replicas but those that are being added. */
+/** All replicas except the adding ones. */
 function original(partition: PartitionImage): readonly number[] {
   const { replicas, adding } = assignmentOf(partition)
   return replicas.filter((id) => !adding.includes(id))
@@ -122,9 +122,8 @@ function checkFactor(partition: PartitionImage, target: readonly number[]): void
 }
 
 /**
- * Throws INVALID_REPLICA_ASSIGNMENT if a replica would leave at once that may have the only copy of some records: while the
- * partition has no leader, or if no in-sync replica would stay. Unlike in Kafka, `unclean.leader.election.enable` changes
- * nothing here.
+ * Throws INVALID_REPLICA_ASSIGNMENT if the change would immediately remove a replica that may have the only copy of some records: while the
+ * partition has no leader, or if no in-sync replica would remain. Unlike in Kafka, `unclean.leader.election.enable` has no effect here.
  */
 function checkLeaving({ leader, replicas, isr }: PartitionImage, next: Assignment): void {
   const leaving = replicas.filter((id) => !next.replicas.includes(id))

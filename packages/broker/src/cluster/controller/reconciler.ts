@@ -1,7 +1,7 @@
 /**
- * Keeps registrations and partitions in line with the brokers' sessions and the settings, for one term of the controller:
- * fences brokers whose session has ended, unfences brokers that are ready, and elects leaders. `liveness-plans.ts` decides
- * what to change; this file decides when, and commits it.
+ * Reconciles registrations and partitions with the brokers' sessions and the settings during one controller term: fences brokers whose
+ * session has ended, unfences brokers that are ready, and elects leaders. `liveness-plans.ts` decides what to change; this file decides
+ * when, and commits it.
  */
 import { aborted } from '@ottla/base'
 import { type MetadataImage, type MetadataWatcher, STORE_RETRY_BACKOFF_MS } from '@ottla/metadata'
@@ -16,20 +16,20 @@ export interface ReconcilerOptions extends ElectionSchedulerOptions {
   readonly epoch: number
   readonly writer: MetadataWriter
   readonly watcher: MetadataWatcher
-  /** The broker stops. */
+  /** Aborted when the broker stops. */
   readonly stopping: AbortSignal
-  /** Runs an operation when all operations before it have ended. */
+  /** Runs an operation after all earlier operations have completed. */
   readonly inTurn: <Result>(operation: () => Promise<Result>) => Promise<Result>
 }
 
-/** Commits of unknown outcome in one round. After these, other operations have their turn. */
+/** The maximum number of commits with an unknown outcome in one round, after which other operations may run. */
 const UNKNOWN_MAX = 2
 
 export class Reconciler {
   readonly #options: ReconcilerOptions
-  /** A session timeout has passed since the election: a broker that has shown no session key since then is gone. */
+  /** Whether a session timeout has passed since the election. A broker that has had no session key since then is dead. */
   #isGraceOver = false
-  /** The newest image for which there was nothing to change; null if the next round is due whatever the image shows. */
+  /** The latest image that needed no change; null if the next round is due regardless of the image. */
   #reconciled: MetadataImage | null = null
   readonly #elections: ElectionScheduler
 
@@ -46,7 +46,7 @@ export class Reconciler {
   get isDue(): boolean {
     const { image } = this.#options.watcher
     if (this.#reconciled === null || needsReconciling(this.#reconciled, image)) return true
-    // The next comparison is with this image: only neighbouring images are compared quickly.
+    // Compare against this image next time, because only consecutive images can be compared quickly.
     this.#reconciled = image
     return false
   }
@@ -68,8 +68,8 @@ export class Reconciler {
   }
 
   /**
-   * Commits what `planLiveness` asks for, step by step, until it asks for nothing. Called in an operation's turn. False if
-   * the store does not answer, or refuses changes (an etcd that is full).
+   * Commits the changes of `planLiveness` step by step, until it returns none. Called from the operation queue. Returns false if the store
+   * is unavailable, or rejects writes (a full etcd).
    */
   async reconcile(): Promise<boolean> {
     const { writer, watcher, epoch } = this.#options
@@ -102,13 +102,13 @@ export class Reconciler {
         before = image
         return isNeeded
       })
-      // A watcher that closes ends the wait as the end of the term does.
+      // The wait ends when the watcher closes, as it does at the end of the term.
       await Promise.race([changed.catch(() => undefined), aborted(ended)])
       if (watcher.isClosed) return
     }
   }
 
-  /** Between two tries other operations have their turn. */
+  /** Other operations may run between two attempts. */
   async #reconcileWithRetry(): Promise<void> {
     const { timers, inTurn, stopping } = this.#options
     while (!(await inTurn(() => this.reconcile()))) await timers.sleep(STORE_RETRY_BACKOFF_MS, { signal: stopping })

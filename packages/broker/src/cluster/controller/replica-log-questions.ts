@@ -1,13 +1,12 @@
 /**
- * Asks live brokers what their replicas of partitions without a leader have, to compare their logs (`replica-logs.ts`).
+ * Queries live brokers for the state of their replicas of leaderless partitions, to compare the logs (`replica-logs.ts`).
  *
- * The question is ListOffsets with the replica id of tools, which a broker answers for replicas that do not lead, too. For the
- * latest offset it answers with the leader epoch of the last record. A broker of an earlier version answers with the
- * partition's leader epoch. No record has this epoch, because the partition has no leader in it.
+ * The query is ListOffsets with the debugging replica id, which a broker also serves for replicas that do not lead. For the latest offset
+ * it returns the leader epoch of the last record. A broker of an earlier version returns the partition's leader epoch. No record has that
+ * epoch, because the partition has no leader in it.
  *
- * A broker that does not answer is asked again until the time is up, or until it is fenced. So a lost answer, a short stall and
- * a log that is opened again cost some time, but not the records of this replica. Only partitions with a replica on this broker
- * wait for it.
+ * The query to an unresponsive broker is retried until the deadline, or until the broker is fenced. So a lost response, a short stall or a
+ * log that is being reopened costs time, but not this replica's records. Only partitions with a replica on that broker wait for it.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Network } from '@ottla/base/network'
@@ -25,13 +24,13 @@ export interface ReplicaQuestion {
   /** The partition has no leader in this epoch, so the logs of its replicas do not change. */
   readonly leaderEpoch: number
   readonly brokerIds: readonly number[]
-  /** The broker epochs of their processes, in the same order. */
+  /** The broker epochs of these brokers, in the same order. */
   readonly brokerEpochs: readonly number[]
 }
 
 export interface ReplicaLogQuestionsOptions {
   readonly brokerId: number
-  /** What this broker's own replica has; undefined while it is not known. */
+  /** The state of this broker's own replica; undefined while it is unknown. */
   readonly own: (question: ReplicaQuestion) => ReplicaLog | 'failed' | undefined
   readonly image: () => MetadataImage
   /** `inter.broker.listener.name` */
@@ -41,18 +40,18 @@ export interface ReplicaLogQuestionsOptions {
   readonly timers: Timers
 }
 
-/** The replica id of tools, which may ask any replica. */
+/** The debugging replica id, with which tools may query any replica. */
 const DEBUG_REPLICA = -2
 const LATEST = -1
 const EARLIEST = -2
 /** The first version with leader epochs. */
 const VERSION_MIN = 4
-/** In one request. */
+/** The maximum number of partitions in one request. */
 const PARTITIONS_MAX = 1000
-/** Before a broker is asked again. The pause doubles each time. */
+/** The initial retry backoff, which doubles each time. */
 const AGAIN_MS = 100
 const AGAIN_MS_MAX = 1000
-/** For one attempt to connect, and for one answer. */
+/** The timeout of one connection attempt, and of one request. */
 const ATTEMPT_MS = 2000
 
 type Answer = ResponseOf<typeof ListOffsets>['topics'][number]['partitions'][number]
@@ -64,10 +63,7 @@ export class ReplicaLogQuestions {
     this.#options = options
   }
 
-  /**
-   * Yields partitions as soon as all their replicas have told what they have, and the others when the time is up. Each partition
-   * of the questions comes once.
-   */
+  /** Yields each partition once: as soon as all its replicas have responded, or at the deadline. */
   async *ask(
     questions: readonly ReplicaQuestion[],
     { deadlineMs, signal }: { deadlineMs: number; signal: AbortSignal },
@@ -75,7 +71,7 @@ export class ReplicaLogQuestions {
     const { clock, timers } = this.#options
     const answers = new Answers(questions)
     const enough = new AbortController()
-    // Each broker has the time for one answer, even if the question comes late.
+    // Each broker gets at least one request timeout, even if the query starts late.
     const leftMs = Math.max(deadlineMs - clock.monotonicMs(), ATTEMPT_MS)
     const timer = timers.after(leftMs, () => enough.abort())
     const ended = AbortSignal.any([signal, enough.signal])
@@ -110,7 +106,7 @@ export class ReplicaLogQuestions {
         if (brokerId !== this.#options.brokerId) connection ??= await this.#connect(brokerId, signal)
         left = await this.#askOnce(brokerId, left, { connection, answers, signal })
       } catch {
-        // Without an answer the states stay as they are.
+        // Without a response the states are unchanged.
         await connection?.[Symbol.asyncDispose]()
         connection = null
       }
@@ -121,7 +117,7 @@ export class ReplicaLogQuestions {
     await connection?.[Symbol.asyncDispose]()
   }
 
-  /** Returns the questions that have to be asked again. */
+  /** Returns the queries to retry. */
   async #askOnce(
     brokerId: number,
     questions: readonly ReplicaQuestion[],
@@ -163,7 +159,7 @@ export class ReplicaLogQuestions {
   }
 }
 
-/** What is known of each partition, until all its replicas have answered. */
+/** The state of each partition, until all its replicas have responded. */
 class Answers {
   readonly #open = new Map<string, ReplicaStates & { states: Map<number, ReplicaState>; asked: Set<number> }>()
   #complete = new Map<string, ReplicaStates>()
@@ -176,14 +172,14 @@ class Answers {
     }
   }
 
-  /** A log that has failed may be open again in a moment, so the partition waits for it as for a silent one. */
+  /** A failed log may be reopened shortly, so the partition waits for it as it does for an unresponsive replica. */
   note(brokerId: number, question: ReplicaQuestion, state: ReplicaState): void {
     if (state === 'silent') return
     this.#open.get(placeKey(question.topicId, question.index))?.states.set(brokerId, state)
     if (state !== 'failed') this.close(brokerId, [question])
   }
 
-  /** The broker is not asked any more. */
+  /** Stops waiting for the broker. */
   close(brokerId: number, questions: readonly ReplicaQuestion[]): void {
     for (const { topicId, index } of questions) {
       const key = placeKey(topicId, index)
@@ -207,7 +203,7 @@ class Answers {
   }
 }
 
-/** One state for each question. Rejects if another connection is needed. */
+/** Returns one state for each query. Rejects if a new connection is needed. */
 async function askBroker(
   connection: BrokerConnection,
   questions: readonly ReplicaQuestion[],
@@ -218,7 +214,7 @@ async function askBroker(
   return questions.map((question) => stateOf(question, starts, ends))
 }
 
-/** By `answerKey`. */
+/** The result is keyed by `answerKey`. */
 async function offsets(
   connection: BrokerConnection,
   questions: readonly ReplicaQuestion[],
@@ -257,9 +253,9 @@ function stateOf(
   const [start, end] = [starts.get(key), ends.get(key)]
   if (start === undefined || end === undefined) return 'silent'
   const error = [start, end].map(({ errorCode }) => errorName(errorCode)).find((name) => name !== 'NONE')
-  // The connection began before this broker knew that the other one controls access, so it brought no proof (peer-network.ts).
+  // The connection was opened before this broker knew that the peer has an authorizer, so it carried no proof (peer-network.ts).
   if (error === 'TOPIC_AUTHORIZATION_FAILED') throw new ProtocolError(error)
-  // The broker does not know this epoch yet, or it opens or cuts the log: it can answer in a moment.
+  // The broker does not know this epoch yet, or is opening or truncating the log, so a retry will soon succeed.
   if (error !== undefined) return error === 'KAFKA_STORAGE_ERROR' ? 'failed' : 'silent'
   const isEpochKnown = end.leaderEpoch >= 0 && end.leaderEpoch < leaderEpoch
   return { startOffset: start.offset, endOffset: end.offset, lastEpoch: isEpochKnown ? end.leaderEpoch : null }

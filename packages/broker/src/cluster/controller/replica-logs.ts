@@ -1,14 +1,13 @@
 /**
- * Compares the logs of a partition without a leader, and chooses the replica that leads (KIP-966). Pure;
- * `replica-log-questions.ts` asks the brokers.
+ * Compares the logs of a leaderless partition, and chooses the leader (KIP-966). Pure; `replica-log-questions.ts` queries the brokers.
  *
- * 1. Replicas with records come first: the highest epoch of the last record, then the highest end offset. The epochs count only
- *    if all of these replicas report them; a broker of an earlier version does not. Records below the log start offset of any
- *    replica are deleted, and do not count.
- * 2. Then replicas of live brokers that did not answer in time: they may have records.
- * 3. Replicas without records come last, by their end offsets.
+ * 1. Replicas with records rank first: by the epoch of the last record, then by end offset. Epochs are compared only if all of these
+ *    replicas report them, which a broker of an earlier version does not. Records below the log start offset of any replica are deleted,
+ *    and are ignored.
+ * 2. Next are replicas on live brokers that did not respond in time, because they may have records.
+ * 3. Replicas without records rank last, by their end offsets.
  *
- * Between equal ends the higher log start offset wins. A replica whose log has failed cannot lead.
+ * Ties are broken by the higher log start offset. A replica whose log has failed cannot lead.
  */
 import type { PartitionImage, Uuid } from '@ottla/metadata'
 import { lastKnownElrOf, possibleLeaders } from './partition-change.ts'
@@ -20,10 +19,10 @@ export interface ReplicaLog {
   readonly lastEpoch: number | null
 }
 
-/** `silent`: no answer in time. `failed`: the log is offline after an error of the disk. */
+/** `silent`: the replica did not respond in time. `failed`: its log is offline after a disk error. */
 export type ReplicaState = ReplicaLog | 'silent' | 'failed'
 
-/** What the replicas of one partition answered, while it had no leader in this leader epoch. */
+/** The responses of one partition's replicas, while it had no leader in this leader epoch. */
 export interface ReplicaStates {
   readonly leaderEpoch: number
   /** By broker id. */
@@ -38,13 +37,12 @@ export function placeKey(topicId: Uuid, index: number): string {
 }
 
 /**
- * The replica that leads after an unclean recovery: the best of the candidates that have reported. If none has, a live one that did not
- * answer, so that a partition does not depend on answers indefinitely; undefined if there is none.
- * `isComplete`: no candidate is missing. A crash only shortens a log, so if any candidate still has all committed records, the best
- * one has them.
+ * Returns the leader for an unclean recovery: the best candidate that has reported. If none has, returns a live one that did not respond,
+ * so that a partition does not wait for responses indefinitely; undefined if there is none. `isComplete` means that no candidate is
+ * missing. A crash only shortens a log, so if any candidate still has all committed records, the best one has them.
  *
- * Another replica wins only if its log provably continues that of the best candidate. A higher epoch proves nothing: it may belong
- * to records that were never committed, at offsets where a later leader has committed older ones.
+ * Another replica wins only if its log provably extends that of the best candidate. A higher epoch proves nothing: it may belong to records
+ * that were never committed, at offsets where a later leader has committed older ones.
  */
 export function recovered(
   partition: PartitionImage,
@@ -74,8 +72,8 @@ function continues(log: ReplicaLog | undefined, shorter: ReplicaLog): boolean {
 }
 
 /**
- * The replica that an unclean election takes; undefined if no replica can lead. A replica whose broker has come back since the question
- * counts as silent.
+ * Returns the leader for an unclean election; undefined if no replica can lead. A replica whose broker has returned since the query is
+ * treated as unresponsive.
  */
 export function mostComplete(
   { replicas, addingReplicas = [] }: PartitionImage,
@@ -84,7 +82,7 @@ export function mostComplete(
   const stateOf = (id: number): ReplicaState => known.states.get(id) ?? 'silent'
   const candidates = replicas.filter((id) => stateOf(id) !== 'failed')
   const rankOf = ranking(candidates.map(stateOf))
-  // Between equal replicas one that the reassignment does not add, then the preferred one.
+  // Among equal replicas, prefer one that the reassignment is not adding, then the preferred replica.
   const inTurn = [
     ...candidates.filter((id) => !addingReplicas.includes(id)),
     ...candidates.filter((id) => addingReplicas.includes(id)),
@@ -92,7 +90,7 @@ export function mostComplete(
   return inTurn.toSorted((a, b) => compare(rankOf(stateOf(b)), rankOf(stateOf(a))))[0]
 }
 
-/** For the operator, who sees by it what is lost. */
+/** Describes the replicas' logs, so that the operator can see which records are lost. */
 export function describeReplicas({ states }: ReplicaStates, elected?: number): string {
   return [...states]
     .toSorted(([a], [b]) => a - b)
@@ -110,7 +108,7 @@ function describeState(state: ReplicaState): string {
   return `has offsets ${startOffset} to ${endOffset - 1}${epoch}`
 }
 
-/** Compared number by number: the first that differs decides. */
+/** Ranks are compared lexicographically. */
 type Rank = readonly [kind: number, epoch: number, endOffset: number, startOffset: number]
 
 function ranking(states: readonly ReplicaState[]): (state: ReplicaState) => Rank {

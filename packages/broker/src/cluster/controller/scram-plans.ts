@@ -1,4 +1,4 @@
-/** Sets and deletes the SCRAM credentials of users. Pure; Kafka's errors. */
+/** Sets and deletes the SCRAM credentials of users, with Kafka's errors. Pure. */
 
 import { encodeScramUser, type MetadataImage, scramKey, scramUserKey } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'

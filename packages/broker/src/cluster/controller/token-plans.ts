@@ -1,4 +1,4 @@
-/** Creates, renews and removes delegation tokens (KIP-48). Pure; Kafka's checks, in its order, and its errors. */
+/** Creates, renews and removes delegation tokens (KIP-48), with Kafka's errors and order of checks. Pure. */
 
 import type { BrokerConfig } from '@ottla/config'
 import { type ChangeSet, encodeToken, type MetadataImage, type TokenImage, tokenKey } from '@ottla/metadata'
@@ -7,12 +7,12 @@ import type { AlterToken, CreateToken } from '../commands/controller-client.ts'
 import { cut, type Plan } from './plan.ts'
 
 /**
- * Every user may create tokens, also without any other right, and the metadata store and all brokers keep them. So the names in a token, and
- * the tokens that a user has created, are bounded. One reply may have all of them.
+ * Any user may create tokens, even without other permissions, and the metadata store and all brokers hold them. So the names in a token and
+ * the number of tokens per user are bounded. One response may contain all of them.
  */
 export const NAMES_LENGTH_MAX = 4_096
 export const TOKENS_PER_USER_MAX = 10_000
-/** Of all tokens that a user has created. */
+/** The limit across all tokens that a user has created. */
 export const RENEWERS_PER_USER_MAX = 50_000
 
 export interface TokenPlanning {
@@ -39,7 +39,7 @@ export function planCreateToken(
   return { sets: [write(token)], success: token }
 }
 
-/** What the user has too much of for another token. Null if nothing. */
+/** Describes the limit that another token of this user would exceed, or returns null. */
 function tooManyOf({ tokens }: MetadataImage, requester: string, newRenewers: number): string | null {
   let [count, renewers] = [0, newRenewers]
   for (const token of tokens.values()) {
@@ -86,7 +86,7 @@ function write(token: TokenImage): ChangeSet {
   return { ifRevision: [], puts: [{ key: tokenKey(token.id), value: encodeToken(token) }], deletes: [] }
 }
 
-/** Settings may stand for "for ever". */
+/** Saturates, because a setting may be large enough to mean "never". */
 function later(nowMs: number, byMs: number): number {
   return Math.min(Number.MAX_SAFE_INTEGER, nowMs + byMs)
 }

@@ -1,6 +1,6 @@
 /**
- * Creates and deletes topics, and adds partitions. Pure; checks and errors in Kafka's order. `handlers/` makes the checks that
- * need only the request (duplicate names, permissions).
+ * Creates and deletes topics, and adds partitions, with Kafka's errors and order of checks. Pure. `handlers/` runs the checks that need
+ * only the request (duplicate names, authorization).
  */
 
 import {
@@ -54,22 +54,22 @@ import { attempt, cut, type Plan, SET_BYTES_MAX, SET_OPERATIONS_MAX } from './pl
 /** Kafka's limit for the partitions that one request creates. */
 const NEW_PARTITIONS_MAX = 10_000
 /**
- * The random start of a placement covers this many rounds over the brokers, so that any leader can get any followers. If the
- * small topics of one leader all had the same first follower, that follower would get the whole load of a lost leader.
+ * The random start of a placement ranges over this many rounds, so that any leader can get any followers. If the small topics of one leader
+ * all had the same first follower, that follower would take the whole load when the leader fails.
  */
 const TURNS = 1000
-/** The length of all configuration values of a topic together, so that its document always fits into a commit. */
+/** The maximum total length of a topic's configuration values, so that its document always fits into a commit. */
 const CONFIGS_LENGTH_MAX = 16 * VALUE_LENGTH_MAX
 
-/** What planning needs besides the image. */
+/** The inputs of planning other than the image. */
 export interface PlanningContext {
   readonly config: BrokerConfig
   readonly newTopicId: () => Uuid
-  /** The disk takes the directories of `Orders` and `orders` for the same. */
+  /** Whether the file system treats the directories of `Orders` and `orders` as the same. */
   readonly ignoresCase?: boolean
-  /** A random whole number below `below`. */
+  /** Returns a random integer below `below`. */
   readonly random: (below: number) => number
-  /** Of the client that pays for the partitions. As in Kafka a command is charged also if it is only validated. */
+  /** The quota that is charged for the partitions. As in Kafka, a command is charged even if it is only validated. */
   readonly bill?: Bill
 }
 
@@ -82,7 +82,7 @@ export function planCreateTopics(
 ): Outcome<CreatedTopic>[] {
   const tooMany = refuseMany(commands.map((command) => wantedPartitions(command, context.config)))
   if (tooMany !== null) return commands.map(() => tooMany)
-  /** The names of this request, by their collision keys. */
+  /** The topic names in this request, by collision key. */
   const taken = new Map<string, string>()
   return commands.map((command) => {
     const plan = attempt(() => planCreateTopic(image, command, { ...context, taken }))
@@ -92,7 +92,7 @@ export function planCreateTopics(
   })
 }
 
-/** The new partitions of all topics of one request have a limit. */
+/** Limits the total number of new partitions in one request. */
 function refuseMany(counts: readonly number[]): ProtocolError | null {
   const wanted = counts.reduce((sum, count) => sum + count, 0)
   if (wanted <= NEW_PARTITIONS_MAX) return null
@@ -182,14 +182,14 @@ function newConfigs(command: CreateTopic, config: BrokerConfig): ReadonlyMap<str
   return configs
 }
 
-/** Nothing would ever copy or promote the mirror of a link that was deleted meanwhile. */
+/** The link may have been deleted in the meantime, and nothing would ever replicate or promote its mirror. */
 function checkLinkExists(image: MetadataImage, configs: ReadonlyMap<string, string>): void {
   const link = configs.get('mirror.link')
   if (link === undefined || dynamicConfig(image, 'link', link).values.size > 0) return
   throw new ProtocolError('INVALID_CONFIG', `Cannot create a mirror: there is no link "${link}"`)
 }
 
-/** Throws ProtocolError if tiered storage cannot begin or end like this. */
+/** Throws ProtocolError if tiered storage cannot be enabled or disabled in this way. */
 export function checkTiering(
   { features }: MetadataImage,
   { before, after }: { readonly before: ReadonlyMap<string, string>; readonly after: ReadonlyMap<string, string> },
@@ -207,7 +207,7 @@ export function checkTiering(
   )
 }
 
-/** Throws INVALID_CONFIG unless these may be a topic's own values. */
+/** Throws INVALID_CONFIG unless these are valid topic-level overrides. */
 export function checkTopicConfigs(configs: ReadonlyMap<string, string>, config: BrokerConfig): void {
   const problem = topicConfigProblem(configs, config)
   if (problem !== null) throw new ProtocolError('INVALID_CONFIG', problem)
@@ -308,7 +308,7 @@ function creation(topic: Pick<TopicImage, 'id' | 'name' | 'configs' | 'partition
   return headLast(head, documentSet(id, partitions, { firstIndex: 0, known: [] }))
 }
 
-/** One commit if everything fits; otherwise the topic document, which makes the partitions visible, is written last. */
+/** Uses one commit if everything fits. Otherwise the topic document, which makes the partitions visible, is written last. */
 function headLast(head: ChangeSet, documents: ChangeSet): ChangeSet[] {
   const whole: ChangeSet = {
     ifRevision: [...documents.ifRevision, ...head.ifRevision],
@@ -320,8 +320,8 @@ function headLast(head: ChangeSet, documents: ChangeSet): ChangeSet[] {
 }
 
 /**
- * Compares the revision of each partitions document, because a commit of unknown outcome may arrive late, when the document
- * is in use.
+ * Compares the revision of each partitions document, because a commit with an unknown outcome may arrive late, when the document is already
+ * in use.
  */
 function documentSet(
   id: Uuid,
@@ -341,7 +341,7 @@ function documentSet(
   return { ifRevision, puts, deletes: [] }
 }
 
-/** Compares revisions for the same reason: a document without a topic now may belong to one when the commit arrives. */
+/** Also compares revisions: a document that has no topic now may belong to one when the commit arrives. */
 function removalOf(id: Uuid, documents: readonly PartitionsDocument[]): ChangeSet {
   const ifRevision = documents.map(({ first, revision }) => ({ key: partitionsKey(id, first), revision }))
   return { ifRevision, puts: [], deletes: ifRevision.map(({ key }) => key) }
@@ -357,7 +357,7 @@ export function planDeleteTopic(image: MetadataImage, id: Uuid, bill?: Bill): Ou
 }
 
 function deletion(image: MetadataImage, { id, name, revision }: TopicImage): ChangeSet[] {
-  // These revisions are not compared: a topic id is never used again.
+  // These revisions are not compared, because a topic id is never reused.
   const documents = (image.partitionsDocuments.get(id) ?? []).map(({ first }) => partitionsKey(id, first))
   const head = {
     ifRevision: [{ key: topicKey(id), revision }],
@@ -369,7 +369,9 @@ function deletion(image: MetadataImage, { id, name, revision }: TopicImage): Cha
   return [head, ...cut({ ifRevision: [], puts: [], deletes: documents })]
 }
 
-/** Partitions documents whose topic is gone, or that lie beyond its partitions: left by a controller that died half-way. */
+/**
+ * Removes partitions documents whose topic was deleted, or that lie beyond its last partition. A controller that fails midway leaves them.
+ */
 export function planRemoveGarbage(image: MetadataImage): ChangeSet[] {
   const gone = Array.from(image.partitionsDocuments, ([id, documents]) => {
     const count = image.topicsById.get(id)?.partitions.length ?? 0
@@ -426,7 +428,7 @@ function checkGrowth(topic: TopicImage, { count, assignments }: CreatePartitions
   )
 }
 
-/** The last partitions document is written again with as many of the new partitions as fit. New documents hold the others. */
+/** Rewrites the last partitions document with as many of the new partitions as fit. New documents hold the rest. */
 function growth(image: MetadataImage, topic: TopicImage, added: readonly PartitionImage[]): ChangeSet[] {
   const { id, name, configs, partitions } = topic
   const known = image.partitionsDocuments.get(id) ?? []
@@ -449,7 +451,7 @@ function growth(image: MetadataImage, topic: TopicImage, added: readonly Partiti
     ],
     deletes: [],
   }
-  // First removes the documents of an unfinished growth, which would otherwise become part of this one.
+  // First remove the documents of an unfinished CreatePartitions, which would otherwise become part of this one.
   const left = known.filter(({ first }) => first > last.first && !written.has(partitionsKey(id, first)))
   return [...cut(removalOf(id, left)), ...headLast(head, documents)]
 }

@@ -1,8 +1,8 @@
 /**
- * Elects leaders where no member of the ISR or the ELR is available: replicas in doubt after an unclean shutdown (unclean recovery),
- * or any replica (unclean election). The live replicas are asked first what they have, because the one that has the most must lead.
- * That takes time, so it happens between the controller's operations. If the controller dies meanwhile, the partition still has no
- * leader, and the next controller asks again. Each partition is elected as soon as its own replicas have answered.
+ * Elects leaders when no member of the ISR or the ELR is available: replicas in doubt after an unclean shutdown (unclean recovery), or any
+ * replica (unclean election). The live replicas are queried first, because the most complete one must lead. That takes time, so it happens
+ * outside the controller's operation queue. If the controller fails meanwhile, the partition still has no leader, and the next controller
+ * queries again. Each partition gets a leader as soon as its own replicas have responded.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
@@ -24,18 +24,18 @@ export interface UncleanElectionOptions {
   readonly config: () => BrokerConfig
   readonly clock: Clock
   readonly logger: Logger
-  /** The end of the controller's term, or of the broker. */
+  /** Aborted when the controller's term ends or the broker stops. */
   readonly ended: AbortSignal
-  /** Carries out a plan in the turn of an operation. */
+  /** Executes a plan in the controller's operation queue. */
   readonly operate: <Success>(plan: (image: MetadataImage) => Plan<Success>) => Promise<Outcome<Success>>
 }
 
-/** The number of partitions that one line of the log names. */
+/** The maximum number of partitions in one log line. */
 const NAMED_MAX = 10
 
 /**
- * After a session timeout the election does not wait for replicas that are silent: by then a dead broker has lost its session, and
- * another one may be silent for long. A `complete` recovery risks nothing by failing and is retried, so it waits for one attempt only.
+ * The election waits for unresponsive replicas for one session timeout: by then a dead broker has lost its session, and a live one may stay
+ * unresponsive for a long time. A `complete` recovery can fail safely and is retried, so it waits for only one attempt.
  */
 export async function electUncleanly(
   partitions: ElectLeaders['partitions'],
@@ -45,7 +45,7 @@ export async function electUncleanly(
   const deadlineMs = clock.monotonicMs() + (recovery === 'complete' ? 0 : config().int('broker.session.timeout.ms'))
   const elected = new Map<string, ElectedPartition>()
   const left = () => uncleanQuestions(image(), partitions, config()).filter((one) => !elected.has(nameOf(one)))
-  // The timeout has passed in one leader epoch only, so `election-scheduler.ts` decides about another round.
+  // The timeout applies to one leader epoch only, so `election-scheduler.ts` decides whether to run another round.
   const again = recovery === 'timeout' ? () => [] : left
   for (let questions = left(); questions.length > 0 && !ended.aborted; questions = again()) {
     for await (const known of replicaLogs.ask(questions, { deadlineMs, signal: ended })) {
@@ -63,7 +63,7 @@ export async function electUncleanly(
       if (outcomes instanceof ProtocolError) return outcomes
       report(outcomes, options)
       for (const outcome of outcomes) elected.set(nameOf(outcome), outcome)
-      // The others are asked again at once, with the replicas that have come back.
+      // Query the remaining partitions again immediately, including the replicas that have returned.
       if (outcomes.length < answered.length) break
     }
   }
@@ -71,7 +71,7 @@ export async function electUncleanly(
   return await withOthers(partitions, elected, options)
 }
 
-/** Without the partitions whose answers are outdated. */
+/** Filters out the partitions whose responses are stale. */
 function stillAnswered(answered: readonly ReplicaQuestion[], now: readonly ReplicaQuestion[]): ReplicaQuestion[] {
   const newest = new Map(now.map((question) => [nameOf(question), question]))
   return answered.filter((question) => {

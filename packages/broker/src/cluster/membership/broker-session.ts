@@ -1,40 +1,37 @@
 /**
- * The session of this broker, as far as the broker itself can know: whether it is live, and whether it expired so long ago
- * that the controller may have elected other leaders. `Broker` makes the one session and hands it to all parts that ask
- * for it; registration.ts renews it in the store.
+ * This broker's local view of its session: whether it is live, and whether it expired so long ago that the controller may have elected
+ * other leaders. `Broker` creates the one session and shares it with all parts that need it; registration.ts renews it in the store.
  *
- * Both answers come from the clock at the moment of the question. A process that was stopped for ten seconds therefore knows
- * that its session has expired before it handles the first request that arrived meanwhile, and before any timer fires.
- * After an expiry the broker counts as replaced until its image shows the new session key: an older image may still name
- * this broker as the leader of partitions that others lead.
+ * Both properties read the clock on each access. A process that was suspended for ten seconds therefore knows that its session has expired
+ * before it handles the first request that arrived meanwhile, and before any timer fires. After an expiry the broker considers itself
+ * replaced until its image contains the new session key: an older image may still list this broker as the leader of partitions that have
+ * other leaders.
  */
 import { assert } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import type { Lease } from '@ottla/metadata'
 
-/** What partitions, fetchers and reports to the controller may know of the session of their own broker. */
+/** The read-only view of the broker's session for partitions, fetchers and reports to the controller. */
 export interface BrokerSession {
-  /** The broker epoch: every registration of the broker, so every start, has a higher one. */
+  /** The broker epoch, which increases with every registration, and so with every start. */
   readonly epoch: number
-  /**
-   * The session is live, and the image of this broker shows it. So no other broker was elected because this one seemed dead.
-   */
+  /** Whether the session is live and in this broker's image. If so, no other leader was elected because this broker seemed dead. */
   readonly isLive: boolean
-  /** The session ended so long ago that other brokers may lead by now what this broker led. */
+  /** Whether the session ended so long ago that other brokers may have taken over this broker's leaderships. */
   readonly isExpired: boolean
 }
 
 export interface LeasedSessionOptions {
   readonly clock: Clock
   readonly timers: Timers
-  /** Called when the session has expired and again after each LOOK_MS, until there is a new one. */
+  /** Called when the session has expired, and then every LOOK_MS until there is a new one. */
   readonly onExpired: () => void
 }
 
 const LOOK_MS = 500
 /**
- * From the last look that found the session live. The session ends here before it ends in the store, and only then can the
- * controller elect other leaders. Clients that are sent away earlier find no new leader and may back off for long.
+ * Measured from the last check that found the session live. The session ends locally before it ends in the store, and only then can the
+ * controller elect other leaders. Clients that are redirected earlier find no new leader, and may back off for a long time.
  */
 const REPLACED_AFTER_MS = 2_000
 
@@ -55,7 +52,7 @@ export class LeasedSession implements BrokerSession, Disposable {
     return this.#epoch
   }
 
-  /** Null before the first session. The lease may have ended, or no session key may have it yet. */
+  /** Null before the first session. The lease may have expired, or may not have a session key attached yet. */
   get lease(): Lease | null {
     return this.#lease
   }
@@ -74,18 +71,18 @@ export class LeasedSession implements BrokerSession, Disposable {
     this.#epoch = epoch
   }
 
-  /** The session key is not written with this lease yet. */
+  /** Sets a new lease, to which the session key is not attached yet. */
   renew(lease: Lease): void {
     this.#lease = lease
   }
 
-  /** The image of this broker shows the session key. */
+  /** Called when this broker's image contains the session key. */
   shown(): void {
     this.#isShown = true
     this.#look()
   }
 
-  /** The lease has ended, or the session key was removed. */
+  /** Called when the lease has expired or the session key was removed. */
   ended(): void {
     this.#isShown = false
   }

@@ -1,15 +1,15 @@
 /**
- * Lets the cluster notice that a broker comes back with an old copy of its data: restored from a backup, rolled back to a
- * snapshot, or on a repaired disk that was away. Such a broker may lack records that it had acknowledged. It must not lead or
- * count as in sync before it has copied them.
+ * Lets the cluster detect that a broker has returned with a stale copy of its data: restored from a backup, rolled back to a snapshot, or
+ * on a repaired disk that was offline. Such a broker may lack records that it had acknowledged. It must not lead or be in the ISR before it
+ * has fetched them.
  *
- * The data have a generation, which rises with each start and each minute. The broker writes it into all its log directories,
- * durably, and then into the metadata store. So after a crash between any two steps the directories have at least the generation
- * that the store knows. A directory with an older one is a copy (`outdatedDirectories` in `controller/broker-plans.ts`). Only a
- * snapshot of the running broker that is less than a minute old is taken for the newest data.
+ * The data has a generation, which increases with each start and each minute. The broker writes it durably to all its log directories, and
+ * then to the metadata store. So after a crash between any two steps, the directories have at least the generation that is in the store. A
+ * directory with an older one is a copy (`outdatedDirectories` in `controller/broker-plans.ts`). Only a snapshot of the running broker that
+ * is less than a minute old is mistaken for the current data.
  *
- * At a start the generation rises after the logs are open, because it also tells which of two directories of one partition is the
- * newer one. It rises before the broker has a session, and so before it can be in sync.
+ * At startup the generation increases after the logs are opened, because it also identifies the newer of two directories of one partition.
+ * It increases before the broker has a session, and so before the broker can be in sync.
  */
 import { resolve } from 'node:path'
 import { DiskError } from '@ottla/base/disk'
@@ -26,27 +26,27 @@ import {
 import { settled } from './registration.ts'
 
 const INTERVAL_MS = 60_000
-/** After a directory has rejected a generation. Until it accepts one, restored data that have caught up still look like an old copy. */
+/** The backoff after a failed write of the generation. Until a write succeeds, restored data that has caught up still looks stale. */
 const RETRY_MS = 500
 
-/** A log directory, as far as this file needs it. */
+/** The part of a log directory that this file needs. */
 export interface NotingDirectory {
   readonly id: Uuid
   readonly path: string
-  /** Writes the generation into the directory, durably. Rejects with DiskError. One call at a time. */
+  /** Writes the generation durably to the directory. Rejects with DiskError. Calls must not overlap. */
   noteGeneration(generation: number): Promise<void>
 }
 
 export interface DataGenerationsOptions {
   readonly brokerId: number
-  /** Of this process. */
+  /** The broker epoch of this process. */
   readonly brokerEpoch: number
   readonly store: MetadataStore
   readonly watcher: MetadataWatcher
   readonly timers: Timers
   readonly logger: Logger
   readonly directories: readonly NotingDirectory[]
-  /** The paths of the log directories that are missing, and that partitions wait for. By their ids. */
+  /** The paths of the missing log directories that partitions wait for, by directory id. */
   readonly missing: () => ReadonlyMap<Uuid, string>
 }
 
@@ -60,10 +60,10 @@ export class DataGenerations implements AsyncDisposable {
     this.#options = options
   }
 
-  /** Resolves when the directories and the store have a new generation. It rises again each minute, until disposed. */
+  /** Resolves when the directories and the store have a new generation. It then increases each minute, until disposed. */
   async begin(): Promise<void> {
     const begun = this.#rise()
-    // The caller gets an error of the first one.
+    // The caller receives an error of the first increase.
     this.#running = begun.then(
       () => this.#keepRising(),
       () => undefined,
@@ -82,7 +82,7 @@ export class DataGenerations implements AsyncDisposable {
     try {
       for (;;) {
         await timers.sleep(this.#isNoted ? INTERVAL_MS : RETRY_MS, { signal })
-        // No other replica is newer while there is no other broker.
+        // While there is no other broker, no other replica can be newer.
         if (watcher.image.brokers.size > 1 || !this.#isNoted) await this.#rise()
       }
     } catch (error) {
@@ -97,14 +97,14 @@ export class DataGenerations implements AsyncDisposable {
     }
   }
 
-  /** The revision of the store is higher than the last generation, at least because that was told. */
+  /** The store's revision exceeds the last generation, because publishing that generation increased it. */
   async #rise(): Promise<void> {
     const { revision } = this.#options.watcher.image
     this.#isNoted = await this.#note(revision)
     if (this.#isNoted) await this.#tell(revision)
   }
 
-  /** False if a directory does not take it, on a full disk, say. Then the store keeps the last one that all directories have. */
+  /** Returns false if a write fails, for example on a full disk. The store then keeps the last generation that all directories have. */
   async #note(generation: number): Promise<boolean> {
     const { directories } = this.#options
     const outcomes = await Promise.allSettled(directories.map((directory) => directory.noteGeneration(generation)))
@@ -113,7 +113,7 @@ export class DataGenerations implements AsyncDisposable {
     return failures.length === 0
   }
 
-  /** Tries until the image shows it, or until another process is this broker. */
+  /** Publishes the generation. Retries until the image reflects it, or until another process has registered as this broker. */
   async #tell(generation: number): Promise<void> {
     const { brokerId, brokerEpoch, watcher } = this.#options
     const directories = new Map(this.#options.directories.map(({ id, path }) => [id, resolve(path)]))

@@ -1,10 +1,9 @@
 /**
- * The network as a broker uses it towards other brokers. A connection uses TLS and a login with SASL if the other broker has
- * registered its listener with them.
+ * The network for inter-broker connections. A connection uses TLS and SASL if the peer has registered its listener with them.
  *
- * A broker that controls access treats each connection as that of a client, until the other side has shown that it is a broker
- * of the cluster (`commands/introduction.ts`). So each new connection to such a broker begins with this proof. A listener without
- * SASL of a broker that does not control access gets none, because earlier versions would not understand it.
+ * A broker with an authorizer treats each connection as a client's, until the other side has proved that it is a broker of the cluster
+ * (`commands/introduction.ts`). So each new connection to such a broker begins with this proof. No proof is sent to a non-SASL listener of
+ * a broker without an authorizer, because earlier versions would not understand it.
  */
 
 import { type Deferred, deferred, type Random } from '@ottla/base'
@@ -35,13 +34,13 @@ import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
 import { ScramClient, ScramError } from '@ottla/protocol/sasl'
 import { introduction } from '../commands/introduction.ts'
 
-/** After a refused login, in ms. */
+/** The backoff after failed authentication, in ms. */
 export const LOGIN_AGAIN_MS = 1_000
 
 const NONCE_BYTES = 18
 
 const SIZE_BYTES = 4
-/** Replies have a few short texts. */
+/** The responses contain only a few short strings. */
 const OPENING_REPLY_BYTES_MAX = 4096
 
 export interface PeerNetworkOptions {
@@ -52,9 +51,9 @@ export interface PeerNetworkOptions {
   readonly logger: Pick<Logger, 'error'>
   readonly image: () => MetadataImage
   readonly brokerId: () => number
-  /** The certificates of this broker towards a listener of another one. Null if it has none. */
+  /** This broker's client TLS settings for a peer's listener, or null if it has none. */
   readonly tls: (listener: string) => ClientTls | null
-  /** The user of this broker on a listener with SASL of another one. */
+  /** This broker's credentials for a peer's SASL listener. */
   readonly login: (listener: string) => BrokerLogin | { readonly problem: string }
 }
 
@@ -65,7 +64,7 @@ interface Peer {
 
 export class PeerNetwork implements Network {
   readonly #options: PeerNetworkOptions
-  /** By the id of the broker that has refused the last login. */
+  /** The last authentication failure, by peer broker id. */
   readonly #refused = new Map<number, { readonly error: LoginRefused; readonly atMs: number }>()
 
   constructor(options: PeerNetworkOptions) {
@@ -76,7 +75,7 @@ export class PeerNetwork implements Network {
     return this.#options.network.listen(options)
   }
 
-  /** Also rejects with NetworkError if the other broker does not accept this one. */
+  /** Also rejects with NetworkError if the peer rejects this broker. */
   async connect(options: ConnectOptions): Promise<Connection> {
     const peer = this.#peerAt(options)
     if (peer === null) return await this.#options.network.connect(options)
@@ -96,7 +95,7 @@ export class PeerNetwork implements Network {
     }
   }
 
-  /** A broker that is gone may still be registered with the address: the broker that registered last listens there. */
+  /** A dead broker may still be registered with the address. The broker that registered last is the one that listens there. */
   #peerAt({ host, port }: ConnectOptions): Peer | null {
     let peer: Peer | null = null
     for (const broker of this.#options.image().brokers.values()) {
@@ -126,7 +125,7 @@ export class PeerNetwork implements Network {
     )
   }
 
-  /** Parts of this broker try again at once, and the other one would log each refusal. */
+  /** Backs off after a failure, because callers retry immediately, and the peer would log each failure. */
   async #logIn(requests: OpeningRequests, { broker: { id } }: Peer, login: BrokerLogin): Promise<void> {
     const { clock, random, logger } = this.#options
     try {
@@ -156,13 +155,10 @@ async function introduce(requests: OpeningRequests, proof: Buffer): Promise<void
   if (errorCode !== 0) throw requests.refusal(errorName(errorCode))
 }
 
-/** The other broker does not accept the user, so another attempt fails in the same way until somebody changes that. */
+/** The peer rejected the credentials, so retries fail in the same way until an operator changes them. */
 class LoginRefused extends NetworkError {}
 
-/**
- * Logs in on a SASL listener of another broker.
- * Rejects with LoginRefused, or with NetworkError if there is no answer.
- */
+/** Authenticates on a peer's SASL listener. Rejects with LoginRefused, or with NetworkError if there is no response. */
 async function logIn(requests: OpeningRequests, login: BrokerLogin, random: Random): Promise<void> {
   const { mechanism, username, password } = login
   const refused = (why: string): LoginRefused => {
@@ -202,8 +198,8 @@ interface OpeningRequestsOptions extends Pick<ConnectOptions, 'host' | 'port' | 
 }
 
 /**
- * The requests with which a broker begins a connection to another one, before the part that wanted the connection gets it. One
- * at a time, with one time limit for all. They need no agreement on versions: their caller knows what the other broker serves.
+ * The handshake requests of an inter-broker connection, sent before the connection is handed to its user. They run one at a time, under one
+ * overall timeout. They need no version negotiation, because the caller knows what the peer supports.
  */
 class OpeningRequests implements Disposable {
   readonly #connection: Connection

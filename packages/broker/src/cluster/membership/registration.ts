@@ -1,12 +1,11 @@
 /**
- * Registers this broker, keeps its session key in the metadata store, and lets the broker leave in order.
+ * Registers this broker, maintains its session key in the metadata store, and performs its controlled shutdown.
  *
- * The broker writes both documents itself, so it can register while there is no controller. The controller reads them: it
- * unfences a broker that has a session, fences a broker that has none, and moves leaders away from a broker that stops
- * (liveness-plans.ts).
+ * The broker writes both documents itself, so it can register while there is no controller. The controller reads them: it unfences a broker
+ * that has a session, fences a broker that has none, and moves leaderships off a broker that is stopping (liveness-plans.ts).
  *
- * While the store cannot be reached the broker keeps running. Its session may expire; the broker writes a new session key
- * when the store is back.
+ * The broker keeps running while the store is unreachable. Its session may expire; it writes a new session key when the store is available
+ * again.
  */
 import { aborted, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -42,23 +41,23 @@ export interface RegistrationOptions {
   readonly timers: Timers
   readonly logger: Logger
   readonly broker: RegisterBroker
-  /** The listener by which brokers reach each other. Two brokers with one address there are refused. */
+  /** The inter-broker listener. A broker that advertises another broker's address on it is rejected. */
   readonly interBrokerListener: string
   /** `broker.session.timeout.ms` */
   readonly sessionMs: number
   readonly newClusterId: () => Uuid
-  /** Renewed from `serve` on. The caller disposes it, after the registration. */
+  /** Renewed once `serve` is called. The caller disposes it after the registration. */
   readonly session: LeasedSession
-  /** Called when the broker has a session, the first one or another one after that had ended. */
+  /** Called each time the broker acquires a session. */
   readonly onSession: () => void
   /**
-   * The session cannot be renewed any more: the store failed, or this process is no longer the registered broker
+   * Called if the session can no longer be renewed: the store failed, or this process is no longer the registered broker
    * (DuplicateBrokerError, UnregisteredBrokerError).
    */
   readonly onFailure: (error: unknown) => void
 }
 
-/** Host names that mean another machine on each machine. They do not prove that a process took the place of another. */
+/** Loopback host names, which refer to a different host on each machine. They do not prove that one process has replaced another. */
 const LOCAL_NAMES = /^(localhost$|127\.|::1$)/i
 
 /** Another process has this broker's id or address. The message says what to do. */
@@ -84,7 +83,7 @@ export class Registration implements AsyncDisposable {
     this.session.registered(epoch)
   }
 
-  /** Resolves once this broker's own image shows the registration. Rejects with DuplicateBrokerError. */
+  /** Resolves once this broker's own image contains the registration. Rejects with DuplicateBrokerError. */
   static async register(options: RegistrationOptions): Promise<Registration> {
     const { watcher, broker, newClusterId } = options
     await endPredecessor(options)
@@ -103,7 +102,7 @@ export class Registration implements AsyncDisposable {
     }
   }
 
-  /** Keeps a session from now on. Resolves when the controller has unfenced this broker. */
+  /** Starts and maintains a session. Resolves when the controller has unfenced this broker. */
   async serve(): Promise<void> {
     await this.#writeSessionKey()
     this.#options.onSession()
@@ -113,8 +112,8 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
-   * Waits until other brokers lead what this broker led, as far as other replicas can lead, for `timeoutMs` at most. The
-   * session ends with `dispose`.
+   * Waits up to `timeoutMs` until other brokers have taken over this broker's leaderships, where another replica can lead. The session ends
+   * with `dispose`.
    */
   async leave(timeoutMs: number): Promise<void> {
     const { watcher, timers, broker } = this.#options
@@ -136,7 +135,7 @@ export class Registration implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort()
-    // A write that is under way could restore the session key after its removal.
+    // A write in flight could recreate the session key after its removal.
     await this.#renewing
     if (this.#isStopping && this.session.lease !== null) await this.#fenceItself()
     await this.session.lease?.release()
@@ -159,8 +158,8 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
-   * Fails when the registration is removed or replaced. The controller never unfences a broker without a registration, and
-   * a session key of this process would make it fence the other process.
+   * Fails the broker when its registration is removed or replaced. The controller never unfences an unregistered broker, and a session key
+   * of this process would make it fence the other process.
    */
   #endWhenReplaced(): void {
     const { watcher, broker, onFailure } = this.#options
@@ -173,7 +172,7 @@ export class Registration implements AsyncDisposable {
     watcher.until(isGone, { signal: this.#stop.signal }).then(end, () => undefined)
   }
 
-  /** Starts a new session each time that one has ended. The controller then unfences this broker again. */
+  /** Starts a new session whenever one has ended. The controller then unfences this broker again. */
   async #renewSessions(): Promise<void> {
     try {
       while (!this.#stop.signal.aborted) {
@@ -210,7 +209,7 @@ export class Registration implements AsyncDisposable {
     return revoked.signal
   }
 
-  /** Writes the session key, tied to the present lease or, if that has ended, to a new one. */
+  /** Writes the session key, attached to the current lease, or to a new one if that has expired. */
   async #writeSessionKey(): Promise<void> {
     const { watcher, broker } = this.#options
     const key = sessionKey(broker.id)
@@ -239,7 +238,7 @@ export class Registration implements AsyncDisposable {
   }
 }
 
-/** Commits, and waits until the image shows the result, also after an unknown outcome. */
+/** Commits, and waits until the image reflects the result, even after an unknown outcome. */
 export async function settled(
   options: Pick<RegistrationOptions, 'store' | 'watcher'> & StoreRetryOptions,
   request: CommitRequest,
@@ -253,8 +252,8 @@ export async function settled(
 }
 
 /**
- * Ends the session of this broker's last process, if that process was killed; else the cluster waits until the session
- * expires. This process has the same log directories, which are locked, and the same address: so the last one has ended.
+ * Revokes the session of this broker's previous process if it was killed; otherwise the cluster would wait until the session expires. This
+ * process holds the locks of the same log directories and has the same address, so the previous one has exited.
  */
 async function endPredecessor(options: RegistrationOptions): Promise<void> {
   const { watcher, broker, logger } = options
@@ -298,7 +297,7 @@ async function untilIdIsFree(options: RegistrationOptions): Promise<void> {
 }
 
 /**
- * Clients and brokers that get one address for two brokers reach only one of them. It happens if brokers on several machines
+ * If two brokers advertise the same address, clients and brokers reach only one of them. This happens if brokers on several machines
  * advertise `localhost`.
  */
 async function untilAddressIsFree(options: RegistrationOptions): Promise<void> {
@@ -333,7 +332,7 @@ function holderOfAddress(
   return null
 }
 
-/** Rejects with the refusal after two session timeouts: the session of a process that has died has expired by then. */
+/** Rejects with the given error after two session timeouts: the session of a dead process has expired by then. */
 async function untilSessionEnds(
   { watcher, timers, sessionMs }: RegistrationOptions,
   isFree: (image: MetadataImage) => boolean,

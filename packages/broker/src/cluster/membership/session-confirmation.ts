@@ -1,4 +1,4 @@
-/** Asks the metadata store whether this process is still its broker, before an action that cannot be undone. */
+/** Confirms with the metadata store that this process is still the registered broker, before an irreversible action. */
 import { brokerKey, type MetadataStore, type MetadataWatcher, StoreUnavailable, WatcherClosed } from '@ottla/metadata'
 import type { BrokerSession } from './broker-session.ts'
 
@@ -9,8 +9,8 @@ export interface SessionConfirmationOptions {
 }
 
 /**
- * True if the broker is registered with the epoch of this process, and its session is live. The image then includes every commit from
- * before the call. False also if the store is unavailable, or the broker is stopping.
+ * Returns true if the broker is registered with the epoch of this process, and its session is live. The image then includes every commit
+ * from before the call. Also returns false if the store is unavailable, or the broker is stopping.
  */
 export async function confirmSession(
   brokerId: number,

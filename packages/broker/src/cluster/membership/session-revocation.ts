@@ -1,11 +1,10 @@
 /**
- * Ends the session of another broker whose address refuses connections, and its term as controller. So the controller elects
- * new leaders at once, instead of when the session expires. The commit compares the revision of the session key, so it
- * never ends the session of a later incarnation. A live broker starts a new session; it has lost its leaderships, but no
- * data.
+ * Revokes the session, and any controller term, of another broker whose address refuses connections. The controller then elects new leaders
+ * immediately, instead of when the session expires. The commit compares the revision of the session key, so it never revokes the session of
+ * a later incarnation. A live broker starts a new session; it loses its leaderships, but no data.
  *
- * Each incarnation is revoked once. If it has a session again, it is live, and only the network to it is broken. A
- * revocation whose outcome is unknown is not repeated, because the session then expires by itself.
+ * Each incarnation is revoked once. If it acquires a session again, it is live, and only the network path to it is broken. A revocation
+ * with an unknown outcome is not retried, because the session expires anyway.
  */
 import type { Logger } from '@ottla/base/logging'
 import {
@@ -22,7 +21,7 @@ export interface SessionRevocationOptions {
   readonly store: Pick<MetadataStore, 'commit'>
   readonly watcher: MetadataWatcher
   readonly logger: Logger
-  /** Whether this broker is stopping. Mostly all brokers of its cluster are then. */
+  /** Whether this broker is stopping. If so, the other brokers are usually stopping too. */
   readonly isStopping: () => boolean
 }
 
@@ -35,7 +34,7 @@ export class SessionRevocation {
     this.#options = options
   }
 
-  /** The broker refused a connection from this broker. Never rejects. */
+  /** Called when the broker has refused a connection from this broker. Never rejects. */
   async connectionRefused(brokerId: number): Promise<void> {
     const { store, watcher, logger, isStopping } = this.#options
     const session = watcher.image.sessions.get(brokerId)

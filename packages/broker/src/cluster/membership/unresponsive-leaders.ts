@@ -1,12 +1,11 @@
 /**
- * Ends the session of a leader that does not answer its followers. Such a leader still reaches the store, so its session
- * does not expire, but nothing that it leads can be replicated. Each follower that gets no answer writes a report. If more
- * than half of the followers have reported, and at least two, one of them revokes the leader's session, and the controller
- * elects other leaders.
+ * Revokes the session of a leader that does not respond to its followers. Such a leader still reaches the store, so its session does not
+ * expire, but none of its partitions can be replicated. Each follower that receives no response writes a report. If more than half of the
+ * followers have reported, and at least two, one of them revokes the leader's session, and the controller elects other leaders.
  *
- * One report alone proves nothing: the follower itself may be cut off. The removed leader starts a new session at once, and
- * comes back without its leaderships. The commit that revokes the session also removes the reports. A report is tied to the
- * lease of its writer, so a dead broker has no vote.
+ * A single report proves nothing, because the follower itself may be partitioned. The removed leader starts a new session immediately, and
+ * returns without its leaderships. The commit that revokes the session also removes the reports. A report is attached to its writer's
+ * lease, so a dead broker has no vote.
  */
 import type { Logger } from '@ottla/base/logging'
 import {
@@ -21,7 +20,7 @@ import {
 } from '@ottla/metadata'
 import { planRevocation } from './session-revocation.ts'
 
-/** If two brokers do not reach each other, one report does not show which of them is cut off. */
+/** If two brokers cannot reach each other, one report does not show which of them is isolated. */
 const VOTES_MIN = 2
 
 export interface SilentLeadersOptions {
@@ -35,18 +34,18 @@ export interface SilentLeadersOptions {
 
 export class SilentLeaders {
   readonly #options: SilentLeadersOptions
-  /** The leaders that do not answer this broker at this moment. */
+  /** The leaders that currently do not respond to this broker. */
   readonly #silent = new Set<number>()
   /** The leaders whose report is being written or removed. */
   readonly #underWay = new Set<number>()
-  /** The revision of the session key that this broker tried to revoke last, by leader. */
+  /** The revision of the session key that this broker last tried to revoke, by leader. */
   readonly #revoked = new Map<number, number>()
 
   constructor(options: SilentLeadersOptions) {
     this.#options = options
   }
 
-  /** The leader does not answer this broker. May be called again and again. */
+  /** Reports that the leader does not respond to this broker. May be called repeatedly. */
   report(leaderId: number): void {
     this.#silent.add(leaderId)
     const { brokerId, watcher } = this.#options
@@ -57,14 +56,14 @@ export class SilentLeaders {
     const key = silentReportKey(leaderId, brokerId)
     if (image.silentReports.get(key)?.sessionRevision === session.revision) return
     const puts = [{ key, value: encodeSilentReport(session.revision) }]
-    // The leader may have answered meanwhile, and the image may show the report before the commit resolves.
+    // The leader may have responded meanwhile, and the image may contain the report before the commit resolves.
     const check = (): void => {
       if (!this.#silent.has(leaderId)) this.withdraw(leaderId)
     }
     void this.#write(leaderId, { ifRevision: [], puts, deletes: [], lease }).then(check)
   }
 
-  /** The leader answers again, or this broker does not follow it any more. */
+  /** Called when the leader responds again, or this broker no longer follows it. */
   withdraw(leaderId: number): void {
     this.#silent.delete(leaderId)
     const key = silentReportKey(leaderId, this.#options.brokerId)
@@ -73,12 +72,12 @@ export class SilentLeaders {
     }
   }
 
-  /** Counts the reports of a new image about leaders that this broker has reported. */
+  /** Counts the reports in a new image against the leaders that this broker has reported. */
   publish(image: MetadataImage): void {
     if (image.silentReports.size === 0) return
     for (const [leaderId, session] of image.sessions) {
       if (!image.silentReports.has(silentReportKey(leaderId, this.#options.brokerId))) continue
-      // The report was written after the leader had answered again. If it stayed, it would count together with later reports.
+      // The report was written after the leader had recovered. If it stayed, it would be counted with later reports.
       if (!this.#silent.has(leaderId)) {
         this.withdraw(leaderId)
         continue
@@ -94,7 +93,7 @@ export class SilentLeaders {
           brokerId: leaderId,
         },
       )
-      // If a report was removed at the same moment, the commit fails. The next image is counted anew.
+      // The commit fails if a report was removed concurrently. The reports are then counted again in the next image.
       void this.#commit(leaderId, ends).then((isDone) => isDone || this.#revoked.delete(leaderId))
     }
   }
@@ -107,7 +106,7 @@ export class SilentLeaders {
     this.#underWay.delete(leaderId)
   }
 
-  /** False if the commit failed or its outcome is unknown. The next call or image repeats it if it is still needed. */
+  /** Returns false if the commit failed or its outcome is unknown. The next call or image retries it if it is still needed. */
   async #commit(leaderId: number, request: CommitRequest): Promise<boolean> {
     const { store, logger } = this.#options
     try {
@@ -126,7 +125,7 @@ export class SilentLeaders {
   }
 }
 
-/** Revokes the leader's session; null if too few of its followers have reported it. */
+/** Plans the revocation of the leader's session; null if too few of its followers have reported it. */
 export function planSilentLeader(image: MetadataImage, leaderId: number): CommitRequest | null {
   const session = image.sessions.get(leaderId)
   if (session === undefined) return null
@@ -146,8 +145,8 @@ export function planSilentLeader(image: MetadataImage, leaderId: number): Commit
 }
 
 /**
- * The live brokers that are in sync with a partition of this leader. Only these can lead in its place; if there are none, a
- * revocation would only interrupt the partitions.
+ * The live brokers in the ISR of any partition of this leader. Only they can take over; if there are none, a revocation would only
+ * interrupt the partitions.
  */
 function followersOf(image: MetadataImage, leaderId: number): ReadonlySet<number> {
   const followers = new Set<number>()

@@ -1,6 +1,7 @@
 /**
- * The records of one diskless partition: gives batches to the writer of shared objects, and reads what the references name. Once the leader
- * has copied the records to tiered storage, those objects may be gone, while this broker still has its references: it reads the copies then.
+ * The records of one diskless partition: passes batches to the shared object writer, and resolves references on reads. Once the leader has
+ * merged the records into tiered storage, the shared objects may be deleted while this broker still has the references. It then reads the
+ * merged segments.
  */
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
 import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, nextBatchAt } from '@ottla/protocol/records'
@@ -21,7 +22,7 @@ import type { RemoteLog } from '../remote/remote-log.ts'
 import { inTime, type RemoteParts } from '../remote/remote-parts.ts'
 import type { DisklessPartition, DisklessRecords, StoringBatch } from '../storage/diskless-records.ts'
 
-/** Some hundred references. */
+/** A few hundred references. */
 const REFERENCES_BYTES_MAX = 32 * 1024
 
 export interface DisklessParts extends RemoteParts {
@@ -36,7 +37,7 @@ export class DisklessLog implements DisklessRecords {
   readonly #remote: Copies
   readonly #id: string
 
-  /** `remote`: the records that tiered storage has copied from shared objects. Those objects are deleted later. */
+  /** `remote` holds the records that were merged from shared objects into tiered storage. Those objects are deleted later. */
   constructor(partition: DisklessPartition, parts: DisklessParts, { remote }: { readonly remote: Copies }) {
     this.#partition = partition
     this.#parts = parts
@@ -80,7 +81,7 @@ export class DisklessLog implements DisklessRecords {
       const block = await openSegments.takeBlock(source.size, request.whenFull ?? 'exceed')
       if (block === null) return SKIPPED_LEASE
       try {
-        // What arrives after `fetchWaitMs` is of no use to this request, and may be forgotten before the next one.
+        // Data that arrives after `fetchWaitMs` is useless to this request, and may be evicted before the next one.
         const endMs = clock.monotonicMs() + fetchWaitMs() / 2
         const bytes = await source.readFirst(block.subarray(0, source.size), () => clock.monotonicMs() >= endMs)
         return new BlockLease(openSegments, block, block.subarray(0, bytes), lease.epochMax)
@@ -110,7 +111,7 @@ export class DisklessLog implements DisklessRecords {
     }
   }
 
-  /** Null if there is none, or if the object store needs longer. */
+  /** Returns null if there is no merged copy, or if the object store is too slow. */
   async #copyOf(reference: Buffer): Promise<Buffer | null> {
     const offset = batchBaseOffset(reference, 0)
     const asked = { offset, maxBytes: 1, minOneBatch: true, maxOffset: batchLastOffset(reference, 0) + 1 }
@@ -132,7 +133,7 @@ export class DisklessLog implements DisklessRecords {
   }
 }
 
-/** The first batches of the lease that the request has room for. They are valid until the lease is released. */
+/** Returns the leading batches of the lease that fit the request's limits. They are valid until the lease is released. */
 function within({ parts }: ReadLease, { maxBytes, minOneBatch, maxOffset }: ReadRequest): Buffer[] {
   const batches: Buffer[] = []
   let bytes = 0

@@ -1,16 +1,16 @@
 /**
- * Deletes shared objects that no log needs any more.
+ * Deletes shared objects that no log references any more.
  *
- * A round first fixes its set of objects. Then it asks the leader of each diskless partition where its log ends, and waits until the log
- * starts there or later: by then tiered storage has the records, or they have expired. A round needs a session, which the metadata store
- * confirms before the first leader is asked and again before anything is deleted.
+ * A round first fixes its set of objects. It then queries the log end offset of each diskless partition from its leader, and waits until
+ * the log starts at or after that offset: by then the records are in tiered storage, or have expired. A round needs a session, which the
+ * metadata store confirms before the first query and again before any deletion.
  *
- * That is proof only for objects that this process has written: it has appended all references to them itself. Any other writer under this
- * broker's id may be an earlier process, but also a later one that a restored backup does not know, or one in a copy of the cluster. Its
- * objects go into quarantine, and a round deletes them only after days in which it has written no more. The controller does the same for
- * brokers that were removed from the cluster.
+ * That is proof only for objects that this process has written, because it appended all references to them itself. Any other writer under
+ * this broker's id may be an earlier process, a later one that a restored backup does not know, or one in a clone of the cluster. Its
+ * objects are quarantined, and a round deletes them only after it has written nothing for days. The controller does the same for brokers
+ * that were removed from the cluster.
  *
- * A follower may still have references to objects that are gone. It reads the merged segments then (diskless-log.ts).
+ * A follower may still have references to deleted objects. It then reads the merged segments (diskless-log.ts).
  */
 
 import { type Logger, taskFields } from '@ottla/base/logging'
@@ -30,7 +30,7 @@ import {
 import type { TimedStore } from '@ottla/storage/remote'
 
 export const QUARANTINE_MS = 3 * 24 * 3_600_000
-/** In one log line. */
+/** The maximum number of partitions in one log line. */
 const NAMED_PARTITIONS_MAX = 10
 
 const LEFT_BY_RESTART =
@@ -43,16 +43,16 @@ export interface Place {
   readonly index: number
 }
 
-/** What leaders know of their logs. Null where the leader does not answer now. */
+/** Queries the leaders for offsets of their logs. An entry is null if the leader is unavailable. */
 export type AskLeaders = (
   places: readonly Place[],
   which: 'log end' | 'local start',
 ) => Promise<(place: Place) => number | null>
 
 export interface SweepSession {
-  /** By the clock of this process. */
+  /** Whether the session is live according to the local clock. */
   readonly isLive: () => boolean
-  /** Whether the metadata store still has this process as the broker. If so, the image has all changes from before the call. */
+  /** Whether this process is still the registered broker in the metadata store. If so, the image has all changes from before the call. */
   readonly confirm: () => Promise<boolean>
 }
 
@@ -62,9 +62,9 @@ export interface ObjectSweepOptions extends WithProbes {
   readonly clock: Clock
   readonly logger: Logger
   readonly brokerId: number
-  /** What this process writes; null if it has written nothing yet. */
+  /** The writer of this process; null if it has written nothing yet. */
   readonly writer: () => { readonly id: Uuid; readonly completedNumber: number } | null
-  /** The writer of the process that this one has succeeded in the metadata. A restart leaves some of its objects. */
+  /** The writer of this process's predecessor in the metadata. A restart leaves some of its objects behind. */
   readonly previousWriter: () => Uuid | null
   readonly image: () => MetadataImage
   readonly isController: () => boolean
@@ -78,24 +78,24 @@ export interface SweepStats {
   /** As of the last round. */
   readonly quarantinedObjects: number
   readonly quarantinedBytes: number
-  /** The partitions for which an overdue round waits. */
+  /** The number of partitions that block an overdue round. */
   readonly blockingPartitions: number
 }
 
 /** The objects of a round under one broker id. */
 interface Candidates {
   readonly brokerId: number
-  /** Of this process: those below this number. */
+  /** This process's writer; its candidates are the objects below this number. */
   readonly own: Pick<FoundWriter, 'id' | 'belowNumber'> | null
   readonly others: readonly FoundWriter[]
 }
 
 interface Round {
   readonly candidates: readonly Candidates[]
-  /** Diskless partitions whose logs may still have a reference. */
+  /** Diskless partitions whose logs may still reference a candidate. */
   readonly waiting: Map<string, Place & { endOffset: number | null }>
   readonly beganMs: number
-  /** When it was last reported as blocked. */
+  /** When the round was last reported as blocked. */
   reportedMs: number | null
 }
 
@@ -118,13 +118,13 @@ export class ObjectSweep {
     }
   }
 
-  /** Continues the round, and deletes its objects at its end. Resolves with whether it has ended. Rejects with ObjectStoreError. */
+  /** Continues the round, and deletes its objects at the end. Resolves to whether the round is complete. Rejects with ObjectStoreError. */
   async run(): Promise<boolean> {
     const { session, probes } = this.#options
     if (!session.isLive()) return this.#abandon()
     if (this.#round === null) {
       const candidates = await this.#findCandidates()
-      // The image must have every topic that was created before these objects were written.
+      // The image must contain every topic that was created before these objects were written.
       if (candidates.length > 0 && !(await session.confirm())) return false
       this.#round = this.#roundFor(candidates)
     }
@@ -143,7 +143,7 @@ export class ObjectSweep {
     return true
   }
 
-  /** Without a session, this broker may have answered for partitions that others lead. */
+  /** Without a session, this broker may have reported offsets for partitions that it no longer leads. */
   #abandon(): false {
     this.#round = null
     return false
@@ -157,7 +157,7 @@ export class ObjectSweep {
       // This process may write its first object during the listing.
       const isOwn = (id: Uuid): boolean => id === writer()?.id
       const { others, hasOwn } = await this.#listing.writersOf(brokerId, { isOwn })
-      // Before any leader is asked: batches that are answered later may not be in the logs yet.
+      // Read this before querying any leader: batches whose upload completes later may not be in the logs yet.
       const own = hasOwn ? { id: writer()!.id, belowNumber: writer()!.completedNumber } : null
       if (own !== null || others.length > 0) candidates.push({ brokerId, own, others })
     }
@@ -219,7 +219,7 @@ export class ObjectSweep {
     )
   }
 
-  /** Resolves with the writers that are in quarantine. */
+  /** Resolves to the quarantined writers. */
   async #sweep(candidates: Candidates): Promise<readonly FoundWriter[]> {
     const { store, deleted, image, probes } = this.#options
     const { brokerId, own, others } = candidates
@@ -242,10 +242,10 @@ export class ObjectSweep {
     const deleted = new Map(own === null ? [] : [[own.id, own.belowNumber]])
     const quarantined = new Map<Uuid, Quarantine>()
     for (const { id, belowNumber } of others) {
-      // An interrupted deletion or a delayed upload has left these.
+      // These are leftovers of an interrupted deletion or a delayed upload.
       if (belowNumber <= (ledger.deleted.get(id) ?? 0)) continue
       const known = ledger.quarantined.get(id)
-      // A writer with new objects is alive, so its quarantine starts again.
+      // A writer with new objects is alive, so its quarantine restarts.
       const entry = known !== undefined && known.belowNumber >= belowNumber ? known : { belowNumber, sinceMs: nowMs }
       if (nowMs - entry.sinceMs >= this.#quarantineMs) deleted.set(id, belowNumber)
       else if (quarantined.size < QUARANTINED_MAX) quarantined.set(id, entry)

@@ -1,6 +1,6 @@
 /**
- * The objects with the records of diskless partitions, as one broker sees them: writes its own, keeps the newest of them on its disk, reads
- * parts of any, and deletes those that nobody needs.
+ * One broker's access to the shared objects that hold diskless records: it writes its own, caches the newest on its disk, reads ranges of
+ * any object, and deletes unreferenced ones.
  */
 
 import { deferred, type Random, Semaphore } from '@ottla/base'
@@ -20,27 +20,27 @@ export interface SharedObjectsOptions
   extends Omit<ObjectSweepOptions, 'store' | 'writer' | 'deleted' | 'roundMsMax' | 'previousWriter'> {
   readonly store: TimedStore
   readonly incarnation: Uuid
-  /** Of the process that the metadata had under this broker's id before. */
+  /** The incarnation that was previously registered under this broker's id. */
   readonly previousIncarnation: () => Uuid | undefined
   readonly timers: Timers
   readonly random: Random
   readonly disk: Disk
-  /** A log directory, for the cache. */
+  /** The log directory that holds the cache. */
   readonly directory: string
-  /** For records on their way to the object store. */
+  /** The memory limit for records that wait for upload. */
   readonly cacheBytesMax: number
   readonly config: () => BrokerConfig
-  /** Gets the content of each object that this broker has stored. */
+  /** Called with the content of each object that this broker has uploaded. */
   readonly stored: (key: string, chunks: readonly Buffer[]) => void
 }
 
-/** On their way at the same time. While the store is slow, objects become larger. */
+/** The maximum number of concurrent uploads. While the store is slow, objects grow larger instead. */
 const UPLOADS_MAX = 4
-/** Of all merges together. Half of the connections to the store stay free for producers and consumers. */
+/** The limit across all merges. Half of the connections to the store stay free for producers and consumers. */
 const MERGE_READS_MAX = 32
-/** How long the stop of a broker waits for the last records. */
+/** How long shutdown waits for the upload of the last records. */
 const STOP_GRACE_MS = 3_000
-/** How often it is looked whether diskless partitions have been copied, in each interval in which they are. */
+/** How many times in each interval a round checks whether diskless partitions have been merged. */
 const STEPS = 10
 
 export class SharedObjects implements AsyncDisposable {
@@ -57,7 +57,7 @@ export class SharedObjects implements AsyncDisposable {
     this.#options = options
     this.#cache = new ChunkCache({ ...options, bytesMax: () => options.config().int('diskless.cache.bytes') })
     this.deleted = new DeletedObjects({ ...options, clusterId: () => options.image().clusterId })
-    // A round waits for the next merge, and then for retention to delete the references. Twice that is overdue.
+    // A round waits for the next merge, and then for retention to delete the references. It is overdue after twice that time.
     const roundMsMax = (): number =>
       2 * (options.config().int('diskless.merge.interval.ms') + options.config().int('log.retention.check.interval.ms'))
     const previousWriter = (): Uuid | null => {
@@ -73,7 +73,7 @@ export class SharedObjects implements AsyncDisposable {
     return { writer: this.#writer, sweep: this.#sweep.stats }
   }
 
-  /** Made when it is first needed: most brokers have no diskless topic. */
+  /** Created lazily, because most brokers have no diskless topic. */
   get writer(): ObjectWriter {
     const { config, incarnation, image, cacheBytesMax, stored } = this.#options
     this.#writer ??= new ObjectWriter({
@@ -94,8 +94,8 @@ export class SharedObjects implements AsyncDisposable {
   }
 
   /**
-   * A chunk of any object. Those of shared objects come from the cache if it has them, and go there otherwise: their next readers are at other
-   * partitions. Rejects with ObjectStoreError.
+   * Reads a chunk of any object. Chunks of shared objects go through the cache, because readers of other partitions will need them too.
+   * Rejects with ObjectStoreError.
    */
   async chunk(key: string, range: Omit<ObjectRange, 'signal'>): Promise<Pick<ObjectPart, 'content'>> {
     const { store, image } = this.#options
@@ -110,7 +110,7 @@ export class SharedObjects implements AsyncDisposable {
     return read
   }
 
-  /** Fills `into` with a part of a shared object. Rejects with ObjectStoreError. */
+  /** Fills `into` with a range of a shared object. Rejects with ObjectStoreError. */
   async read(key: string, into: Uint8Array, position: number): Promise<void> {
     const { store, probes } = this.#options
     if (!probes?.buggify('diskless.merge-cache-miss') && (await this.#readKept(key, into, position))) return
@@ -121,7 +121,7 @@ export class SharedObjects implements AsyncDisposable {
     into.set(content)
   }
 
-  /** Whether `read` would find this part of an object on the disk now. */
+  /** Whether `read` would currently find this range in the disk cache. */
   isCached({ object, position, size }: BatchPlace): boolean {
     const key = objectKey(this.#options.image().clusterId, object)
     for (let number = Math.floor(position / CHUNK_BYTES); number * CHUNK_BYTES < position + size; number++) {
@@ -130,7 +130,7 @@ export class SharedObjects implements AsyncDisposable {
     return true
   }
 
-  /** Later reads ask the object store, as what this broker keeps is damaged. */
+  /** Drops the cache because it is corrupt. Later reads go to the object store. */
   distrustKept(): void {
     this.#cache.forget()
   }
@@ -146,7 +146,7 @@ export class SharedObjects implements AsyncDisposable {
     return true
   }
 
-  /** Called every second. Deletes the objects that no log needs any more, once in each interval. */
+  /** Called every second. Deletes unreferenced objects once in each interval. */
   async sweepIfDue(): Promise<void> {
     const { clock, logger, config, store, session } = this.#options
     this.#cache.giveBack()
@@ -168,8 +168,8 @@ export class SharedObjects implements AsyncDisposable {
   }
 
   /**
-   * Stores the last records, as there may be some with acks=0. Resolves after some seconds at the latest. Then the caller ends the requests
-   * that are left, and disposes this.
+   * Uploads the remaining records, which may have been produced with acks=0. Resolves within a few seconds. The caller then aborts the
+   * remaining requests, and disposes this object.
    */
   async finish(): Promise<void> {
     if (this.#writer === null) return

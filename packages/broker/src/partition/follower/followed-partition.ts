@@ -1,4 +1,4 @@
-/** What the replica fetcher needs from a partition that another broker leads: `Partition` and its `FollowerRole` have it. */
+/** The interface that the replica fetcher needs from a followed partition. `Partition` and its `FollowerRole` implement it. */
 import type { Uuid } from '@ottla/metadata'
 import type { ThrottledPartition } from '../throttle/throttled-replicas.ts'
 
@@ -10,42 +10,42 @@ export interface FollowedPartition extends ThrottledPartition {
   readonly leaderEpoch: number
   /** The high watermark that this replica knows. */
   readonly highWatermark: number
-  /** `remote.storage.enable`, in the metadata of this broker. */
+  /** `remote.storage.enable`, according to this broker's metadata. */
   readonly isTiered: boolean
-  /** Fails where this broker leads the partition. */
+  /** Throws if this broker leads the partition. */
   readonly followerRole: FollowingLog
 }
 
-/** The log of a follower, which takes over what the leader has. */
+/** The log of a follower, which replicates the leader's log. */
 export interface FollowingLog {
   /**
-   * Whether everything up to the log's end is synced (or written, with `write.caching`). A fetch offset claims that, so the
-   * partition may be fetched only then.
+   * Whether the log is fsynced up to its end (or written, with `write.caching`). A fetch offset asserts this, so the partition may be
+   * fetched only then.
    */
   readonly isSettled: boolean
-  /** Resolves when the log is settled up to its current end. Rejects with LogOfflineError. */
+  /** Resolves when `isSettled` holds for the log's current end. Rejects with LogOfflineError. */
   settled(): Promise<void>
-  /** Where the next fetch continues. */
+  /** The position of the next fetch. */
   readonly fetchPosition: FetchPosition
   /**
-   * Appends the whole batches that the leader has sent. Resolves once they are synced, or only written with `write.caching`: the
-   * next fetch confirms them to the leader. The caller may reuse the memory of the records as soon as the call has returned.
-   * Rejects with LogOfflineError, CorruptMessageError.
+   * Appends the complete batches that the leader has sent. Resolves once they are fsynced, or only written with `write.caching`; the next
+   * fetch confirms them to the leader. The caller may reuse the records' memory as soon as the call returns. Rejects with LogOfflineError
+   * or CorruptMessageError.
    */
   appendFetched(records: readonly Buffer[], leader: LeaderMarks): Promise<void>
   /** Updates the high watermark from a fetch response without records. */
   observeLeader(leader: LeaderMarks): void
-  /** Removes records that the leader does not have. Both logs agree at most up to this offset of this epoch (KIP-595). */
+  /** Truncates records that the leader does not have. The logs agree at most up to this offset of this epoch (KIP-595). */
   truncateToShared(end: SharedEnd): Promise<void>
   /**
-   * Called when the leader cannot continue this log: cuts it to the leader's end if it is longer, or begins it anew at the
-   * leader's start.
+   * Called when the fetch offset is out of the leader's range: truncates the log to the leader's end if it is longer, or else restarts it
+   * at the leader's start.
    */
   resetTo(leader: LeaderRange): Promise<void>
 }
 
 interface LeaderHistory {
-  /** See lost-records.ts. Default, and from versions that do not report it: −1. */
+  /** See lost-records.ts. −1 by default, and from versions that do not report it. */
   readonly recoveredEpoch?: number
 }
 
@@ -66,7 +66,7 @@ export interface FetchPosition {
   readonly logStartOffset: number
   /** See `DeletionBounds`. −1 if the topic is not compacted, and from versions that do not report it. */
   readonly cleanOffset: number
-  /** Where the oldest open transaction begins. Missing or −1 if there is none, or if the log cannot lack markers. */
+  /** The first offset of the oldest open transaction. Missing or −1 if there is none, or if the log cannot lack markers. */
   readonly firstOpenOffset?: number
 }
 
@@ -74,8 +74,8 @@ export interface LeaderMarks extends LeaderHistory {
   readonly highWatermark: number
   readonly logStartOffset: number
   /**
-   * The `DeletionBounds` of the leader's log: its `endOffset`, and its `cleanOffset`. Only for a follower whose log is empty, or ends
-   * below its own `cleanOffset`. Otherwise, and from versions that do not report them, −1.
+   * The `DeletionBounds` of the leader's log: its `endOffset` and its `cleanOffset`. Sent only to a follower whose log is empty, or ends
+   * below its own `cleanOffset`. Otherwise −1, as from versions that do not report them.
    */
   readonly compactedOffset?: number
   readonly cleanOffset?: number

@@ -1,7 +1,6 @@
 /**
- * The partitions that this broker follows at one leader: which of them can be fetched now, and what the fetch session has to
- * hold for each. Before a fetch it updates only the partitions that have changed since the last one. Thousands of quiet
- * partitions cost nothing.
+ * The partitions that this broker follows from one leader: which of them can be fetched now, and their fetch session entries. Before a
+ * fetch it updates only the partitions that have changed since the last one, so idle partitions cost nothing.
  */
 import type { Clock } from '@ottla/base/time'
 import type { ReplicationQuota } from '../throttle/replication-quota.ts'
@@ -12,7 +11,7 @@ import { keyOf, ReplicaSession, type SessionEntry } from './replica-session.ts'
 export interface FollowedSetOptions {
   readonly localBrokerId: number
   readonly settings: () => FetchBytes
-  /** For everything that this broker fetches for throttled replicas. */
+  /** The quota for everything that this broker fetches for throttled replicas. */
   readonly quota: ReplicationQuota
   readonly clock: Clock
 }
@@ -27,8 +26,8 @@ export interface FetchBytes {
 
 /**
  * - `ready`: can be fetched;
- * - `working`: an append or a truncation runs, and will soon end;
- * - `resting`: waits after an error.
+ * - `working`: an append or a truncation is in progress;
+ * - `resting`: backing off after an error.
  */
 export type FollowedState = 'ready' | 'working' | 'resting'
 
@@ -44,9 +43,7 @@ export class FollowedSet {
   /** Partitions to update before the next fetch. */
   #changed = new Set<Followed>()
   readonly #working = new Set<Followed>()
-  /**
-   * Partitions that are ready and throttled. A partition that has got records goes to the end, so that each has its turn.
-   */
+  /** Partitions that are ready and throttled. A partition that has received records moves to the end, for fairness. */
   readonly #throttled = new Set<Followed>()
   #isHeldBack = false
   /** Limit for each partition that is not throttled. */
@@ -59,7 +56,7 @@ export class FollowedSet {
   get count(): number {
     return this.#all.size
   }
-  /** Whether the next fetch has a partition to name, as of the last `prepareFetch`. */
+  /** Whether the next fetch includes any partition, as of the last `prepareFetch`. */
   get isAnyReady(): boolean {
     return this.session.count > 0
   }
@@ -93,7 +90,7 @@ export class FollowedSet {
     this.session.leaveOut(partition)
   }
 
-  /** The leader may have to be told something new about this partition. */
+  /** Marks the partition's session entry as possibly outdated. */
   changed(followed: Followed): void {
     if (this.get(followed.partition) === followed) this.#changed.add(followed)
   }
@@ -115,9 +112,9 @@ export class FollowedSet {
   }
 
   /**
-   * Updates the session with everything that has changed. A log may end with records that are not synced yet, which this
-   * replica wrote as the leader or got from an earlier leader. Such a partition becomes `working` and is returned. The
-   * caller waits until it is settled, and only then its log end is a valid fetch offset.
+   * Applies all changes to the session. A log may end with unsynced records, which this replica wrote as the leader or fetched from an
+   * earlier leader. Such a partition becomes `working` and is returned. The caller waits for its fsync, because only then is its log end a
+   * valid fetch offset.
    */
   prepareFetch(): Followed[] {
     this.#shareBytes()
@@ -136,9 +133,8 @@ export class FollowedSet {
   }
 
   /**
-   * A follower fetches a partition again only after it has synced the last records. So each response costs a sync, and large
-   * responses are cheaper. If no operator has set `replica.fetch.max.bytes`, the partitions share everything that a response
-   * may hold.
+   * A follower fetches a partition again only after it has fsynced the last records. So each response costs an fsync, and large responses
+   * are cheaper. Unless `replica.fetch.max.bytes` is set, the partitions share the whole response size limit.
    */
   #shareBytes(): void {
     const { partitionBytesMax, isPartitionBytesMaxGiven, responseBytesMax } = this.#options.settings()
@@ -160,7 +156,7 @@ export class FollowedSet {
     else this.session.leaveOut(partition)
   }
 
-  /** Fetches as many throttled partitions as the quota allows, if each brings its maximum. */
+  /** Admits as many throttled partitions as the quota allows, assuming that each returns its maximum. */
   #admitThrottled(): void {
     this.#isHeldBack = false
     if (this.#throttled.size === 0) return

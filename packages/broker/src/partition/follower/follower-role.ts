@@ -1,10 +1,9 @@
 /**
- * The follower role of a partition: appends what the fetcher brings, follows the leader's high watermark and log start, and
- * truncates records that the leader does not have (KIP-101, KIP-279, KIP-595).
+ * The follower role of a partition: appends fetched records, follows the leader's high watermark and log start offset, and truncates
+ * records that the leader does not have (KIP-101, KIP-279, KIP-595).
  *
- * A fetcher calls one method at a time for a partition, and waits for it. After a change of leaders another fetcher calls,
- * which does not know about the calls of the one before. So a change that has begun ends first, and a change for a leader
- * that is no longer followed does nothing.
+ * A fetcher calls one method at a time for a partition, and waits for it. After a leader change, another fetcher makes the calls, unaware
+ * of those of its predecessor. So a change in progress completes first, and a change for a leader that is no longer followed does nothing.
  */
 
 import type { WithProbes } from '@ottla/base/probes'
@@ -28,21 +27,21 @@ import { lossOf, saveLostRecords, type TruncatingReplica, type Truncation } from
 export interface FollowerHost extends WithProbes, TruncatingReplica {
   /** Epoch of the current leader. */
   readonly leaderEpoch: number
-  /** Where the partition begins: with tiered storage, that may be below the start of the log. */
+  /** The partition's start offset. With tiered storage it may be below the local log start offset. */
   readonly logStartOffset: number
   /**
-   * What a log that begins at this offset has to know of the records below, which only the object store has. Null without tiered
-   * storage. Rejects with RemoteLogError.
+   * The leader epochs and producer state that a log starting at this offset needs from the object store. Null without tiered storage.
+   * Rejects with RemoteLogError.
    */
   historyBelow(offset: number): Promise<History | null> | null
-  /** The leader's partition begins there. */
+  /** Called with the partition's start offset on the leader. */
   leaderStartsAt(offset: number): void
   readonly work: FollowerWork
   /** Only raises the high watermark; `truncated` lowers it. */
   advanceHighWatermark(offset: number): void
-  /** The log was truncated, or begins anew. */
+  /** Called after the log was truncated or restarted. */
   truncated(): void
-  /** Moves the log start. When it resolves, the new start is durable and the segments below it may be deleted. */
+  /** Advances the log start offset. When it resolves, the new start is durable and the segments below it may be deleted. */
   advanceLogStart(offset: number): Promise<void>
   readonly removedDeletions: RemovedDeletions
   /** Resolves when the new value is durable. Rejects with DiskError. */
@@ -51,9 +50,9 @@ export interface FollowerHost extends WithProbes, TruncatingReplica {
   follows(role: FollowerRole): boolean
 }
 
-/** Belongs to the partition and outlives the role. */
+/** State that belongs to the partition and outlives the role. */
 export interface FollowerWork {
-  /** A truncation, or a move of the log start, that has begun for this role or an earlier one. Never rejects. */
+  /** A truncation or log start change in progress, for this role or an earlier one. Never rejects. */
   underWay: Promise<void> | null
   /** See lost-records.ts. Null until the log has caught up with a leader, or has led. */
   recoveredEpoch: number | null
@@ -66,7 +65,7 @@ export class FollowerRole implements FollowingLog {
 
   constructor(host: FollowerHost) {
     this.#host = host
-    // An earlier term of this broker as the leader may have noted an epoch for which no record was written.
+    // As an earlier leader, this broker may have recorded an epoch in which no record was written.
     host.log.leaderEpochs.truncateFromEnd(host.log.logEndOffset)
   }
 
@@ -81,7 +80,7 @@ export class FollowerRole implements FollowingLog {
     await (log.isCaching ? log.whenWritten() : log.whenSynced())
   }
 
-  /** For a log that `isSettled`: its end is also the end of what is synced. */
+  /** Requires `isSettled`, so that the log end offset is also the fsynced offset. */
   get fetchPosition(): FetchPosition {
     const { log, logStartOffset, removedDeletions, rules } = this.#host
     const fetchOffset = log.logEndOffset
@@ -95,7 +94,7 @@ export class FollowerRole implements FollowingLog {
 
   async appendFetched(records: readonly Buffer[], leader: LeaderMarks): Promise<void> {
     const { log, probes } = this.#host
-    // Records are fetched again, from the log's new end. A fetch session reports a new log start only once.
+    // Dropped records are fetched again, from the log's new end. A fetch session reports a new log start offset only once.
     const isDropped = this.#host.work.underWay !== null || probes?.buggify('follower.response-dropped')
     if (isDropped && records.length > 0) return
     const wasEmpty = log.logStartOffset === log.logEndOffset
@@ -114,8 +113,8 @@ export class FollowerRole implements FollowingLog {
   }
 
   /**
-   * A leader that reports no bound may lack any committed deletion. One that reports only the upper bound takes it for both, and would
-   * restart a copy with a lower `cleanOffset` indefinitely.
+   * A leader that reports no bound may lack any committed tombstone. A leader that reports only the upper bound uses it for both, and would
+   * indefinitely restart a copy with a lower `cleanOffset`.
    */
   #beginCopy({ highWatermark, compactedOffset = -1, cleanOffset = -1 }: LeaderMarks): void {
     if (!this.#host.rules.compacted) return
@@ -125,7 +124,7 @@ export class FollowerRole implements FollowingLog {
     })
   }
 
-  /** Whether the copy continues from a leader that has compacted less than the one from which it began. */
+  /** Whether the copy continues from a leader that has compacted less than the leader from which it started. */
   #isCleanerThan({ cleanOffset = -1 }: LeaderMarks): boolean {
     const { log, removedDeletions } = this.#host
     return cleanOffset >= 0 && Math.max(cleanOffset, log.logEndOffset) < removedDeletions.cleanOffset
@@ -155,11 +154,10 @@ export class FollowerRole implements FollowingLog {
   truncateToShared({ epoch, endOffset, recoveredEpoch = -1 }: SharedEnd): Promise<void> {
     return this.#alone(() => {
       const { log, highWatermark, rules } = this.#host
-      // The largest epoch that both logs may have. In this log it may end earlier than in the leader's, or be a smaller
-      // epoch.
+      // The largest epoch that both logs may share. In this log it may end earlier than in the leader's, or be a smaller epoch.
       const own = log.leaderEpochs.endOffsetFor(epoch, log.logEndOffset)
       const offset = Math.min(endOffset, own?.endOffset ?? highWatermark, log.logEndOffset)
-      // A leader that has copied a compacted log does not know the epochs whose records were all replaced.
+      // A leader that has replicated a compacted log does not know the epochs whose records were all compacted away.
       return this.#truncate({ offset, lackedOffset: rules.compacted ? endOffset : offset, recoveredEpoch })
     })
   }
@@ -171,7 +169,7 @@ export class FollowerRole implements FollowingLog {
       if (!isForeign && log.logEndOffset > endOffset && endOffset >= log.logStartOffset) {
         return this.#truncate({ offset: endOffset, recoveredEpoch })
       }
-      // Otherwise the leader has deleted or compacted what this log has, or sends it again.
+      // Otherwise the leader has deleted or compacted this log's records, or will send them again.
       const isLacked = isForeign || log.logEndOffset > endOffset
       const whole = { offset: log.logStartOffset, recoveredEpoch: isForeign ? Infinity : recoveredEpoch }
       if (isLacked) await this.#saveLost(whole)
@@ -186,7 +184,7 @@ export class FollowerRole implements FollowingLog {
     })
   }
 
-  /** Runs one change after the other. Does nothing if the partition has another role by then. */
+  /** Serializes changes. Skips the change if the partition has another role by then. */
   async #alone(change: () => Promise<void>): Promise<void> {
     const { work } = this.#host
     while (work.underWay !== null) await work.underWay
@@ -200,8 +198,8 @@ export class FollowerRole implements FollowingLog {
   }
 
   /**
-   * Whether the log is empty and its start lies inside the first fetched batch. This happens if DeleteRecords has moved the
-   * leader's start there. A follower appends whole batches, so its log has to begin where that batch begins (KAFKA-6361).
+   * Whether the log is empty and starts inside the first fetched batch. This happens if DeleteRecords has moved the leader's start there. A
+   * follower appends whole batches, so its log must start at that batch's base offset (KAFKA-6361).
    */
   #isEmptyInside(records: Buffer | undefined): boolean {
     const { logStartOffset, logEndOffset } = this.#host.log
@@ -215,12 +213,12 @@ export class FollowerRole implements FollowingLog {
     // The fetcher reuses the memory of the records as soon as the call has returned.
     const kept = records.map((buffer) => Buffer.from(buffer))
     await this.#alone(() => this.#beginAt(batchBaseOffset(kept[0]!, 0)))
-    // The partition may lead by now, or follow another leader. Then these records are not needed.
+    // The replica may now be the leader, or follow another leader, in which case these records are discarded.
     if (!this.#host.follows(this)) return
     for (const buffer of kept) this.#appendAll(buffer)
   }
 
-  /** With tiered storage the log begins behind a segment that the object store has, so perhaps a little later. */
+  /** With tiered storage the log starts at the end of an uploaded segment, which may be slightly after `offset`. */
   async #beginAt(offset: number): Promise<void> {
     const asked = this.#host.historyBelow(offset)
     const history = asked && (await asked)
@@ -230,7 +228,7 @@ export class FollowerRole implements FollowingLog {
     this.#host.truncated()
   }
 
-  /** Null if there is nothing to save. Otherwise the partition may have another role afterwards. */
+  /** Returns null if there is nothing to save. Otherwise the partition's role may change while saving. */
   #saveLost(truncation: Truncation): Promise<void> | null {
     const reason = lossOf(this.#host, truncation)
     const isWanted = (): boolean => this.#host.follows(this)
@@ -251,9 +249,9 @@ export class FollowerRole implements FollowingLog {
   }
 
   /**
-   * Appends whole batches with a correct checksum, each behind the last. Skips batches that the log has already. Refuses a
-   * batch with a later leader epoch than the followed leader's: the next leader wrote it, so the sender is a follower now
-   * and may have truncated what it sent before (KAFKA-18723).
+   * Appends complete batches with valid checksums, in order. Skips batches that the log already has. Rejects a batch with a higher leader
+   * epoch than the followed leader's: the next leader wrote it, so the sender is now a follower and may have truncated what it sent before
+   * (KAFKA-18723).
    */
   #appendAll(buffer: Buffer): void {
     const { log, leaderEpoch } = this.#host

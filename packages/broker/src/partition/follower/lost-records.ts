@@ -2,11 +2,11 @@
  * Decides whether the records that a follower is about to truncate may have been committed, and saves them if so
  * (storage/truncated-records.ts).
  *
- * The follower's high watermark is only a lower bound of what was committed: it lags by one fetch, and after a crash by one checkpoint.
- * But a leader of a clean election lacks committed records only if they were lost from a disk. So replicas pass on the *recovered epoch*:
- * the latest leader epoch whose leader began with a log that it had opened from its disk, and had not caught up with another leader since.
- * Records of earlier epochs that the leader lacks may have been committed. An ordinary failover does not change the recovered epoch, nor
- * does a member of the ISR or the ELR whose log is new or was closed by a clean shutdown.
+ * The follower's high watermark is only a lower bound of the committed offset: it lags by one fetch, and after a crash by one checkpoint.
+ * But a cleanly elected leader lacks committed records only if a disk has lost them. So replicas pass on the *recovered epoch*: the latest
+ * leader epoch whose leader started from a log that it had opened from its disk, without having caught up with another leader since.
+ * Records of earlier epochs that the leader lacks may have been committed. The recovered epoch is not changed by an ordinary failover, nor
+ * by the election of an ISR or ELR member whose log is new or was closed by a clean shutdown.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Log } from '@ottla/storage'
@@ -29,7 +29,7 @@ export interface Truncation {
   readonly offset: number
   /** The leader lacks the follower's records from this offset on. Default: `offset`. */
   readonly lackedOffset?: number
-  /** Of the leader; −1 if its version does not report it. */
+  /** The leader's recovered epoch; −1 if its version does not report it. */
   readonly recoveredEpoch: number
 }
 
@@ -64,7 +64,7 @@ export async function saveLostRecords(
     })
 }
 
-/** Null if none of the records was committed. */
+/** Returns null if none of the records can have been committed. */
 export function lossOf({ log, highWatermark, rules }: TruncatingReplica, truncation: Truncation): LossReason | null {
   const { offset, lackedOffset = offset, recoveredEpoch } = truncation
   const firstOffset = Math.max(lackedOffset, log.logStartOffset)

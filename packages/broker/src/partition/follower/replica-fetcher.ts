@@ -1,13 +1,13 @@
 /**
- * Fetches all partitions that this broker follows at one leader, in a loop and with one fetch session, and appends the
- * records. At most one fetch is under way.
+ * Fetches all partitions that this broker follows from one leader, in a loop with one fetch session, and appends the records. At most one
+ * fetch is in flight.
  *
- * A fetch offset tells the leader what the follower has synced. So a partition is fetched again only after its last append
- * is synced. A partition whose sync takes long leaves the session meanwhile, so that one slow log does not delay the others.
- * Throttled partitions leave it while the quota is used up.
+ * A fetch offset reports to the leader how far the follower has fsynced. So a partition is fetched again only after its last append is
+ * fsynced. A partition with a slow fsync leaves the session meanwhile, so that one slow log does not delay the others. Throttled partitions
+ * leave it while the quota is exhausted.
  *
- * Producers wait for what a fetch offset tells. So a partition that becomes ready while a fetch waits at the leader is added to
- * this fetch at once, by a second request.
+ * Producers wait for the fetch offset. So a partition that becomes ready while a fetch is waiting at the leader is added to that fetch
+ * immediately, by a second request.
  */
 
 import { allocateForReads, type Deferred, deferred, type Random } from '@ottla/base'
@@ -24,13 +24,13 @@ import { type FetchBytes, type Followed, FollowedSet, type FollowedSetOptions } 
 import type { SessionEntry } from './replica-session.ts'
 
 export interface ReplicaFetcherOptions extends FollowedSetOptions {
-  /** Its epoch goes with each fetch: the leader ignores fetches of an earlier start of this broker (KIP-903). */
+  /** Each fetch carries the broker epoch, so that the leader ignores fetches from an earlier incarnation of this broker (KIP-903). */
   readonly session: BrokerSession
   readonly leaderId: number
-  /** The leader's address for other brokers; undefined while it is not known. */
+  /** The leader's inter-broker address; undefined while it is unknown. */
   readonly address: () => { readonly host: string; readonly port: number } | undefined
   readonly settings: () => ReplicaFetchSettings
-  /** The leader's address has refused two connections in a row: nothing listens there. */
+  /** Called when the leader's address has refused two consecutive connections, so nothing is listening there. */
   readonly onRefused: (leaderId: number) => void
   readonly network: Network
   readonly timers: Timers
@@ -39,7 +39,7 @@ export interface ReplicaFetcherOptions extends FollowedSetOptions {
 }
 
 export interface ReplicaFetchSettings extends FetchBytes {
-  /** `replica.fetch.wait.max.ms`, and so on. */
+  /** `replica.fetch.wait.max.ms`. The other fields are named after their settings too. */
   readonly waitMaxMs: number
   readonly minBytes: number
   readonly backoffMs: number
@@ -52,36 +52,33 @@ type PartitionAnswer = FetchAnswer['responses'][number]['partitions'][number]
 
 /** The first version with topic ids, the broker's epoch, and the follower's high watermark. */
 const FETCH_VERSION_MIN = 17
-/** How long the next fetch waits for the appends of the last one. A slower partition is left out of it. */
+/** How long the next fetch waits for the appends of the previous one. A slower partition is omitted from it. */
 const SYNC_PATIENCE_MS = 10
-/**
- * How long the leader may hold a fetch that leaves out a partition and cannot be extended. That partition will soon be ready
- * again.
- */
+/** The maximum wait of a fetch that omits a partition and cannot be extended. That partition will soon be ready again. */
 const INCOMPLETE_WAIT_MS = 5
-/** The shortest time between two requests that extend a fetch. Many partitions that are synced one by one then share them. */
+/** The minimum interval between two requests that extend a fetch, so that partitions which are fsynced one by one share requests. */
 const EXTENSION_PAUSE_MS = 2
-/** Limit for connecting. The kernel repeats lost packets at growing intervals, so a new attempt is faster. */
+/** The connect timeout. The kernel retransmits with exponential backoff, so a new attempt is faster than a longer wait. */
 const CONNECT_MS_MAX = 5_000
 const RECONNECT_FIRST_MS = 50
 const RECONNECT_MAX_MS = 1000
-/** The longest pause between two fetches from a leader. The quota is checked again after it, as it may have been raised. */
+/** The maximum interval between two fetches from a leader. The quota is then checked again, because it may have been raised. */
 const UNASKED_MS_MAX = 1000
 const NO_MEMORY = Buffer.alloc(0)
-/** Smaller responses get new memory: fetches without records, and other requests. */
+/** Smaller responses, such as empty fetches and other APIs, use newly allocated buffers. */
 const KEPT_BYTES_MIN = 4096
-/** The start of the partition, and that of the leader's log. They differ only with tiered storage. */
+/** The start offset of the partition, and of the leader's local log. They differ only with tiered storage. */
 const EARLIEST = -2
 const EARLIEST_LOCAL = -4
 const LATEST = -1
 
 /**
- * Refusals in a row after which the leader is reported, tens of milliseconds apart. A broker that is starting listens before
- * it leads a partition.
+ * The number of consecutive refused connections, tens of milliseconds apart, after which the leader is reported. A starting broker listens
+ * before it leads a partition.
  */
 const REFUSALS_SUSPICIOUS = 2
 
-/** Whether nothing listens at the address. */
+/** Whether the connection was refused. */
 export function isRefused(error: unknown): boolean {
   return error instanceof NetworkError && error.code === 'ECONNREFUSED'
 }
@@ -90,7 +87,7 @@ function isUnchangedSince({ leaderEpoch, followerRole }: FollowedPartition, aske
   return asked?.currentLeaderEpoch === leaderEpoch && asked.fetchOffset === followerRole.fetchPosition.fetchOffset
 }
 
-/** The leader has refused the partition's fetch; the log says why. */
+/** The leader rejected the partition's fetch. The reason has been logged. */
 class RefusedError extends Error {}
 
 export class ReplicaFetcher implements AsyncDisposable {
@@ -100,22 +97,24 @@ export class ReplicaFetcher implements AsyncDisposable {
   #connection: BrokerConnection | null = null
   #failures = 0
   #refusals = 0
-  /** Counts signs that the leader answers: complete responses, and checks that found new bytes of an unfinished one. */
+  /** Counts evidence that the leader is responsive: complete responses, and checks that found new bytes of a partial one. */
   answers = 0
   /** Bytes that the connection had received at the last `notePart`. */
   #receivedBytes = 0
   /**
-   * Memory that all responses use in turn. With new memory for each response, garbage collection would take a fifth of the
-   * broker's time.
+   * The buffer that all responses reuse. With a new buffer for each response, garbage collection would take a fifth of the broker's time.
    */
   #memory = NO_MEMORY
-  /** Whether the leader adds partitions to a fetch that waits. Older versions do not. */
+  /** Whether the leader can add partitions to a waiting fetch. Older versions cannot. */
   #takesExtensions = false
-  /** Whether a fetch is under way to which partitions can be added. */
+  /** Whether a fetch is in flight to which partitions can be added. */
   #isExtensible = false
-  /** Partitions that are asking the leader for its offsets. Behind a waiting fetch, their requests would block its extensions. */
+  /**
+   * The number of partitions that are querying the leader's offsets. Queued after a waiting fetch, their requests would block its
+   * extensions.
+   */
   #resetCount = 0
-  /** Whether `#extendFetches` will be called. */
+  /** Whether a call of `#extendFetches` is scheduled. */
   #isExtending = false
   #extensionPause: Timer | null = null
   /** Resolves when a partition may be ready to be fetched. */
@@ -132,7 +131,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     return this.#followed.count
   }
 
-  /** Follows the partition from its current position. A partition that is followed already is fetched again at once. */
+  /** Follows the partition from its current position. A partition that is already followed is fetched again immediately. */
   add(partition: FollowedPartition): void {
     this.#followed.add(partition)
     this.#noteReady()
@@ -142,20 +141,20 @@ export class ReplicaFetcher implements AsyncDisposable {
     if (this.#followed.get(partition)?.partition === partition) this.#followed.remove(partition)
   }
 
-  /** The next fetch tells the leader what has changed about the partition. */
+  /** The next fetch reports the partition's new state to the leader. */
   changed(partition: FollowedPartition): void {
     const followed = this.#followed.get(partition)
     if (followed?.partition === partition) this.#followed.changed(followed)
   }
 
-  /** Called regularly. A leader that sends a long response over a slow network is not silent. */
+  /** Called periodically, so that a leader that sends a large response over a slow network is not considered unresponsive. */
   notePart(): void {
     const { receivedBytes = 0 } = this.#connection ?? {}
     if (receivedBytes > this.#receivedBytes) this.answers++
     this.#receivedBytes = receivedBytes
   }
 
-  /** Called for a silent leader. A new connection may take another route, or find that nothing listens any more. */
+  /** Called for an unresponsive leader. A new connection may take another route, or be refused. */
   reconnect(): void {
     this.#connection?.giveUp('the leader is unresponsive')
   }
@@ -183,8 +182,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   /**
-   * Names what the next fetch asks for. Returns false if that is nothing: partitions whose log is not synced to its end are left out, and
-   * become ready when it is.
+   * Selects the partitions of the next fetch, and returns false if there are none. A partition whose log is not fsynced to its end is
+   * omitted until it is.
    */
   #prepareFetch(): boolean {
     for (const followed of this.#followed.prepareFetch())
@@ -193,8 +192,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   /**
-   * Waits until a partition may be ready. Returns true if a fetch is due although it names no partition: because of a
-   * throttle or a slow disk here, the leader has got no fetch for long, and would be taken for silent.
+   * Waits until a partition may be ready. Returns true if an empty fetch is due: a throttle or a slow local disk has prevented fetches for
+   * so long that the leader would be considered unresponsive.
    */
   async #waitUntilReady(): Promise<boolean> {
     const { quota, clock, timers } = this.#options
@@ -214,11 +213,11 @@ export class ReplicaFetcher implements AsyncDisposable {
 
   async #fetch(wasAnyReady: boolean): Promise<void> {
     const connection = await this.#connected()
-    // Connecting takes time. The partitions may have another leader by now, or lead themselves. If no partition was ready
-    // before, this fetch only has to get an answer (`#waitUntilReady`).
+    // Connecting takes time, so the partitions may have another leader by now, possibly this broker. If no partition was ready before, this
+    // fetch only probes the leader (`#waitUntilReady`).
     if (!this.#prepareFetch() && wasAnyReady) return
     const { session, isAnyWorking, isAnyReady } = this.#followed
-    // The leader ends a session without partitions.
+    // The leader closes a fetch session that has no partitions.
     this.#isExtensible = this.#takesExtensions && session.isOpen && isAnyReady && this.#resetCount === 0
     const isShort = isAnyWorking && !this.#isExtensible
     const maxWaitMs = isShort ? INCOMPLETE_WAIT_MS : this.#options.settings().waitMaxMs
@@ -228,13 +227,13 @@ export class ReplicaFetcher implements AsyncDisposable {
     this.answers++
     this.#takesExtensions = answer.isExtensible
     if (answer.errorCode !== 0) {
-      // The leader has dropped the session, or never had it: the next fetch names all partitions again.
+      // The leader has evicted the session, or never had it, so the next fetch is a full one.
       session.reset()
       return
     }
     session.answered(answer.sessionId)
-    // The leader had nothing to send in the whole waiting time. While it is quiet, the memory is not needed. A short wait says
-    // nothing: the partitions that the fetch left out may have the records.
+    // The leader had no records during the whole wait, so release the buffer. A short wait proves nothing: the omitted partitions may have
+    // records.
     if (answer.responses.length === 0 && !isShort) this.#memory = NO_MEMORY
     await this.#handleResponse(answer)
   }
@@ -250,8 +249,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   /**
-   * Memory for a response. It can be reused: at most one fetch is under way, and its records are appended before the next
-   * one is sent.
+   * Returns the buffer for a response. It can be reused, because at most one fetch is in flight, and its records are appended before the
+   * next one is sent.
    */
   #memoryFor(bytes: number): Buffer {
     if (bytes < KEPT_BYTES_MIN) return Buffer.allocUnsafe(bytes)
@@ -259,7 +258,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     return this.#memory
   }
 
-  /** Appends what the leader has sent, and waits a little for the syncs. A partition that takes longer is fetched later. */
+  /** Appends the fetched records, and waits briefly for the fsyncs. A partition that takes longer is fetched later. */
   async #handleResponse(answer: FetchAnswer): Promise<void> {
     const working: Promise<void>[] = []
     for (const { topicId, partitions } of answer.responses) {
@@ -268,7 +267,7 @@ export class ReplicaFetcher implements AsyncDisposable {
         const followed = this.#followed.get(name)
         if (followed === undefined) continue
         this.#followed.changed(followed)
-        // The partition has another leader, another leader epoch or another log end than when it was fetched.
+        // The partition's leader, leader epoch or log end offset has changed since the request.
         if (!isUnchangedSince(followed.partition, this.#followed.session.told(name))) continue
         const work = this.#handlePartition(followed, one)
         if (work === null) continue
@@ -279,7 +278,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     if (working.length > 0) await this.#waitBriefly(Promise.all(working))
   }
 
-  /** Null if there is nothing to wait for. */
+  /** Returns null if there is nothing to wait for. */
   #handlePartition(followed: Followed, answer: PartitionAnswer): Promise<void> | null {
     const { divergingEpoch, logStartOffset, recoveredEpoch } = answer
     if (answer.errorCode !== 0) return this.#refused(followed.partition, answer)
@@ -317,7 +316,7 @@ export class ReplicaFetcher implements AsyncDisposable {
       )
       return this.#resetToLeader(partition, recoveredEpoch)
     }
-    // The connection began before this broker knew that the leader controls access, so it brought no proof (peer-network.ts).
+    // The connection was opened before this broker knew that the leader has an authorizer, so it carried no proof (peer-network.ts).
     if (name === 'TOPIC_AUTHORIZATION_FAILED') this.#connection?.giveUp('the leader treats this broker as a client')
     this.#options.logger.debug('The leader rejected a fetch; retrying later', {
       event: 'replica.fetch-rejected',
@@ -337,7 +336,7 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   async #leaderOffsets(partition: FollowedPartition): Promise<[start: number, end: number]> {
-    // This broker's metadata may lack the tiering yet. Then it takes the start of its log for that of the partition.
+    // This broker's metadata may not show the tiering yet. It would then mistake its log start offset for the partition's.
     const earliest = partition.isTiered ? EARLIEST_LOCAL : EARLIEST
     return [await this.#listOffset(partition, earliest), await this.#listOffset(partition, LATEST)]
   }
@@ -368,7 +367,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     }
   }
 
-  /** A partition may be ready. Partitions that become ready together are added to the waiting fetch together. */
+  /** Called when a partition may be ready. Partitions that become ready together are added to the waiting fetch in one request. */
   #noteReady(): void {
     this.#maybeReady.resolve()
     if (!this.#isExtensible || this.#isExtending) return
@@ -381,18 +380,18 @@ export class ReplicaFetcher implements AsyncDisposable {
     if (this.#isExtending) this.#extensionPause = this.#options.timers.after(EXTENSION_PAUSE_MS, this.#extendFetches)
   }
 
-  /** Whether there was something to add. */
+  /** Returns whether any partition was added. */
   #extendFetch(): boolean {
     this.#prepareFetch()
     const extension = this.#followed.session.extension()
     if (extension === null) return false
-    // The response is empty, and comes after the one to the waiting fetch. If the request fails, so does the next fetch.
+    // The response is empty, and follows the response to the waiting fetch. If the request fails, so does the next fetch.
     const request = { ...extension, extendsLast: true, maxWaitMs: 0 }
     this.#request(this.#connection!, request).catch(() => {})
     return true
   }
 
-  /** The leader's refusals are normal while leaders change, and were logged before. */
+  /** Rejected fetches are normal during leader changes, and have already been logged. */
   #logFailure({ topicName: topic, index }: FollowedPartition, error: unknown): void {
     if (this.#stop.signal.aborted || error instanceof RefusedError) return
     const fields = { topic, partition: index, leader: this.#options.leaderId, error }
@@ -426,12 +425,12 @@ export class ReplicaFetcher implements AsyncDisposable {
       frameMemory: (bytes) => this.#memoryFor(bytes),
       connectTimeoutMs: Math.min(CONNECT_MS_MAX, this.#options.settings().socketTimeoutMs),
     })
-    // A new connection is no proof that the leader answers fetches, so only bytes from now on count.
+    // A new connection does not prove that the leader serves fetches, so only bytes received from now on are counted.
     this.#receivedBytes = this.#connection.receivedBytes
     return this.#connection
   }
 
-  /** Closes the connection. The next one fetches again whatever was under way. */
+  /** Closes the connection. The next one fetches again whatever was in flight. */
   async #reconnectLater(error: unknown): Promise<void> {
     await this.#connection?.[Symbol.asyncDispose]()
     this.#connection = null
@@ -448,7 +447,7 @@ export class ReplicaFetcher implements AsyncDisposable {
         error,
       })
     const waitMs = Math.min(RECONNECT_MAX_MS, RECONNECT_FIRST_MS * 2 ** Math.min(10, this.#failures - 1))
-    // Half of the wait is random, so that brokers that lost the same leader do not come back at the same time.
+    // Half of the backoff is jitter, so that brokers that lost the same leader do not reconnect at the same time.
     await this.#sleep((waitMs * (1 + random.float())) / 2)
   }
 

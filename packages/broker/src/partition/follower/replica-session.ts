@@ -1,7 +1,7 @@
 /**
- * The follower's side of a fetch session (KIP-227): remembers what the leader knows about each partition, and so what the
- * next request has to name. Pure. A partition that cannot be fetched for a while is removed from the session, and added
- * again later. The cost of a request depends on the changes since the last one, not on the number of partitions.
+ * The follower's side of a fetch session (KIP-227): tracks the leader's cached state of each partition, and so which partitions the next
+ * request must list. Pure. A partition that temporarily cannot be fetched is removed from the session, and added again later. The cost of a
+ * request depends on the changes since the last one, not on the number of partitions.
  */
 
 import { assert } from '@ottla/base'
@@ -29,24 +29,24 @@ type NamedPartition = Pick<SessionEntry, 'topicId' | 'index'>
 export class ReplicaSession {
   #id = 0
   #epoch = 0
-  /** What the leader should know about each partition, by partition key. */
+  /** The desired session entry of each partition, by partition key. */
   readonly #asked = new Map<string, SessionEntry>()
-  /** What the leader was last told about each partition, by partition key. */
+  /** The entry that was last sent to the leader, by partition key. */
   #told = new Map<string, SessionEntry>()
   /** Keys of partitions for which `#asked` and `#told` may differ. */
   #changed = new Set<string>()
 
-  /** Partitions that are fetched. */
+  /** The number of partitions that are fetched. */
   get count(): number {
     return this.#asked.size
   }
 
-  /** Whether the leader keeps the session. */
+  /** Whether the leader has created the session. */
   get isOpen(): boolean {
     return this.#id !== 0
   }
 
-  /** Fetches the partition in this way from the next request on. */
+  /** Sets the partition's entry for the following requests. */
   ask(entry: SessionEntry): void {
     const key = keyOf(entry)
     this.#asked.set(key, entry)
@@ -58,20 +58,20 @@ export class ReplicaSession {
     if (this.#asked.delete(key)) this.#changed.add(key)
   }
 
-  /** How the last request asked for the partition; undefined if it did not. */
+  /** The partition's entry as of the last request; undefined if it was not in the session. */
   told(partition: NamedPartition): SessionEntry | undefined {
     return this.#told.get(keyOf(partition))
   }
 
-  /** The session's part of the next request. The caller sends it, and reports the response with `answered` or `reset`. */
+  /** Returns the session fields of the next request. The caller sends it, and then calls `answered` or `reset`. */
   next(): SessionRequest {
     if (this.#epoch === 0) this.#forgetTold()
     return this.#tell(this.#changed)
   }
 
   /**
-   * The session's part of a request that extends the last one, which has no response yet. Null if there is nothing to add. It
-   * names only partitions that the leader does not know: the response to the last request is checked against what `told` says.
+   * Returns the session fields of a request that extends the one in flight, or null if there is nothing to add. It lists only partitions
+   * that are new to the leader, because the response to the request in flight is checked against `told`.
    */
   extension(): SessionRequest | null {
     assert(this.isOpen, 'Only an open session is extended')
@@ -111,15 +111,13 @@ export class ReplicaSession {
     }
   }
 
-  /**
-   * The leader has answered: the session continues, or has just begun. With a session id of 0 the leader keeps no session.
-   */
+  /** Called with the leader's response, which continues or creates the session. A session id of 0 means that the leader created none. */
   answered(sessionId: number): void {
     this.#id = sessionId
     this.#epoch = sessionId === 0 ? 0 : Math.max(1, this.#epoch)
   }
 
-  /** The response was lost, or the leader has dropped the session: the next request names all partitions again. */
+  /** Called if the response was lost or the leader has evicted the session. The next request is a full one. */
   reset(): void {
     this.#id = 0
     this.#epoch = 0

@@ -1,6 +1,6 @@
 /**
- * Decides when a producer's batch is as safe as its `acks` asks for: written, synced, or below the high watermark. Holds the
- * producers that wait at one partition, and the `acks=all` batches that are not synced yet.
+ * Decides when a producer's batch satisfies its `acks`: when it is written, fsynced, or below the high watermark. Tracks the producers that
+ * wait on one partition, and the `acks=all` batches that are not fsynced yet.
  */
 
 import { assert } from '@ottla/base'
@@ -13,7 +13,7 @@ export class Acknowledgements {
   readonly #clock: Clock
   readonly #timers: Timers
   readonly #unsynced = new UnsyncedBatches()
-  /** Null until a producer waits: most partitions have none. */
+  /** Allocated when the first producer waits, because most partitions have none. */
   #waiters: OffsetWaiters | null = null
   /** Base offset of the newest batch that this leader has appended. */
   #lastBaseOffset = -1
@@ -28,14 +28,14 @@ export class Acknowledgements {
     return this.#waiters?.count ?? 0
   }
 
-  /** Base offset of the first `acks=all` batch that is not synced; Infinity if there is none. */
+  /** Base offset of the first `acks=all` batch that is not fsynced; Infinity if there is none. */
   get firstUnsyncedAcksAll(): number {
     return this.#unsynced.from
   }
 
   /**
-   * Resolves when the batch that was just appended is safe: with `acks=1` when the log has written it, with `acks=all` when `committed`
-   * is called with its end. Null if the producer does not wait.
+   * Resolves when the batch that was just appended can be acknowledged: with `acks=1` when the log has written it, with `acks=all` when
+   * `committed` is called with its end offset. Returns null if the producer does not wait.
    */
   whenSafe(request: AppendRequest, baseOffset: number, log: Log): Promise<void> | null {
     this.#lastBaseOffset = baseOffset
@@ -46,8 +46,8 @@ export class Acknowledgements {
   }
 
   /**
-   * When a batch that a producer sends again with `acks=all` is safe; null if it already is. The first copy may have come
-   * with other `acks`, so it can be visible before it is durable.
+   * Resolves when a duplicate batch with `acks=all` can be acknowledged; null if it already can. The original may have had different
+   * `acks`, so it can be visible before it is durable.
    */
   whenRepeatedIsSafe(
     batch: { lastOffset: number; timeoutMs: number },
@@ -56,19 +56,19 @@ export class Acknowledgements {
   ): Promise<void> | null {
     const { syncedOffset, logEndOffset, isCaching } = log
     const { lastOffset, timeoutMs } = batch
-    // Both conditions are needed: a synced batch may be missing on followers, and a committed one may not be synced here.
+    // Both conditions are needed: an fsynced batch may be missing on followers, and a committed one may not be fsynced here.
     const isCommitted = lastOffset < highWatermark
     if (isCommitted && (isCaching || lastOffset < syncedOffset)) return null
     if (!isCaching) {
-      // No waiter is called for an offset that the high watermark has passed already.
+      // A waiter for an offset that the high watermark has already passed would never be woken.
       if (highWatermark >= logEndOffset) return log.whenSynced()
       this.#startSync(this.#lastBaseOffset, log)
     }
-    // Waits for the end of the log instead of the end of the batch, as waiters need ascending offsets.
+    // Wait for the end of the log instead of the end of the batch, because waiters need ascending offsets.
     return this.#wait(logEndOffset, timeoutMs)
   }
 
-  /** Starts a sync of the log for an `acks=all` batch that begins at `baseOffset`. One sync serves all such batches of a turn. */
+  /** Starts an fsync for an `acks=all` batch that begins at `baseOffset`. One fsync serves all such batches of an event loop turn. */
   #startSync(baseOffset: number, log: Log): void {
     if (this.#unsynced.add(baseOffset, log)) log.startSync()
   }
@@ -78,12 +78,12 @@ export class Acknowledgements {
     return this.#waiters.wait(offset, timeoutMs)
   }
 
-  /** The log is synced up to `offset`. */
+  /** Called when the log is fsynced up to `offset`. */
   synced(offset: number): void {
     this.#unsynced.synced(offset)
   }
 
-  /** Everything below `offset` is committed. */
+  /** Called when everything below `offset` is committed. */
   committed(offset: number): void {
     this.#waiters?.passed(offset)
   }
@@ -98,8 +98,8 @@ export class Acknowledgements {
 }
 
 /**
- * The `acks=all` batches of a leader's log that are not synced yet. From the first of them on, no record counts as committed
- * before it is synced.
+ * The `acks=all` batches of a leader's log that are not fsynced yet. From the first of them on, no record is committed before it is
+ * fsynced.
  */
 class UnsyncedBatches {
   /** Base offset of the first batch of each turn of the event loop, ascending. */
@@ -111,17 +111,16 @@ class UnsyncedBatches {
   }
 
   /**
-   * Records a batch that was appended or is sent again. Returns true if the caller has to start a sync of the log, false if
-   * the batch is synced or a sync that covers it was started before.
+   * Records an appended or duplicate batch. Returns true if the caller must start an fsync, and false if the batch is already fsynced or
+   * covered by an fsync in progress.
    */
   add(baseOffset: number, log: Log): boolean {
     const { syncedOffset, logEndOffset } = log
     assert(baseOffset < logEndOffset, 'The batch is in the log')
-    // A batch that is sent again may be synced already, and wait for followers only. No further sync would remove it from
-    // the list.
+    // A duplicate batch may already be fsynced, and wait only for followers. No further fsync would remove it from the list.
     if (syncedOffset >= logEndOffset) return false
     const last = this.#firsts.at(-1)
-    // Batches of one turn are written, and so synced, together.
+    // The batches of one turn are written and fsynced together.
     if (last !== undefined && last >= log.writtenOffset) return false
     const first = Math.max(baseOffset, syncedOffset)
     assert(last === undefined || last <= first, 'Unsynced batches are in the order of the log')

@@ -1,11 +1,11 @@
 /**
- * Decides where the batches of producers are decompressed and compressed, and owns the thread for that (inspection-job.ts).
+ * Decides on which thread producers' batches are decompressed and compressed, and owns the worker thread (inspection-job.ts).
  *
- * Passing a megabyte to the thread costs 2 ms of processor time. So a batch stays on the event loop if its codecs take at most 2 ms, and
- * if codecs have not taken much of this turn yet. All other batches are copied, and the client's memory for requests includes the
- * copies. The thread gets a part of one request at a time, so that requests take turns.
+ * Passing a megabyte to the worker costs 2 ms of CPU time. So a batch stays on the event loop if its codecs need at most 2 ms, and codecs
+ * have not used much of this turn yet. All other batches are copied, and the copies are charged to the client's request memory. The worker
+ * receives part of one request at a time, so that requests are served fairly.
  *
- * The leader itself inspects a batch that needs no codec: a copy for the thread would take longer than the checksum.
+ * The leader inspects a batch that needs no codec itself, because copying it to the worker would take longer than the checksum.
  */
 import { type ByteBudget, type Deferred, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -23,16 +23,16 @@ import {
 } from './inspection-job.ts'
 import { NOTHING_UNPACKED } from './unpacked-bytes.ts'
 
-/** The estimated time of codecs on the event loop: for one batch, and for all batches of a turn. */
+/** The limits on the estimated codec time on the event loop: for one batch, and for all batches of a turn. */
 const BATCH_MS_MAX = 2
 const TURN_MS_MAX = 8
-/** A job gets no further batch of a request once it has so many bytes. */
+/** No further batch is added to a job once it has reached this size. */
 const JOB_BYTES_MAX = 1024 * 1024
-/** After the thread has failed, the event loop does its work for so long. */
+/** After the worker has failed, its work runs on the event loop for this long. */
 const THREAD_RETRY_MS = 60_000
 
 export interface BatchInspectorOptions {
-  /** The inspector disposes them. */
+  /** The inspector disposes the threads. */
   readonly threads: Threads
   readonly clock: Clock
   readonly timers: Timers
@@ -46,7 +46,7 @@ interface Batch {
   readonly end: number
 }
 
-/** A copy of a batch, which belongs to the caller. */
+/** A copy of a batch, owned by the caller. */
 export interface InspectedCopy extends Batch {
   readonly inspection: Inspection
 }
@@ -56,7 +56,7 @@ interface Leader {
   readonly rules: AppendRules
 }
 
-/** The client of a request. */
+/** The client whose memory budget is charged for a request. */
 interface Payer {
   readonly memory: Pick<ByteBudget, 'takeNow' | 'give'>
   charge(ms: number): void
@@ -66,7 +66,7 @@ export class BatchInspector implements AsyncDisposable {
   readonly #options: BatchInspectorOptions
   readonly #scratch = new Scratch()
   readonly #stop = new AbortController()
-  /** The estimated time that codecs have taken in this turn. */
+  /** The estimated codec time in this turn. */
   #turnMs = 0
   #threadFailedMs = Number.NEGATIVE_INFINITY
 
@@ -74,12 +74,12 @@ export class BatchInspector implements AsyncDisposable {
     this.#options = options
   }
 
-  /** For one Produce request. */
+  /** Begins the inspections of one Produce request. */
   begin(payer: Payer): RequestInspections {
     return new RequestInspections(this, { payer, options: this.#options })
   }
 
-  /** Null if the batch would take too long on the event loop. */
+  /** Returns null if the batch would take too long on the event loop. */
   inspectAtOnce({ buffer, at, end }: Batch, rules: AppendRules): Inspection | null {
     const { clock, timers } = this.#options
     const byteMs = msPerByte({ buffer, at }, rules)
@@ -96,7 +96,7 @@ export class BatchInspector implements AsyncDisposable {
     const inspection = inspectBatch(asked, rules)
     if (this.#turnMs === 0) timers.endOfTurn(this.#endTurn)
     this.#turnMs += bytes * byteMs
-    // The batch may be too large for the event loop only. The thread applies the real limits.
+    // The batch may exceed only the event loop's limit. The worker applies the real limits.
     return inspection.kind === 'refused' && inspection.error === 'MESSAGE_TOO_LARGE' ? null : inspection
   }
 
@@ -104,7 +104,7 @@ export class BatchInspector implements AsyncDisposable {
     this.#turnMs = 0
   }
 
-  /** Null if the broker stops. Rejects only by a bug. */
+  /** Resolves to null if the broker is stopping. A rejection indicates a bug. */
   async runJob(input: InspectionInput): Promise<InspectionResult | null> {
     const { threads, clock, timers } = this.#options
     const { signal } = this.#stop
@@ -120,7 +120,7 @@ export class BatchInspector implements AsyncDisposable {
     for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value
   }
 
-  /** For example in a program whose bundler has left out the file of the thread. */
+  /** This happens, for example, in an application whose bundler has omitted the worker's file. */
   #threadFailed(error: unknown): null {
     const { clock, logger } = this.#options
     const nowMs = clock.monotonicMs()
@@ -150,7 +150,7 @@ export class RequestInspections {
   readonly #payer: Payer
   readonly #options: BatchInspectorOptions
   readonly #waiting: WaitingBatch[] = []
-  /** The leaders with a batch that went to the thread; null if there is none. Later batches for them must not overtake it. */
+  /** The leaders with a batch that was passed to the worker; null if there are none. Their later batches must not overtake it. */
   #delayed: Set<Leader> | null = null
   #unpacked = NOTHING_UNPACKED
 
@@ -161,8 +161,8 @@ export class RequestInspections {
   }
 
   /**
-   * Null if this broker does not lead the partition, or if the batch needs no codec and no earlier batch for the partition waits.
-   * Promises settle in the order of the calls.
+   * Returns null if this broker does not lead the partition, or if the batch needs no codec and no earlier batch for the partition is
+   * waiting. Promises settle in the order of the calls.
    */
   inspect(batch: Batch, leader: Leader | null): Inspection | Promise<InspectedCopy> | null {
     if (leader === null) return null
@@ -194,7 +194,7 @@ export class RequestInspections {
     }
   }
 
-  /** The inspections of the first waiting batches. */
+  /** Inspects the first few waiting batches. */
   async #inspectSome(): Promise<Inspection[]> {
     const batches: InspectionInput['batches'][number][] = []
     for (let total = 0; total < JOB_BYTES_MAX && batches.length < this.#waiting.length; ) {
@@ -222,14 +222,14 @@ export class RequestInspections {
   }
 }
 
-/** What the batch probably unpacks to. It saves an attempt on the event loop, and nothing relies on it. */
+/** Estimates the decompressed size. It is only a hint, which avoids a futile attempt on the event loop. */
 function expectedBytes({ buffer, at, end }: Batch): number {
   const isGzip = codecOf(compressionOf(batchAttributes(buffer, at))) === 'gzip'
   // gzip ends with the uncompressed size.
   return Math.max(end - at, isGzip ? buffer.readUInt32LE(end - 4) : 0)
 }
 
-/** The rules of a partition have more fields, which need not be copied to the thread. */
+/** A partition's rules have further fields, which need not be copied to the worker. */
 function onlyAppendRules(rules: AppendRules): AppendRules {
   return {
     maxMessageBytes: rules.maxMessageBytes,

@@ -25,7 +25,7 @@ import {
 
 const COMPRESSION_BITS = 0x07
 
-/** The batch in another codec. `records` holds its uncompressed records. */
+/** Returns the batch compressed with another codec. `records` holds its uncompressed records. */
 export function recompressed(batch: {
   buffer: Buffer
   at: number
@@ -45,7 +45,7 @@ export function recompressed(batch: {
   return rewritten
 }
 
-/** The batch with record offsets 0, 1, 2 …, or the first malformed record. */
+/** Returns the batch with record offsets 0, 1, 2 …, or the first malformed record. */
 export function renumbered(
   { buffer, at, end }: { buffer: Buffer; at: number; end: number },
   options: { codec: Codec; decompressedBytesMax: number },
@@ -58,7 +58,7 @@ export function renumbered(
   for (let index = 0; index < count; index++) {
     if (!cursor.next()) return { index, fault: cursor.fault ?? 'records-missing' }
     const appended = builder.append({
-      // The base timestamp is added below, exactly.
+      // The base timestamp is added below, without loss of precision.
       timestampMs: cursor.timestampDelta,
       key: cursor.key(),
       value: cursor.value(),

@@ -1,11 +1,11 @@
 /**
- * Checks a producer's batch before it gets an offset, in Kafka's order, and sets what the leader decides: timestamps and
- * compression. Pure. The log checks sequence numbers, and the partition checks leadership.
+ * Validates a producer's batch before it is assigned offsets, in Kafka's order, and applies the leader's timestamps and compression. Pure.
+ * The log checks sequence numbers, and the partition checks leadership.
  *
- * `inspectBatch` does all the work with codecs and does not change the batch, so it can run in another thread (inspection-job.ts).
- * `validateBatch` sets the timestamps when the batch is appended.
+ * `inspectBatch` does all codec work and does not modify the batch, so it can run in another thread (inspection-job.ts). `validateBatch`
+ * sets the timestamps when the batch is appended.
  *
- * Difference from Kafka: the decompressed size of a batch is limited, see `decompressedBytesMax`. A larger batch gets
+ * Difference from Kafka: the decompressed size of a batch is limited, see `decompressedBytesMax`. A larger batch is rejected with
  * MESSAGE_TOO_LARGE. Kafka has no limit, so a small request can make it decompress gigabytes.
  */
 import type { ErrorName } from '@ottla/protocol'
@@ -46,13 +46,13 @@ import type { UnpackingLimit } from './unpacked-bytes.ts'
 
 /** Limit for the decompressed size of a batch that fits into `max.message.bytes`. */
 const DECOMPRESSED_BATCH_BYTES_MAX = 64 * 1024 * 1024
-/** The error reply for a bad batch names at most this many records. */
+/** The error response for an invalid batch lists at most this many records. */
 const RECORD_ERRORS_MAX = 100
 const NO_TIMESTAMP = -1
 
 export interface AppendRules {
   readonly maxMessageBytes: number
-  /** For each record of a compressed batch. */
+  /** The size limit for each record of a compressed batch. */
   readonly maxDecompressedMessageBytes: number
   readonly segmentBytes: number
   /** `cleanup.policy` contains compact: every record needs a key. */
@@ -71,7 +71,7 @@ export interface RecordError {
   readonly message: string
 }
 
-/** Plain data that refers to no memory of the inspected batch. */
+/** Plain data that holds no reference to the inspected batch's memory. */
 export type Inspection = InspectedBatch | BatchRefusal
 
 interface InspectedBatch {
@@ -100,26 +100,26 @@ export interface BatchRefusal {
 }
 
 /**
- * One batch, in [at, end) of the buffer. The caller has checked that it is complete and has magic 2: for producers
- * produced-records.ts does so.
+ * One batch, in [at, end) of the buffer. The caller has checked that it is complete and has magic 2; produced-records.ts does so for
+ * producers.
  */
 export interface BatchToValidate {
   readonly buffer: Buffer
   readonly at: number
   readonly end: number
   readonly nowMs: number
-  /** Memory for decompressed records. All validations can share it, as it is not needed afterwards. */
+  /** A buffer for decompressed records. All validations can share it, because it is not needed afterwards. */
   readonly scratch?: Scratch | undefined
   /**
    * Whether a coordinator of this broker wrote the batch. Offsets that a transaction commits have a producer id, but no
    * sequence number.
    */
   readonly isInternal?: boolean
-  /** Missing: only the limit of a single batch applies. */
+  /** If omitted, only the per-batch limit applies. */
   readonly unpacking?: UnpackingLimit | undefined
 }
 
-/** The batch as the log gets it. The caller passes the inspection if it has one already. */
+/** Returns the batch to append. The caller passes the inspection if it already has one. */
 export function validateBatch(
   batch: BatchToValidate & { readonly inspection?: Inspection | undefined },
   rules: AppendRules,
@@ -199,7 +199,7 @@ interface Section {
   readonly end: number
 }
 
-/** A record set that is accepted uncompressed is accepted compressed too, up to the size that readers can decompress. */
+/** A record set that is accepted uncompressed is also accepted compressed, up to the size that consumers can decompress. */
 function decompressedBytesMax({ maxMessageBytes }: AppendRules): number {
   return Math.min(Math.max(DECOMPRESSED_BATCH_BYTES_MAX, maxMessageBytes), DECOMPRESSED_BYTES_MAX)
 }
@@ -221,7 +221,7 @@ function inflate(
     return { buffer: inflated, start: 0, end: inflated.length }
   } catch (error) {
     if (!(error instanceof DecompressionError)) throw error
-    // Corrupt data may fail only at their end.
+    // Corrupt data may fail only at its end, so charge the whole allowance.
     unpacking?.unpacked(allowed)
     return refuse(error.kind === 'too-large' ? 'MESSAGE_TOO_LARGE' : 'INVALID_RECORD', error.message)
   }
@@ -252,8 +252,8 @@ function checkUnpackedSizes(
 type GoodScan = Extract<ScanVerdict, { ok: true }>
 
 /**
- * Checks keys and timestamps. The smallest and largest timestamp of the batch decide whether it is good. Only for a bad
- * batch all records are read again, to name the bad ones.
+ * Validates keys and timestamps. The batch's minimum and maximum timestamps determine whether it is valid. Only an invalid batch is scanned
+ * again, to list the invalid records.
  */
 function checkRecords(
   batch: BatchToValidate,
@@ -264,7 +264,7 @@ function checkRecords(
   const times = timeRules(batch, rules)
   const base = batchBaseTimestamp(batch.buffer, batch.at)
   const lacksKey = rules.compacted && scan.nullKeyIndex >= 0
-  // A record without a timestamp (−1) hides how old the other records are, so such a batch is read again too.
+  // A record without a timestamp (−1) hides the minimum of the other records, so such a batch is also scanned again.
   const oldestIsOutside = base + scan.minTimestampDelta < times.earliestMs
   const timeIsSuspect = times.flagged || oldestIsOutside || isOutside(base + scan.maxTimestampDelta, times)
   if (!lacksKey && !timeIsSuspect) return null
@@ -296,15 +296,15 @@ function outOfRange(timestamp: number): string {
 }
 
 interface TimeRules {
-  /** Whether the producer has set the LogAppendTime bit, which only a broker may set, and the batch is refused for it. */
+  /** Whether the batch is rejected because the producer set the LogAppendTime bit, which only a broker may set. */
   readonly flagged: boolean
   readonly earliestMs: number
   readonly latestMs: number
 }
 
 /**
- * On a CreateTime topic each timestamp except −1 must be near the current time. The producer's LogAppendTime bit is refused
- * on a LogAppendTime topic, and in a batch without timestamps.
+ * On a CreateTime topic each timestamp except −1 must be near the current time. The producer's LogAppendTime bit is rejected on a
+ * LogAppendTime topic, and in a batch without timestamps.
  */
 function timeRules({ buffer, at, nowMs }: BatchToValidate, rules: AppendRules): TimeRules {
   const flag = isLogAppendTime(batchAttributes(buffer, at))
@@ -367,8 +367,8 @@ function stamp(buffer: Buffer, at: number, time: { timestampMs: number | bigint;
 }
 
 /**
- * Gives the records the offsets 0, 1, 2 … if the producer has not. Kafka does so for compressed batches only, and stores
- * uncompressed ones with wrong offsets. Elixir's kafka_ex, for example, gives all records the same offset.
+ * Renumbers the records 0, 1, 2 … if the producer has not. Kafka does so only for compressed batches, and stores uncompressed ones with
+ * wrong offsets. Elixir's kafka_ex, for example, gives all records the same offset.
  */
 function rewriteRenumbered(batch: BatchToValidate, rules: AppendRules, codec: Codec): Inspection {
   const rewritten = renumbered(batch, { codec, decompressedBytesMax: decompressedBytesMax(rules) })
@@ -378,7 +378,7 @@ function rewriteRenumbered(batch: BatchToValidate, rules: AppendRules, codec: Co
   return inspection.kind === 'refused' ? inspection : { ...inspection, rewritten: inspection.rewritten ?? buffer }
 }
 
-/** The original batch fits into `max.message.bytes`. Recompressed with another codec it may be larger. */
+/** The original batch fits into `max.message.bytes`, but may be larger after recompression. */
 function checkStoredSize(bytes: number, rules: AppendRules): BatchRefusal | null {
   if (bytes > rules.maxMessageBytes) {
     return refuse('MESSAGE_TOO_LARGE', `The recompressed batch has ${bytes} bytes, more than max.message.bytes`)

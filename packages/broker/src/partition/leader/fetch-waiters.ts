@@ -1,5 +1,5 @@
 /**
- * What is told when one partition changes: the partitions of fetch sessions, which wake the fetch that waits
+ * The listeners that are notified when a partition changes: fetch session entries, which wake the waiting fetch
  * (handlers/fetch-session/session-partitions.ts), share partitions, and coordinators, which wait for the high watermark
  * (coordinator/runtime/machine-runner.ts).
  */
@@ -13,7 +13,7 @@ export class FetchWaiters {
     return this.#waiters?.size ?? 0
   }
 
-  /** The waiter is called at every move of the high watermark until it is removed. */
+  /** The waiter is notified whenever the high watermark advances, until it is removed. */
   add(waiter: PartitionListener): void {
     this.#waiters ??= new Set()
     this.#waiters.add(waiter)

@@ -1,8 +1,8 @@
 /**
- * The high watermark of one partition. It outlives a change between the roles of leader and follower, which both move it: the
- * leader by what its in-sync replicas have (leader-role.ts), the follower by what its leader sends (follower-role.ts).
+ * The high watermark of one partition. It survives role changes, and both roles advance it: the leader from the progress of its ISR
+ * (leader-role.ts), the follower from its leader's responses (follower-role.ts).
  *
- * Always: logStartOffset ≤ high watermark ≤ logEndOffset. Records are deleted only after they are committed.
+ * Invariant: logStartOffset ≤ high watermark ≤ logEndOffset. Records are deleted only after they are committed.
  */
 import { assert } from '@ottla/base'
 import type { Log } from '@ottla/storage'
@@ -17,12 +17,12 @@ export class HighWatermark {
     this.verify()
   }
 
-  /** Records below it are committed. */
+  /** Records below this offset are committed. */
   get offset(): number {
     return this.#offset
   }
 
-  /** Returns false if the high watermark is there already, or higher. */
+  /** Returns false if the high watermark is already at or above `next`. */
   advance(next: number): boolean {
     assert(next <= this.#log.logEndOffset, 'The high watermark stays within the log')
     if (next <= this.#offset) return false
@@ -31,7 +31,7 @@ export class HighWatermark {
     return true
   }
 
-  /** The log was truncated, or begins anew where its leader's log begins. */
+  /** Called after the log was truncated, or restarted at its leader's log start offset. */
   truncated(): void {
     const { logStartOffset, logEndOffset } = this.#log
     this.#offset = Math.max(logStartOffset, Math.min(this.#offset, logEndOffset))

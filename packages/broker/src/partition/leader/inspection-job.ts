@@ -1,6 +1,6 @@
 /**
- * The job that inspects batches of one Produce request in another thread, and the estimate of how long codecs take.
- * batch-inspector.ts decides which batches the job gets.
+ * The job that inspects batches of one Produce request in a worker thread, and the estimate of codec time. batch-inspector.ts decides which
+ * batches go to the job.
  */
 import { freeBuffer } from '@ottla/base'
 import type { JobStep, ThreadJob } from '@ottla/base/threads'
@@ -8,14 +8,14 @@ import { batchAttributes, type Codec, codecOf, compressionOf, Scratch } from '@o
 import { type AppendRules, type Inspection, inspectBatch } from './batch-validation.ts'
 import { UnpackedBytes, type UnpackedSoFar } from './unpacked-bytes.ts'
 
-/** After so much estimated time the job ends, so that the requests of other connections get the thread. */
+/** The job ends after this much estimated time, so that the requests of other connections can use the worker. */
 const JOB_MS_MAX = 10
-/** Rough times for a million uncompressed bytes. The work is estimated, not measured, so that simulations are repeatable. */
+/** Approximate times per million uncompressed bytes. The work is estimated, not measured, so that simulations are deterministic. */
 const UNPACK_MS: Readonly<Record<Codec, number>> = { none: 0, lz4: 0.5, snappy: 0.5, zstd: 1, gzip: 3 }
 const PACK_MS: Readonly<Record<Codec, number>> = { none: 0.5, lz4: 2, snappy: 2, zstd: 5, gzip: 25 }
 
 export interface InspectionInput {
-  /** Each holds exactly one batch. */
+  /** Each entry holds exactly one batch. */
   readonly batches: readonly { readonly bytes: Uint8Array; readonly rules: AppendRules }[]
   readonly nowMs: number
   readonly unpacked: UnpackedSoFar
@@ -51,7 +51,7 @@ export function* inspect({ batches, nowMs, unpacked }: InspectionInput): Generat
   return { inspections, unpacked: { packedBytes, unpackedBytes }, estimatedMs }
 }
 
-/** The estimated time that codecs take for each uncompressed byte of the batch. 0 if it needs no codec, or names an unknown one. */
+/** The estimated codec time per uncompressed byte of the batch. 0 if it needs no codec, or has an unknown one. */
 export function msPerByte({ buffer, at }: { buffer: Buffer; at: number }, { compression }: AppendRules): number {
   const codec = codecOf(compressionOf(batchAttributes(buffer, at)))
   if (codec === undefined) return 0

@@ -1,10 +1,10 @@
 /**
- * Sends to the controller the changes of in-sync sets that this broker proposes as a leader (Kafka's AlterPartition). All
- * proposals of one turn go in one request, and there is one request at a time.
+ * Sends the ISR changes that this broker proposes as a leader to the controller (Kafka's AlterPartition). All proposals of one turn share a
+ * request, and only one request is in flight.
  *
- * A proposal may have been written although its answer was lost. So it is sent again until the image shows a newer state of the
- * partition; the partition epoch makes that harmless. Only an answer that says that nothing was written ends it at once. For a
- * proposal that was sent more than once, the controller makes sure that no earlier copy is written later (isr-plans.ts).
+ * A proposal may have been committed although its response was lost. So it is retried until the image contains a newer state of the
+ * partition; the partition epoch makes retries safe. Only a response that proves that nothing was committed ends it earlier. For a retried
+ * proposal, the controller ensures that no earlier attempt is committed later (isr-plans.ts).
  */
 
 import { assert } from '@ottla/base'
@@ -22,12 +22,9 @@ export interface ProposedIsr {
   readonly index: number
   readonly leaderEpoch: number
   readonly proposal: IsrProposal
-  /** Whether the leader still waits for it. */
+  /** Whether the leader still waits for this proposal. */
   readonly isCurrent: () => boolean
-  /**
-   * Called if the controller has not changed the set and will not do so: the leader drops the proposal and may make another
-   * one.
-   */
+  /** Called if the controller has definitively rejected the change. The leader drops the proposal and may make another one. */
   readonly withdraw: () => void
 }
 
@@ -43,9 +40,9 @@ interface WaitingIsr extends ProposedIsr {
   readonly isRepeated: boolean
 }
 
-/** More than one broker leads; a partition has one proposal at a time. */
+/** More than the number of partitions that a broker can lead, each of which has one proposal at a time. */
 const WAITING_MAX = 100_000
-/** Partitions in one request. A commit holds at most 127 partitions documents, each with some tens of partitions. */
+/** The maximum number of partitions in one request. A commit holds at most 127 partitions documents, each with a few dozen partitions. */
 const REQUEST_PARTITIONS_MAX = 5000
 const RETRY_MS = 100
 /** Long enough for a follower to restart, or to leave the ISR again. */
@@ -99,7 +96,7 @@ export class IsrChanges {
     )
     const undecided = asked.filter((one, i) => {
       const answer = outcome instanceof ProtocolError ? outcome.error : outcome[i]
-      // The replica was restarted or is fenced, so the set stayed as it was.
+      // The replica has restarted or is fenced, so the ISR is unchanged.
       if (answer === 'INELIGIBLE_REPLICA') one.withdraw()
       return typeof answer === 'string' && one.isCurrent()
     })

@@ -1,9 +1,9 @@
 /**
- * Appends to a leader's log what producers and transaction coordinators send: batches, and transaction markers. Checks each against the
- * topic's rules and the state of its producer. When it is committed is up to leader-role.ts.
+ * Appends producers' batches and coordinators' transaction markers to a leader's log. Validates each against the topic's rules and the
+ * producer state. leader-role.ts decides when they are committed.
  *
- * `append` is check-then-act without an `await`: leadership, sequence and offset are decided in one go, the bytes reach
- * the file at the end of the turn, and one sync then serves all batches that need one.
+ * `append` is check-then-act without an `await`: leadership, sequence and offset are decided atomically, the bytes are written at the end
+ * of the turn, and one fsync then serves all batches that need one.
  */
 import { assert, deferred } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
@@ -25,7 +25,7 @@ import { type BatchSequence, RejectedBatches, sequenceOf } from './rejected-batc
 import { TransactionGuards } from './transaction-guards.ts'
 
 export interface LeaderRules extends AppendRules {
-  /** The topic is the copy of one in another cluster (`mirror.link`), so it takes no records of producers. */
+  /** Whether the topic mirrors one in another cluster (`mirror.link`), and so rejects producers. */
   readonly isMirror: boolean
   readonly minInSyncReplicas: number
 }
@@ -46,13 +46,13 @@ export interface LeaderAppendsOptions {
   readonly cluster: WithProbes
   readonly clock: Clock
   readonly scratch: Scratch
-  /** Null if the log has the records themselves. */
+  /** Null unless the topic is diskless. */
   readonly diskless: DisklessRecords | null
-  /** Why nothing can be appended now; null if it can. */
+  /** The error that currently prevents appends, or null. */
   readonly refusal: () => ErrorName | null
-  /** A batch was rejected after it had waited for the object store. A later role may lead by then. */
+  /** Called when a batch is rejected after waiting for the object store. The partition may have a later leader role by then. */
   readonly onRejected: (batch: BatchSequence, error: ErrorName) => void
-  /** An abort marker was appended because a transaction's own marker is missing: see `forgottenTransaction`. */
+  /** Called when an abort marker was appended because a transaction's own marker is missing: see `forgottenTransaction`. */
   readonly onLostMarker: (producerId: number) => void
 }
 
@@ -60,7 +60,7 @@ const IS_MIRROR = 'The topic is a mirror of another cluster and read-only until 
 
 export class LeaderAppends {
   readonly guards = new TransactionGuards()
-  /** They end with the role: another leader may accept the retries. */
+  /** The rejections are forgotten when the role ends, because another leader may accept the retries. */
   readonly rejected: RejectedBatches
   readonly #leader: AppendingLeader
   readonly #log: Log
@@ -133,7 +133,7 @@ export class LeaderAppends {
     }
     const { leaderEpoch } = this.#leader
     const baseOffset = unlessFailing(() => log.append(batch, at, { leaderEpoch, appendTimeMs: nowMs }))
-    // A full segment or a long turn makes the log use the disk at once, and that may fail.
+    // A full segment or a long turn makes the log write to the disk immediately, which may fail.
     if (baseOffset === null || log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
     if (baseOffset === this.#leader.epochStartOffset) this.#probes?.reach('leader.first-append')
     if (request.guard !== undefined) this.guards.begun(producerId, batchProducerEpoch(batch, at))
@@ -141,8 +141,8 @@ export class LeaderAppends {
   }
 
   /**
-   * Stores the records of a diskless partition, and then appends the reference to them. The log may have changed meanwhile, so everything
-   * but the records themselves is checked then: leadership, sequence, transaction.
+   * Uploads the records of a diskless partition, and then appends the reference to them. The log may change meanwhile, so leadership,
+   * sequence and transaction are checked after the upload.
    */
   #store(objects: DisklessRecords, request: AppendRequest, { buffer, at, logAppendTimeMs }: ValidBatch): AppendAnswer {
     const { acks, timeoutMs, guard } = request
@@ -173,15 +173,15 @@ export class LeaderAppends {
   }
 
   /**
-   * Appends the marker that ends a producer's transaction here. A producer that has written nothing here gets one as well: its
-   * epoch is known from then on, and fences the producer before it.
+   * Appends the marker that ends a producer's transaction in this partition. A producer that has written nothing here also gets one, which
+   * records its epoch and fences its predecessor.
    */
   appendMarker(
     marker: TransactionMarker,
     { acks, timeoutMs }: Pick<AppendRequest, 'acks' | 'timeoutMs'>,
   ): AppendResult {
     const log = this.#log
-    // The producer's batch was refused, so there is nothing to end.
+    // The producer's batches were rejected, so there is no transaction to end.
     if (this.#leader.rules.isMirror)
       return { kind: 'appended', baseOffset: log.logEndOffset, logAppendTimeMs: -1, whenSafe: null }
     if (acks === -1 && this.#leader.isUnderMinIsr) return refuse('NOT_ENOUGH_REPLICAS')
@@ -206,7 +206,7 @@ export class LeaderAppends {
     const request = { buffer: batch, at: 0, end: batch.length, acks, timeoutMs }
     const whenSafe = this.#leader.appended(request, baseOffset)
     if (marker.replacesLost === true) this.#onLostMarker(producerId)
-    // As if this were a retry, and a newer epoch had followed its first copy.
+    // Simulates a retry whose original was followed by a newer epoch.
     if (acks === -1 && this.#probes?.buggify('transaction.marker-rejected')) {
       whenSafe?.catch(() => {})
       return refuse('INVALID_PRODUCER_EPOCH')
@@ -214,10 +214,7 @@ export class LeaderAppends {
     return { kind: 'appended', baseOffset, logAppendTimeMs: -1, whenSafe }
   }
 
-  /**
-   * A producer has sent a batch again that is in the log: nothing is written, and the answer is the same as to the first
-   * copy.
-   */
+  /** Handles a duplicate batch: nothing is written, and the response is the same as for the original. */
   #alreadyAppended(request: AppendRequest, batch: Extract<SequenceCheck, { kind: 'duplicate' }>): AppendResult {
     const { acks, timeoutMs } = request
     const whenWritten = acks === 1 && batch.lastOffset >= this.#log.writtenOffset ? this.#log.whenWritten() : null
@@ -231,9 +228,9 @@ export class LeaderAppends {
 }
 
 /**
- * The marker that has to come before the first batch of the producer's transaction with this epoch; null if none has to. No coordinator
- * begins a transaction before all markers of the last one are written. So one that is still open has lost its marker, for example
- * to an unclean election. Its outcome is unknown here, and the marker of the next one must not decide it.
+ * Returns the marker that must precede the first batch of the producer's transaction with this epoch, or null. No coordinator begins a
+ * transaction before all markers of the previous one are written. So a transaction that is still open has lost its marker, for example in
+ * an unclean election. Its outcome is unknown here, and the next transaction's marker must not decide it.
  */
 export function forgottenTransaction(
   producers: ProducerStates,
@@ -244,13 +241,13 @@ export function forgottenTransaction(
   return isForgotten ? { ...known, producerId, outcome: 'abort', version: 0, replacesLost: true } : null
 }
 
-/** Kafka's rules for markers: see KIP-890 for version 2, in which a marker has an epoch of its own. */
+/** Kafka's rules for markers. See KIP-890 for transaction version 2, in which a marker has its own epoch. */
 function markerError(
   producers: ProducerStates,
   { producerId, epoch, coordinatorEpoch, version }: TransactionMarker,
 ): 'none' | 'INVALID_PRODUCER_EPOCH' | 'TRANSACTION_COORDINATOR_FENCED' {
   const known = producers.epochsOf(producerId)
-  // A marker that was written already, and whose answer was lost, is written again: it ends nothing.
+  // A marker that is retried after a lost response is written again, and has no effect.
   const isRepeated = epoch === known.epoch && !producers.isInTransaction(producerId)
   const isOld = version >= 2 ? epoch <= known.epoch && !isRepeated : epoch < known.epoch
   if (isOld || epoch < 0) return 'INVALID_PRODUCER_EPOCH'

@@ -1,57 +1,55 @@
 /**
- * What the leader of a partition knows of its replicas, and what that means for the high watermark and the in-sync set
- * (ISR). Pure: no clock, no disk, no network. There is one object for each leader epoch: what a follower has confirmed in an
- * earlier epoch does not count.
+ * The leader's view of a partition's replicas, from which it derives the high watermark and ISR changes. Pure: no clock, no disk, no
+ * network. There is one object for each leader epoch, so a follower's progress in an earlier epoch is ignored.
  *
- * Acknowledged means durable (ARCHITECTURE.md, decision 5): a batch counts for the high watermark once it is synced on
- * each replica of the ISR. A follower's fetch offset is the end of what it has synced. On the leader a batch that is
- * written but not synced counts too if it came with acks 0 or 1, or the topic has `write.caching=true`, and no unsynced
- * `acks=all` batch precedes it, nor anything unsynced of an earlier term.
+ * Acknowledged means durable (ARCHITECTURE.md, decision 5): the high watermark passes a batch once it is fsynced on each replica in the
+ * ISR. A follower's fetch offset is its fsynced offset. On the leader, a written but unsynced batch also qualifies if it has acks 0 or 1,
+ * or the topic has `write.caching=true`, provided that no unsynced `acks=all` batch or unsynced record of an earlier epoch precedes it.
  *
- * Until the controller has confirmed a change of the ISR, a record must be on all replicas of the old and of the proposed set
- * (Kafka's maximal ISR). So the high watermark waits for a joining follower from the proposal on, and for a leaving follower
- * until the controller has removed it.
+ * Until the controller has confirmed an ISR change, a record must be on all replicas of both the old and the proposed ISR (Kafka's maximal
+ * ISR). So the high watermark waits for a joining follower from the proposal on, and for a leaving follower until the controller has
+ * removed it.
  */
 import { assert } from '@ottla/base'
 import { requiredInSync } from '@ottla/metadata'
 
-/** What the leader's own log has. */
+/** The progress of the leader's own log. */
 export interface LeaderProgress {
-  /** End of what the file holds. */
+  /** The end offset of the records that are written to the file. */
   readonly writtenOffset: number
-  /** End of what is known to survive a power failure. */
+  /** The end offset of the records that are fsynced. */
   readonly syncedOffset: number
   /** Base offset of the first `acks=all` batch beyond `syncedOffset`; Infinity when there is none. */
   readonly firstUnsyncedAcksAll: number
 }
 
-/** What a follower's fetch tells the leader about the follower. */
+/** The follower state that a fetch reports to the leader. */
 export interface FollowerFetch {
   readonly replicaId: number
-  /** Epoch of the follower's process. A fetch of an earlier process may arrive late (KIP-903). */
+  /** The follower's broker epoch. A fetch from an earlier incarnation may arrive late (KIP-903). */
   readonly brokerEpoch: number
-  /** The end of what the follower has synced. */
+  /** The follower's fsynced offset. */
   readonly fetchOffset: number
   readonly logStartOffset: number
-  /** Where the leader's log ended when the fetch was read. */
+  /** The leader's log end offset when the fetch was read. */
   readonly leaderEndOffset: number
   readonly nowMs: number
-  /** See `StandingClaim`. Missing if the fetch follows no response. */
+  /** See `StandingClaim`. Missing if no response preceded the fetch. */
   readonly sentAfterMs?: number
-  /** Missing if every fetch names the partition. */
+  /** Missing if every fetch lists the partition. */
   readonly claim?: StandingClaim
 }
 
 /**
- * Once a follower has everything, its fetches do not name the partition any more. Each of them still counts as "this follower has
- * everything". Without that, a follower of a partition that was quiet for long would count as late at the next append.
+ * Once a follower has caught up, its incremental fetches omit the partition. Each of them still confirms that the follower is caught up.
+ * Otherwise the follower of a long idle partition would be considered lagging at the next append.
  */
 export interface StandingClaim {
   /** Time of the last such fetch; −Infinity if there was none. */
   readonly caughtUpMs: number
   /**
-   * The follower sent the last such fetch after it had received the response that this broker completed at this time; −Infinity if
-   * there was none. The arrival of a fetch proves nothing, because the network may have delayed it.
+   * The time at which this broker completed the response that the follower had received before it sent the last such fetch; −Infinity if
+   * there was none. The arrival time of a fetch proves nothing, because the network may have delayed it.
    */
   readonly sentAfterMs: number
 }
@@ -61,14 +59,14 @@ export interface ReplicaSet {
   readonly isr: readonly number[]
   /** Eligible leader replicas; missing if there are none. */
   readonly elr?: readonly number[]
-  /** Replicas in doubt, which can be elected too; missing if there are none. */
+  /** Replicas in doubt, which are also electable; missing if there are none. */
   readonly lastKnownElr?: readonly number[]
   /** Members of `replicas` that a reassignment adds; missing if there are none. */
   readonly addingReplicas?: readonly number[]
   readonly partitionEpoch: number
 }
 
-/** The in-sync set that this leader proposes to the controller. It applies only to this partition epoch. */
+/** The ISR that this leader proposes to the controller. It applies only to this partition epoch. */
 export interface IsrProposal {
   readonly partitionEpoch: number
   readonly isr: readonly { readonly id: number; readonly brokerEpoch: number }[]
@@ -77,52 +75,49 @@ export interface IsrProposal {
 export interface TermOptions {
   readonly localId: number
   readonly localBrokerEpoch: number
-  /** Where this leader epoch begins in the log. A follower may join the in-sync set once it has reached this offset. */
+  /** The start offset of this leader epoch. A follower may join the ISR once it has reached this offset. */
   readonly epochStartOffset: number
   readonly nowMs: number
 }
 
 interface Follower {
-  /** −1 if the follower has not fetched in this term. */
+  /** −1 if the follower has not fetched in this leader epoch. */
   syncedOffset: number
   logStartOffset: number
   brokerEpoch: number
-  /** When the follower last had everything that the leader had, by the fetches that named the partition. */
+  /** When the follower was last caught up, according to the fetches that listed the partition. */
   caughtUpMs: number
-  /**
-   * The same time, but only since the follower left the in-sync set, was restarted, or lost its log; −Infinity if it has not caught up
-   * since.
-   */
+  /** Like `caughtUpMs`, but reset when the follower leaves the ISR, restarts, or loses its log; −Infinity until it catches up again. */
   metMs: number
   claim: StandingClaim | undefined
   lastFetchMs: number
   /** See `StandingClaim`. */
   sentAfterMs: number
-  /** The leader's log end at the follower's last fetch; Infinity before the first fetch that counts. */
+  /** The leader's log end offset at the follower's last fetch; Infinity before the first valid fetch. */
   lastLeaderEndOffset: number
-  /** When the follower last had more than before. */
+  /** When the follower last made progress. */
   movedMs: number
 }
 
-/** Decides whether a follower is about to join the in-sync set. `lagMaxMs` is `replica.lag.time.max.ms`. */
+/** The inputs that determine whether a follower is about to join the ISR. `lagMaxMs` is `replica.lag.time.max.ms`. */
 export interface JoiningRules {
   readonly brokers: KnownBrokers
   readonly nowMs: number
   readonly lagMaxMs: number
 }
 
-/** What the image says about other brokers. */
+/** The state of other brokers in the image. */
 export interface KnownBrokers {
   /** The broker's current epoch if it is alive and not fenced, otherwise null. */
   eligibleEpoch(brokerId: number): number | null
 }
 
 /**
- * A follower that has not fetched for this time counts as silent. Followers fetch at least twice in this time, even without
- * new records.
+ * A follower that has not fetched for this long is considered unresponsive. Followers fetch at least twice in this time, even without new
+ * records.
  */
 export const SILENT_FOLLOWER_MS = 1000
-/** A follower out of sync that has got no further for this time counts as absent. */
+/** An out-of-sync follower that has made no progress for this long is considered absent. */
 const CATCH_UP_PAUSE_MS_MAX = 60 * 60 * 1000
 
 /** Shared by all partitions with a single replica. */
@@ -134,7 +129,7 @@ export class LeaderTerm {
   readonly #epochStartOffset: number
   #followers: ReadonlyMap<number, Follower> = NO_FOLLOWERS
   #set: ReplicaSet
-  /** The proposal that the controller has not answered yet; at most one. */
+  /** The pending proposal, if any. */
   #proposal: IsrProposal | null = null
 
   constructor(set: ReplicaSet, options: TermOptions) {
@@ -151,7 +146,7 @@ export class LeaderTerm {
   get epochStartOffset(): number {
     return this.#epochStartOffset
   }
-  /** Whether the controller has not answered a proposal yet. */
+  /** Whether a proposal is pending. */
   get hasProposal(): boolean {
     return this.#proposal !== null
   }
@@ -170,16 +165,15 @@ export class LeaderTerm {
   }
 
   /**
-   * Whether `acks=all` is refused. This is also so while there are candidates outside the ISR: they may be elected because
-   * nothing is committed without them. The controller's `min.insync.replicas` can differ from this broker's while an
-   * operator changes it broker by broker.
+   * Whether `acks=all` is rejected. This also holds while there are candidates outside the ISR: they are electable only because nothing is
+   * committed without them. The controller's `min.insync.replicas` can differ from this broker's during a rolling change.
    */
   isUnderMinIsr(minInSyncReplicas: number): boolean {
     const { isr, elr = [], lastKnownElr = [] } = this.#set
     return elr.length > 0 || lastKnownElr.length > 0 || isr.length < requiredInSync(this.#set, minInSyncReplicas)
   }
 
-  /** Takes over the newest partition state from the controller. This settles a proposal that was based on an older state. */
+  /** Applies the latest partition state from the controller. This clears a proposal that was based on an older state. */
   update(set: ReplicaSet, nowMs: number): void {
     assert(set.partitionEpoch >= this.#set.partitionEpoch, 'Partition epochs never decrease')
     for (const id of this.#set.isr) if (!set.isr.includes(id)) forgetCatchUp(this.#followers.get(id))
@@ -189,8 +183,8 @@ export class LeaderTerm {
   }
 
   /**
-   * Records a follower's fetch. Returns `refused` if it comes from an earlier process of the follower, or from a broker that
-   * is no replica.
+   * Records a follower's fetch. Returns `refused` if it comes from an earlier incarnation of the follower, or from a broker that is not a
+   * replica.
    */
   observeFetch(fetch: FollowerFetch): 'moved' | 'as before' | 'refused' {
     const follower = this.#followers.get(fetch.replicaId)
@@ -212,10 +206,7 @@ export class LeaderTerm {
     return isMoved ? 'moved' : 'as before'
   }
 
-  /**
-   * Whether there are other in-sync replicas, and all of them fetch. A follower that knows a newer leader fetches from that
-   * one instead.
-   */
+  /** Whether the ISR has followers, and all of them are fetching. A follower that knows of a newer leader fetches from that one instead. */
   isFollowed(nowMs: number): boolean {
     return !this.isAloneInSync && this.silentFollowers(nowMs).length === 0
   }
@@ -226,14 +217,14 @@ export class LeaderTerm {
   }
 
   /**
-   * Whether no other broker can have led before the given time, without an unclean election: each replica that could be elected has
-   * received a later response, and has then fetched from this leader again. The clock only orders two events of this process.
+   * Whether no other broker can have led before the given time, barring an unclean election: each electable replica has received a later
+   * response, and has then fetched from this leader again. The clock only orders two events of this process.
    */
   wasLeaderAt(ms: number): boolean {
     return this.#possibleLeaders.every((id) => id === this.#localId || sentAfterMsOf(this.#followers.get(id)) > ms)
   }
 
-  /** The replicas that the controller could elect, also by the state that it has not told yet. */
+  /** The replicas that the controller could elect, including in a state that this broker has not received yet. */
   get #possibleLeaders(): readonly number[] {
     const { isr, elr = [], lastKnownElr = [] } = this.#set
     return [...isr, ...elr, ...lastKnownElr, ...(this.#proposal?.isr.map(({ id }) => id) ?? [])]
@@ -249,7 +240,7 @@ export class LeaderTerm {
     return Math.max(follower.lastFetchMs, follower.claim?.caughtUpMs ?? Number.NEGATIVE_INFINITY)
   }
 
-  /** −1 if the replica has not fetched in this term. */
+  /** Returns −1 if the replica has not fetched in this leader epoch. */
   syncedOffsetOf(replicaId: number): number {
     return this.#followers.get(replicaId)?.syncedOffset ?? -1
   }
@@ -271,13 +262,13 @@ export class LeaderTerm {
   }
 
   /**
-   * The offset below which everything is on all replicas of the maximal in-sync set. −1 if it is not known yet, or must not
-   * move because fewer replicas than `min.insync.replicas` are in sync (KIP-966).
+   * The offset below which all replicas of the maximal ISR have every record. −1 if it is not known yet, or must not advance because the
+   * ISR is below `min.insync.replicas` (KIP-966).
    */
   highWatermark(own: LeaderProgress, minInSyncReplicas: number): number {
     if (this.isUnderMinIsr(minInSyncReplicas)) return -1
     assert(own.syncedOffset <= own.writtenOffset, 'The synced offset does not exceed the written offset')
-    // It is not known which `acks` the batches of an earlier term had.
+    // The `acks` of batches from an earlier leader epoch are unknown.
     let end = own.syncedOffset < this.#epochStartOffset ? own.syncedOffset : countedEnd(own)
     for (const id of this.#set.isr) end = Math.min(end, this.#confirmedEndOf(id))
     for (const { id } of this.#proposal?.isr ?? []) end = Math.min(end, this.#confirmedEndOf(id))
@@ -285,10 +276,10 @@ export class LeaderTerm {
   }
 
   /**
-   * The lowest log end of the followers that are out of sync and need one more fetch to join; Infinity where there are none. The
-   * high watermark waits for these followers. Otherwise a follower whose fetch takes longer than the pause between two batches
-   * would never have all that is committed, and never join. Unlike in Kafka, a follower must have caught up since it was last out
-   * of sync. So a follower that comes back with much to fetch does not hold up producers.
+   * The lowest log end offset of the out-of-sync followers that need one more fetch to join; Infinity if there are none. The high watermark
+   * waits for these followers. Otherwise a follower whose fetch takes longer than the interval between two batches would never reach the
+   * high watermark, and never join. Unlike in Kafka, a follower must have caught up since it last fell out of sync. So a follower that
+   * returns with a large backlog does not block producers.
    */
   endOfJoiners(rules: JoiningRules): number {
     let end = Number.POSITIVE_INFINITY
@@ -306,8 +297,8 @@ export class LeaderTerm {
   }
 
   /**
-   * Below this offset records are deleted for good: neither a live replica has them, nor one that can lead when its broker comes
-   * back. −1 if one of these has not fetched in this term.
+   * The offset below which records are permanently deleted: no live replica has them, nor any replica that is electable when its broker
+   * returns. −1 if one of these has not fetched in this leader epoch.
    */
   lowWatermark(ownStartOffset: number, brokers: KnownBrokers): number {
     const possibleLeaders = this.#possibleLeaders
@@ -319,7 +310,7 @@ export class LeaderTerm {
     return start
   }
 
-  /** Whether a follower out of sync has got further lately. */
+  /** Whether any out-of-sync follower has made progress recently. */
   isAnyCatchingUp(nowMs: number, pauseMsMax = CATCH_UP_PAUSE_MS_MAX): boolean {
     for (const [id, { movedMs }] of this.#followers) {
       if (nowMs - movedMs < pauseMsMax && !this.#set.isr.includes(id)) return true
@@ -328,9 +319,9 @@ export class LeaderTerm {
   }
 
   /**
-   * Whether this replica may be proposed for the in-sync set: it is not in it, no proposal is under way, it is alive, and it
-   * has everything that is committed and has reached this epoch. It must also have taken over the leader's log start. Otherwise
-   * records that were deleted while it was away would be back when it leads.
+   * Whether this replica may be proposed for the ISR: it is not a member, no proposal is pending, it is alive, and it has all committed
+   * records and has reached this epoch. It must also have applied the leader's log start offset. Otherwise records that were deleted while
+   * it was offline would reappear when it leads.
    */
   mayJoin(
     replicaId: number,
@@ -344,14 +335,14 @@ export class LeaderTerm {
     return isThere && brokers.eligibleEpoch(replicaId) === follower.brokerEpoch
   }
 
-  /** Proposes the ISR with this replica. */
+  /** Proposes expanding the ISR with this replica. */
   proposeWith(replicaId: number): IsrProposal {
     return this.#propose([...this.#set.isr, replicaId])
   }
 
   /**
-   * Proposes the ISR without the followers that have not caught up for longer than `replica.lag.time.max.ms`. Null where there is
-   * no such follower, or a proposal is under way.
+   * Proposes shrinking the ISR by the followers that have not caught up for longer than `replica.lag.time.max.ms`. Returns null if there is
+   * no such follower, or a proposal is pending.
    */
   proposeWithoutLate(options: { leaderEndOffset: number; nowMs: number; lagMaxMs: number }): IsrProposal | null {
     if (this.#proposal !== null) return null
@@ -359,12 +350,12 @@ export class LeaderTerm {
     return inTime.length === this.#set.isr.length ? null : this.#propose(inTime)
   }
 
-  /** Whether the outcome of the proposal is not known yet. */
+  /** Whether the proposal is still pending. */
   isCurrent(proposal: IsrProposal): boolean {
     return this.#proposal === proposal
   }
 
-  /** The controller has not changed the in-sync set and will not do so. The next change is a new proposal. */
+  /** Called when the controller has definitively rejected the proposal. The next change needs a new proposal. */
   withdraw(proposal: IsrProposal): void {
     if (this.#proposal === proposal) this.#proposal = null
   }
@@ -378,12 +369,12 @@ export class LeaderTerm {
     return this.#proposal
   }
 
-  /** −1 if it is not known. The controller then uses the epoch that it knows. */
+  /** Returns −1 if the epoch is unknown. The controller then uses the registered epoch. */
   #brokerEpochOf(id: number): number {
     return id === this.#localId ? this.#localBrokerEpoch : (this.#followers.get(id)?.brokerEpoch ?? -1)
   }
 
-  /** No follower limits the leader itself: `countedEnd` does. */
+  /** The leader's own limit comes from `countedEnd`. */
   #confirmedEndOf(id: number): number {
     return id === this.#localId ? Number.POSITIVE_INFINITY : (this.#followers.get(id)?.syncedOffset ?? -1)
   }
@@ -394,7 +385,7 @@ export class LeaderTerm {
     return follower.syncedOffset < options.leaderEndOffset && options.nowMs - caughtUpMsOf(follower) > options.lagMaxMs
   }
 
-  /** Checks what is known of the replicas, for tests. O(replicas). */
+  /** Checks the invariants of the replica state, for tests. O(replicas). */
   verify(logEndOffset: number): void {
     const { replicas, isr } = this.#set
     assert(isr.includes(this.#localId), 'The leader is in the ISR')
@@ -410,7 +401,7 @@ export class LeaderTerm {
     }
   }
 
-  /** A new follower starts with the current time, so that it is late only after it could have fetched. */
+  /** A new follower starts with the current time, so that it is considered lagging only after it has had time to fetch. */
   #makeFollowers(nowMs: number): void {
     const ids = this.#set.replicas.filter((id) => id !== this.#localId)
     if (ids.length === 0) this.#followers = NO_FOLLOWERS
@@ -418,7 +409,7 @@ export class LeaderTerm {
   }
 }
 
-/** How much of the leader's own log counts: the offset below which its batches are as safe as their producers asked. */
+/** The leader's own contribution to the high watermark: the offset below which its batches are as durable as their `acks` require. */
 export function countedEnd({ writtenOffset, syncedOffset, firstUnsyncedAcksAll }: LeaderProgress): number {
   return Math.max(syncedOffset, Math.min(writtenOffset, firstUnsyncedAcksAll))
 }
@@ -432,18 +423,13 @@ function caughtUpMsOf({ caughtUpMs, claim }: Follower): number {
   return claim === undefined ? caughtUpMs : Math.max(caughtUpMs, claim.caughtUpMs)
 }
 
-/**
- * The latest time at which the follower had everything that the leader had then, as this fetch shows; −Infinity if that is
- * not known.
- */
+/** The latest time at which this fetch proves that the follower was caught up; −Infinity if it proves none. */
 function metMsOf(follower: Follower, { fetchOffset, leaderEndOffset, nowMs }: FollowerFetch): number {
   if (fetchOffset >= leaderEndOffset) return nowMs
   return fetchOffset >= follower.lastLeaderEndOffset ? follower.lastFetchMs : Number.NEGATIVE_INFINITY
 }
 
-/**
- * The follower was restarted, has lost its log, or has left the in-sync set: it has to catch up again before the high watermark waits for it.
- */
+/** A follower that has restarted, lost its log, or left the ISR must catch up again before the high watermark waits for it. */
 function forgetCatchUp(follower: Follower | undefined): void {
   if (follower === undefined) return
   follower.metMs = Number.NEGATIVE_INFINITY

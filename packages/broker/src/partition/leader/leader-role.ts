@@ -1,9 +1,9 @@
 /**
- * Replicates a partition that this broker leads: tracks the followers, moves the high watermark, completes the appends that wait for
- * it, and proposes changes of the ISR. What is appended is up to leader-appends.ts.
+ * Replicates a partition that this broker leads: tracks the followers, advances the high watermark, completes the appends that wait for it,
+ * and proposes ISR changes. leader-appends.ts decides what is appended.
  *
- * The role goes on over several leader epochs, as long as this broker leads in each of them. What the leader knows about its followers
- * is reset with each epoch (leader-epoch-state.ts).
+ * The role spans several leader epochs, as long as this broker leads in each of them. The follower state is reset with each epoch
+ * (leader-epoch-state.ts).
  */
 import { assert } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
@@ -29,7 +29,7 @@ export interface LeaderCluster extends WithProbes {
   readonly propose: (proposed: ProposedIsr) => void
   /** `replica.lag.time.max.ms` */
   readonly lagMaxMs: () => number
-  /** Calls `look` after a short time, once for all calls until then. */
+  /** Calls `look` after a short delay. Calls during the delay are coalesced. */
   readonly lookAgainLater: (look: () => void) => void
 }
 
@@ -39,7 +39,7 @@ export interface LeaderRoleOptions extends LeaderAppendsOptions {
   readonly image: PartitionImage
   readonly rules: LeaderRules
   readonly removedDeletions: RemovedDeletions
-  /** Where the partition begins: with tiered storage, that may be below the start of the log. */
+  /** The partition's start offset. With tiered storage it may be below the local log start offset. */
   readonly logStartOffset: () => number
   readonly highWatermark: HighWatermark
   readonly fetches: FetchWaiters
@@ -62,13 +62,13 @@ export class LeaderRole {
   #image: PartitionImage
   #rules: LeaderRules
   #term: LeaderTerm
-  /** The promise of the turn's write that `advance` was hung on. */
+  /** The promise of this turn's write, to which `advance` is already attached. */
   #watchedWrite: Promise<void> | null = null
-  /** This broker does not hold the partition any more. */
+  /** This broker no longer hosts the partition. */
   #isResigned = false
   #isOver = false
 
-  /** The caller calls `advance` next. */
+  /** The caller must call `advance` next. */
   constructor(options: LeaderRoleOptions) {
     this.#topicId = options.topicId
     this.#localBrokerId = options.localBrokerId
@@ -86,7 +86,10 @@ export class LeaderRole {
     this.#term = this.#newTerm()
   }
 
-  /** This broker leads in a new epoch too, or the log was cut after the election. The caller calls `advance` next. */
+  /**
+   * Called when this broker remains the leader in a new epoch, or the log was truncated after the election. The caller must call `advance`
+   * next.
+   */
   beginTerm(image: PartitionImage): void {
     assert(!this.#isOver, 'An ended leader role is not restarted')
     this.#image = image
@@ -97,7 +100,7 @@ export class LeaderRole {
     const log = this.#log
     // The batches of a mirror keep the epochs that they have in the source cluster, which are lower.
     if (!this.#rules.isMirror) log.leaderEpochs.assign(this.#image.leaderEpoch, log.logEndOffset)
-    // Records of earlier terms count once they are synced, whatever their `acks`.
+    // Records of earlier epochs can be committed only once they are fsynced, regardless of their `acks`.
     const isAllSynced = log.syncedOffset === log.logEndOffset
     if (!isAllSynced && log.isUsable) log.startSync()
     return new LeaderTerm(this.#image, {
@@ -108,7 +111,7 @@ export class LeaderRole {
     })
   }
 
-  /** A new image of the same leader epoch. */
+  /** Applies a new image with the same leader epoch. */
   update(image: PartitionImage): void {
     this.#image = image
     this.#term.update(image, this.#clock.monotonicMs())
@@ -119,18 +122,18 @@ export class LeaderRole {
     const wasMirror = this.#rules.isMirror
     this.#rules = rules
     if (wasMirror && !rules.isMirror) this.#log.leaderEpochs.assign(this.#image.leaderEpoch, this.#log.logEndOffset)
-    // A smaller min.insync.replicas may have been all that the high watermark waited for.
+    // A lower min.insync.replicas may unblock the high watermark.
     this.advance()
   }
 
-  /** This broker has followers, and its session has expired: the controller may have elected one of them. */
+  /** Whether this broker has followers and its session has expired, so that the controller may have elected one of them. */
   get mayHaveNewLeader(): boolean {
     return !this.#term.isAlone && this.#cluster.session.isExpired
   }
 
   /**
-   * There may be a new leader, and not all in-sync followers fetch from this one any more. They do so until they know of a new
-   * leader, so clients are told to look for one.
+   * Whether there may be a new leader, and an in-sync follower has stopped fetching from this one. Followers keep fetching until they learn
+   * of a new leader, so clients are then made to refresh their metadata.
    */
   get isAbandoned(): boolean {
     return this.mayHaveNewLeader && !this.#term.isFollowed(this.#clock.monotonicMs())
@@ -150,7 +153,7 @@ export class LeaderRole {
     return this.#term.silentFollowers(this.#clock.monotonicMs())
   }
 
-  /** Whether some records that were here at the election are not known to be committed yet. */
+  /** Whether some records from before the election are not yet known to be committed. */
   get lagsBehindElection(): boolean {
     return this.#highWatermark.offset < this.#term.epochStartOffset
   }
@@ -160,7 +163,7 @@ export class LeaderRole {
     return Math.max(this.#highWatermark.offset, this.#term.epochStartOffset)
   }
 
-  /** The lowest log start of all replicas that are live or can be elected; −1 while the start of one of them is not known. */
+  /** The lowest log start offset of all live or electable replicas; −1 while any of them is unknown. */
   get lowWatermark(): number {
     return this.#term.lowWatermark(this.#logStartOffset(), this.#cluster.brokers)
   }
@@ -178,12 +181,12 @@ export class LeaderRole {
     return this.#image.leaderEpoch
   }
 
-  /** The end of the log when this leader epoch began. */
+  /** The log end offset when this leader epoch began. */
   get epochStartOffset(): number {
     return this.#term.epochStartOffset
   }
 
-  /** Another broker leads. */
+  /** Whether the role has ended because another broker leads. */
   get isOver(): boolean {
     return this.#isOver
   }
@@ -192,14 +195,14 @@ export class LeaderRole {
     return this.#acknowledgements.count
   }
 
-  /** When the records up to `lastOffset`, which are in the log already, are as safe as `acks=all` asks for; null if they are. */
+  /** Resolves when the already appended records up to `lastOffset` satisfy `acks=all`; null if they already do. */
   whenRepeatedIsSafe(lastOffset: number, timeoutMs: number): Promise<void> | null {
     return this.#acknowledgements.whenRepeatedIsSafe({ lastOffset, timeoutMs }, this.#log, this.#highWatermark.offset)
   }
 
-  /** Must be called for each appended batch. Settles when it is as safe as its `acks` ask for; null if the sender does not wait. */
+  /** Must be called for each appended batch. Settles when the batch satisfies its `acks`; null if the sender does not wait. */
   appended(request: AppendRequest, baseOffset: number): Promise<void> | null {
-    // Without followers nothing depends on the write of a batch that is committed by its sync.
+    // Without followers, a batch that is committed by its fsync needs no action when it is written.
     const isCommittedBySync = request.acks === -1 && !this.#log.isCaching
     if (!isCommittedBySync || !this.#term.isAlone) this.#advanceWhenWritten()
     return this.#acknowledgements.whenSafe(request, baseOffset, this.#log)
@@ -209,36 +212,36 @@ export class LeaderRole {
     const written = this.#log.whenWritten()
     if (this.#watchedWrite === written) return
     this.#watchedWrite = written
-    // Before the producer's own reaction to the write: a producer that has its answer finds the record. If the write fails, the log
-    // reports that to the partition.
+    // This runs before the producer is acknowledged, so that an acknowledged record is readable. If the write fails, the log reports that
+    // to the partition.
     written.then(this.advance, () => {})
   }
 
-  /** The log is durable up to its `syncedOffset`. */
+  /** Called when the log is durable up to its `syncedOffset`. */
   synced(): void {
     this.#acknowledgements.synced(this.#log.syncedOffset)
     this.advance()
   }
 
   /**
-   * Moves the high watermark as far as the in-sync replicas allow, and answers the requests that waited for that. Everything
-   * that may move the high watermark of a leader calls it:
-   * 1. a write of the log has ended (`#advanceWhenWritten`),
-   * 2. a sync of the log has ended (`synced`),
-   * 3. a follower has fetched, and so confirmed what it has (`observeFollower`),
-   * 4. a new image, perhaps with another in-sync set (`update`),
+   * Advances the high watermark as far as the ISR allows, and completes the requests that waited for it. Called after every event that may
+   * advance a leader's high watermark:
+   * 1. a write has completed (`#advanceWhenWritten`),
+   * 2. an fsync has completed (`synced`),
+   * 3. a follower has fetched, and so confirmed its offset (`observeFollower`),
+   * 4. a new image, possibly with a different ISR (`update`),
    * 5. a new leader epoch (`Partition.#takeRole`),
-   * 6. the controller has refused a proposed in-sync set (`#propose`),
+   * 6. the controller has rejected a proposed ISR (`#propose`),
    * 7. the topic's settings have changed (`configure`),
-   * and `lookAgainLater`, for a follower that was waited for and may have died.
+   * and by `lookAgainLater`, in case an awaited follower has died.
    */
   readonly advance = (): void => {
-    // A truncation that this replica began as a follower may still remove records. The term begins again after it.
+    // A truncation that this replica began as a follower may still remove records. The epoch state is reset after it.
     if (this.#isOver || this.#log.changes.isTruncating) return
     const term = this.#term
     if (!term.isAlone) {
       this.#fetches.wakeFollowers()
-      // What other in-sync replicas have confirmed outlives any election. A leader that is alone in sync and has no session
+      // Records that other in-sync replicas have confirmed survive any election. But a leader that is alone in the ISR and has no session
       // could commit records that a new leader does not have.
       if (!this.#cluster.session.isLive && term.isAloneInSync) return
     }
@@ -251,14 +254,11 @@ export class LeaderRole {
     this.#fetches.wake()
   }
 
-  /**
-   * The next high watermark. It waits for a follower that is about to join the in-sync set, which could otherwise never
-   * catch up.
-   */
+  /** Limits the next high watermark to the offset of a follower that is about to join the ISR, which could otherwise never catch up. */
   #withoutLosingJoiners(next: number): number {
     if (next <= this.#highWatermark.offset || !this.#term.isAnyOutOfSync) return next
     const joined = this.#term.endOfJoiners(this.#joiningRules)
-    // The follower may die or stop to fetch. Then no fetch of it calls `advance`.
+    // If the follower dies or stops fetching, no fetch will call `advance`.
     if (joined < next) this.#cluster.lookAgainLater(this.advance)
     return Math.min(next, joined)
   }
@@ -269,9 +269,8 @@ export class LeaderRole {
   }
 
   /**
-   * A follower has fetched from this leader, and so confirmed that it has synced everything below its fetch offset. The high
-   * watermark may move, and the follower may join the in-sync set. False: the sender is no replica, or an earlier incarnation of
-   * one.
+   * Records a follower's fetch, which confirms that it has fsynced everything below its fetch offset. The high watermark may advance, and
+   * the follower may join the ISR. Returns false if the sender is not a replica, or is an earlier incarnation of one.
    */
   observeFollower(progress: FollowerProgress): boolean {
     const [term, { replicaId }] = [this.#term, progress]
@@ -287,7 +286,7 @@ export class LeaderRole {
     return true
   }
 
-  /** Whether a replica out of sync has got further lately. */
+  /** Whether any out-of-sync replica has made progress recently. */
   get isAnyCatchingUp(): boolean {
     return this.#term.isAnyCatchingUp(
       this.#clock.monotonicMs(),
@@ -295,26 +294,23 @@ export class LeaderRole {
     )
   }
 
-  /**
-   * Whether the follower is in sync and has everything, and everything is committed. Then neither broker has anything new
-   * for the other.
-   */
+  /** Whether the follower is in the ISR and caught up, and everything is committed, so that neither broker has anything to send. */
   isDoneWith(replicaId: number): boolean {
     const { logEndOffset } = this.#log
     if (this.#highWatermark.offset !== logEndOffset) return false
     return this.#term.isr.includes(replicaId) && this.#term.syncedOffsetOf(replicaId) === logEndOffset
   }
 
-  /** Whether the follower has all that is committed, or will be in sync after one more fetch. */
+  /** Whether the follower has all committed records, or will be in sync after one more fetch. */
   isNearlyInSync(replicaId: number): boolean {
     const term = this.#term
     return term.syncedOffsetOf(replicaId) >= this.#highWatermark.offset || term.isJoining(replicaId, this.#joiningRules)
   }
 
   /**
-   * Whether the follower must copy this log from its start: it may have records whose deletions were removed here before it got
-   * them. Replicas in sync and eligible leader replicas have all that is committed, and so all deletions. They must not begin anew:
-   * they may be elected at any time.
+   * Whether the follower must fetch this log from its start: it may have records whose tombstones were removed here before it fetched them.
+   * ISR and ELR members have all committed records, and so all tombstones. They must not restart their logs, because they may be elected at
+   * any time.
    */
   hasRemovedDeletionsOf(replica: ReplicaProcess, position: CopiedRange): boolean {
     const { lastKnownElr = [] } = this.#image
@@ -334,12 +330,12 @@ export class LeaderRole {
     return firstOpenOffset < (unlessFailing(() => this.#log.producers.firstOpenOffsetAt(fetchOffset)) ?? -1)
   }
 
-  /** In-sync followers that can serve a reader from this offset on, the best first. */
+  /** The in-sync followers that can serve a consumer from this offset, the best first. */
   followersWith(offset: number): number[] {
     return this.#term.followersWith(offset)
   }
 
-  /** Proposes the in-sync set without the followers that lag, where there are any. */
+  /** Proposes removing any lagging followers from the ISR. */
   dropLateFollowers(configuredLagMs: number): void {
     const { probes } = this.#cluster
     const lagMaxMs = probes?.buggify('isr.no-lag-allowed') ? 0 : configuredLagMs
@@ -359,7 +355,7 @@ export class LeaderRole {
       index,
       leaderEpoch,
       proposal,
-      // No image will ever show the outcome for a partition that was deleted or moved away meanwhile.
+      // No image will ever show the outcome for a partition that has since been deleted or reassigned.
       isCurrent: () => !this.#isResigned && isSameTerm() && term.isCurrent(proposal),
       withdraw: () => {
         term.withdraw(proposal)
@@ -368,25 +364,25 @@ export class LeaderRole {
     })
   }
 
-  /** Checks what the leader knows of its replicas and its producers, for tests. */
+  /** Checks the invariants of the replica state and the waiting producers, for tests. */
   verify(): void {
     assert(!this.#isOver, 'The leader role has not ended')
     this.#term.verify(this.#log.logEndOffset)
     this.#acknowledgements.verify(this.#highWatermark.offset, this.#log)
   }
 
-  /** Producers that wait for `acks=all` get the error. */
+  /** Fails the producers that wait for `acks=all`. */
   failProducers(error: Error): void {
     this.#acknowledgements.fail(error)
   }
 
-  /** This broker does not hold the partition any more. */
+  /** This broker no longer hosts the partition. */
   resign(): void {
     this.#isResigned = true
     this.failProducers(new ProtocolError('NOT_LEADER_OR_FOLLOWER'))
   }
 
-  /** Another broker leads: this replica must not acknowledge what it has and the new leader may not have. */
+  /** Called when another broker leads. This replica must not acknowledge records that the new leader may lack. */
   end(): void {
     this.#isOver = true
     this.failProducers(new ProtocolError('NOT_LEADER_OR_FOLLOWER'))

@@ -1,8 +1,8 @@
 /**
- * Requests that wait until the high watermark of one partition has reached an offset: those of producers with `acks=all`.
+ * The `acks=all` produce requests that wait until the high watermark of one partition reaches an offset.
  *
- * Offsets are asked for in rising order, so the queue is sorted and one timer, for the earliest deadline, serves all.
- * Requests of one turn that wait for the same offset and time share one promise.
+ * Waiters arrive in ascending offset order, so the queue is sorted. One timer, for the earliest deadline, serves all of them. Requests of
+ * one turn with the same offset and deadline share one promise.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -32,8 +32,7 @@ export class OffsetWaiters {
   }
 
   /**
-   * Resolves when `passed` is called with this offset or a higher one. Rejects with REQUEST_TIMED_OUT, or with the error
-   * that `fail` gets.
+   * Resolves when `passed` is called with this offset or a higher one. Rejects with REQUEST_TIMED_OUT, or with the error passed to `fail`.
    */
   wait(offset: number, timeoutMs: number): Promise<void> {
     const deadlineMs = Math.ceil(this.#clock.monotonicMs() + timeoutMs)
@@ -46,7 +45,7 @@ export class OffsetWaiters {
     return waiter.done.promise
   }
 
-  /** Everything below `offset` has happened. */
+  /** Completes the waiters up to `offset`. */
   passed(offset: number): void {
     while (this.count > 0 && this.#waiters[this.#head]!.offset <= offset) this.#waiters[this.#head++]!.done.resolve()
     this.#compact()
@@ -60,7 +59,7 @@ export class OffsetWaiters {
     for (const waiter of failed) waiter.done.reject(error)
   }
 
-  /** Checks that nobody waits for an offset that `passed` has reached, or that is behind the log. O(waiters). */
+  /** Checks that no waiter has an offset that `passed` has reached, or that is beyond the log end. O(waiters). */
   verify({ passedOffset, logEndOffset }: { readonly passedOffset: number; readonly logEndOffset: number }): void {
     let lastOffset = passedOffset + 1
     for (const { offset } of this.#waiters.slice(this.#head)) {
@@ -93,7 +92,7 @@ export class OffsetWaiters {
     this.#timerMs = Infinity
   }
 
-  /** The timer stays when waiters end. It may fire for a waiter that has ended, and is then set again here. */
+  /** The timer is not cancelled when waiters complete. If it fires for a completed waiter, it is set again here. */
   #expire(): void {
     this.#clearTimer()
     const now = this.#clock.monotonicMs()

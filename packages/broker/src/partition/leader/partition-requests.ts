@@ -6,8 +6,8 @@ import type { StandingClaim } from './leader-epoch-state.ts'
 import type { TransactionGuard } from './transaction-guards.ts'
 
 /**
- * `internal`: records of a coordinator. Like records with −1 they count for the high watermark once they are synced. Unlike those
- * they are appended however few replicas are in sync, and the result has no promise: the coordinator watches the high watermark.
+ * `internal` is for a coordinator's records. As with −1, they are committed only once they are fsynced. But they are appended regardless of
+ * the ISR size, and the result has no promise: the coordinator watches the high watermark.
  */
 export type Acks = -1 | 0 | 1 | 'internal'
 
@@ -17,16 +17,16 @@ export interface AppendRequest {
   readonly end: number
   readonly acks: Acks
   readonly timeoutMs: number
-  /** The result of `inspectBatch` with the leader's `rules`. Missing: the leader inspects the batch. */
+  /** The result of `inspectBatch` with the leader's `rules`. If omitted, the leader inspects the batch. */
   readonly inspection?: Inspection | undefined
   /**
-   * For a batch that may begin a transaction on this partition: the answer of the transaction coordinator. Missing if the
-   * batch is in no transaction, or in an open one.
+   * The result of the coordinator's verification, for a batch that may begin a transaction on this partition. Omitted if the batch is not
+   * transactional, or belongs to an open transaction.
    */
   readonly guard?: TransactionGuard | 'none needed' | undefined
 }
 
-/** The end of a producer's transaction, as its coordinator has decided it. */
+/** The outcome of a producer's transaction, as decided by its coordinator. */
 export interface TransactionMarker {
   readonly producerId: number
   readonly epoch: number
@@ -34,20 +34,20 @@ export interface TransactionMarker {
   readonly outcome: 'commit' | 'abort'
   /** With version 2 each transaction has its own epoch, and its marker has the next epoch. */
   readonly version: number
-  /** It aborts a transaction whose own marker is missing: see `forgottenTransaction`. */
+  /** Whether this marker aborts a transaction whose own marker is missing: see `forgottenTransaction`. */
   readonly replacesLost?: true
 }
 
 export type AppendResult = Appended | BatchRefusal
 
-/** What a leader answers at once. */
+/** The synchronous result of an append. */
 export type AppendAnswer =
   | AppendResult
-  /** The records of a diskless partition are on their way to the object store. */
+  /** The records of a diskless partition are being uploaded to the object store. */
   | {
       readonly kind: 'storing'
       readonly result: Promise<AppendResult>
-      /** The producer should send no more before it resolves. */
+      /** Backpressure: the producer should send nothing more until this resolves. */
       readonly whenRoom: Promise<void> | null
     }
 
@@ -56,13 +56,13 @@ export interface Appended {
   readonly baseOffset: number
   /** −1 if the topic keeps the producer's timestamps. */
   readonly logAppendTimeMs: number
-  /** Settles when the batch is as safe as its `acks` ask for; null if it already is. */
+  /** Settles when the batch satisfies its `acks`; null if it already does. */
   readonly whenSafe: Promise<void> | null
 }
 
 export interface ReadRequest {
   readonly offset: number
-  /** No batch that starts here or beyond. Default: all that the reader may get. */
+  /** No batch that starts at or after this offset is returned. Default: everything that is visible to the reader. */
   readonly maxOffset?: number
   readonly maxBytes: number
   readonly minOneBatch: boolean
@@ -77,15 +77,13 @@ export interface ReadRequest {
 export interface PartitionListener {
   /** A follower also reads uncommitted records, so appends wake it. */
   readonly isFollower?: boolean
-  /** There may be more to read, or the partition has changed. */
+  /** Called when there may be more to read, or the partition has changed. */
   wake(): void
-  /**
-   * Something else in the fetch response has changed, such as the log start. No waiting fetch is answered earlier for it.
-   */
+  /** Called when another field of the fetch response has changed, such as the log start offset. This does not complete a waiting fetch. */
   changed?(): void
 }
 
-/** What a follower's fetch tells its leader. */
+/** The follower state that a fetch reports to the leader. */
 export interface FollowerProgress {
   readonly replicaId: number
   readonly brokerEpoch: number

@@ -1,6 +1,6 @@
 /**
- * Checks the form of the records that a producer sends for one partition, after the partition is looked up: exactly one
- * complete batch of magic 2, in a codec that the request's version allows. Checks in Kafka's order.
+ * Checks the framing of the records that a producer sends for one partition, after the partition lookup: exactly one complete batch of
+ * magic 2, with a codec that the request's version allows. The checks run in Kafka's order.
  */
 import type { ErrorName } from '@ottla/protocol'
 import {
@@ -15,9 +15,9 @@ import {
   MAGIC_V2,
 } from '@ottla/protocol/records'
 
-/** Bytes up to and including the magic. Kafka does not count fewer bytes as a batch. */
+/** The bytes up to and including the magic. Kafka does not treat fewer bytes as a batch. */
 const HEADER_BYTES_TO_MAGIC = 17
-/** The size of Kafka's smallest record of any version. A smaller length is an error, not another version. */
+/** The size of Kafka's smallest record of any version. A smaller length is an error, not an older version. */
 const LENGTH_MIN = 14
 const ZSTD = compressionNumber('zstd')
 

@@ -1,17 +1,21 @@
 /**
- * Producers whose batch was rejected because of the object store or the ISR, while their next ones may be in flight. A log that does not know
- * a producer accepts any sequence from it, so a later batch would overtake the rejected one. It is rejected too, and the producer retries both.
+ * Tracks producers whose batch was rejected because of the object store or the ISR, while their next batches may be in flight. A log
+ * accepts any sequence from an unknown producer, so a later batch would overtake the rejected one. It is rejected too, and the producer
+ * retries both.
  *
- * Only tiered partitions record rejections: their object store makes them frequent. Other partitions behave as in Kafka.
+ * Only tiered partitions record rejections, because the object store makes them frequent. Other partitions behave as in Kafka.
  */
 import type { Clock } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
 import { batchBaseSequence, batchProducerEpoch, batchProducerId } from '@ottla/protocol/records'
 import type { ProducerStates } from '@ottla/storage'
 
-/** The oldest are forgotten: their producers have retried, or have given up. */
+/** The oldest entries are evicted: their producers have retried or failed by then. */
 const PRODUCERS_MAX = 10_000
-/** By then no later batch is still in flight. The rejected one may never come again: it may have been a retry of one that the log has. */
+/**
+ * After this time no later batch is still in flight. The rejected batch may never be resent: it may have been a retry of one that is in the
+ * log.
+ */
 const KEPT_MS_MAX = 300_000
 const TRANSIENT: readonly ErrorName[] = ['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR', 'NOT_ENOUGH_REPLICAS']
 
@@ -46,7 +50,7 @@ export class RejectedBatches {
     if (this.#first.size > PRODUCERS_MAX) this.#first.delete(this.#first.keys().next().value!)
   }
 
-  /** For a batch that is about to be appended: whether it would come before one that is still missing. */
+  /** Whether appending this batch would overtake a rejected one that is still missing. */
   isOvertakenBy(batch: Buffer, at: number, producers: Pick<ProducerStates, 'remembersBatchesOf'>): boolean {
     const known = this.#firstOf(batchProducerId(batch, at))
     if (known === undefined) return false

@@ -1,8 +1,8 @@
 /**
- * Lets the first batch of a transaction into a partition only after the transaction's coordinator has agreed (KIP-890). Before
- * it asks the coordinator, the leader takes a guard for the producer; the batch is appended only while that guard is valid.
- * The end of the transaction, which may arrive while the question is under way, makes it invalid. So a late answer cannot open a
- * transaction that is over, and would then hold back readers for ever.
+ * Admits the first batch of a transaction to a partition only after the coordinator has verified the transaction (KIP-890). Before it sends
+ * the verification request, the leader takes a guard for the producer; the batch is appended only while that guard is valid. A marker,
+ * which may arrive while the request is in flight, invalidates the guard. So a late response cannot reopen a completed transaction, which
+ * would block read_committed consumers indefinitely.
  */
 import {
   batchAttributes,
@@ -16,27 +16,27 @@ import type { ProducerStates } from '@ottla/storage'
 export interface TransactionGuard {
   readonly producerId: number
   readonly epoch: number
-  /** Whether each transaction of the producer has an epoch of its own, and so begins with sequence 0. */
+  /** Whether each transaction of the producer has its own epoch, and so begins with sequence 0. */
   readonly raisesEpoch: boolean
-  /** The lowest sequence that the producer has sent since: a later batch must not overtake an earlier one. */
+  /** The lowest sequence that the producer has sent with this guard: a later batch must not overtake an earlier one. */
   lowestSequence: number
 }
 
 export type TransactionError = 'INVALID_PRODUCER_EPOCH' | 'INVALID_TXN_STATE' | 'OUT_OF_ORDER_SEQUENCE_NUMBER'
 
-/** Producer ids with guards. A producer whose guard was dropped aborts its transaction and begins another. */
+/** The maximum number of producer ids with guards. A producer whose guard was evicted aborts its transaction and begins another. */
 const PRODUCERS_MAX = 10_000
-/** Guards of one producer id: for the present producer, and for the fenced one before it. */
+/** The guards of one producer id: one for the current producer, and one for its fenced predecessor. */
 const GUARDS_OF_PRODUCER_MAX = 2
 
 export class TransactionGuards {
   /**
-   * By producer id, the oldest first. Each epoch has a guard of its own, the highest epoch first: a late batch of a fenced producer
-   * leaves the guard of its successor alone.
+   * The guards by producer id, the oldest first. Each epoch has its own guard, the highest epoch first, so that a late batch of a fenced
+   * producer does not affect its successor's guard.
    */
   readonly #guards = new Map<number, readonly TransactionGuard[]>()
 
-  /** Before the coordinator is asked. Batches of one epoch that wait at the same time share a guard. */
+  /** Called before the verification request. Concurrent batches of one epoch share a guard. */
   take(asked: TransactionGuard): TransactionGuard {
     const guards = this.#guards.get(asked.producerId) ?? []
     const known = guards.find(({ epoch }) => epoch === asked.epoch)
@@ -55,12 +55,12 @@ export class TransactionGuards {
     return this.#guards.get(guard.producerId)?.includes(guard) === true
   }
 
-  /** The first batch of the transaction is in the log. */
+  /** Called when the first batch of the transaction is in the log. */
   begun(producerId: number, epoch: number): void {
     this.#keep(producerId, (guard) => guard.epoch > epoch)
   }
 
-  /** A marker is in the log. If each transaction has an epoch of its own, the marker ends those of lower epochs. */
+  /** Called when a marker is in the log. If each transaction has its own epoch, the marker ends only those with lower epochs. */
   ended(producerId: number, markerEpoch: number): void {
     this.#keep(producerId, (guard) => guard.raisesEpoch && guard.epoch >= markerEpoch)
   }
@@ -73,7 +73,7 @@ export class TransactionGuards {
     else this.#guards.delete(producerId)
   }
 
-  /** Why the transaction rules forbid to append a batch with a producer id now; null if they allow it. */
+  /** Returns the error with which the transaction rules reject a batch with a producer id, or null if they allow it. */
   check(
     batch: Buffer,
     at: number,
@@ -92,9 +92,9 @@ export class TransactionGuards {
     if (guard === 'none needed') return null
     if (guard === null || guard.epoch !== epoch || !this.isValid(guard)) return 'INVALID_TXN_STATE'
     const sequence = batchBaseSequence(batch, at)
-    // Offsets of a group have no sequences.
+    // A group's offset commits have no sequence numbers.
     if (sequence < 0) return null
-    // Nothing else would refuse a second batch whose first one is still on its way.
+    // No other check would reject a second batch while the first is still in flight.
     const isFirst = guard.raisesEpoch && !producers.remembersBatchesOf(producerId)
     const isLate = sequence > (isFirst ? 0 : guard.lowestSequence)
     return isLate ? 'OUT_OF_ORDER_SEQUENCE_NUMBER' : null

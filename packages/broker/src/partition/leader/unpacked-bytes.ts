@@ -1,17 +1,17 @@
 /**
- * Limits what the batches of one Produce request unpack to in the thread, all together. Otherwise a small request with many batches
- * could keep the thread busy for minutes. The limit grows with the size of the batches, and ordinary data stay far below it.
+ * Limits the total decompressed size of one Produce request's batches in the worker thread. Otherwise a small request with many batches
+ * could occupy the thread for minutes. The limit grows with the size of the batches, and ordinary data stays far below it.
  */
 
-/** What a request may unpack in any case. */
+/** The base allowance of every request. */
 const FREE_BYTES = 512 * 1024 * 1024
-/** What it may unpack beyond that, for each byte of its batches. */
+/** The additional allowance for each byte of the request's batches. */
 const BYTES_FOR_EACH = 100
 
 export interface UnpackingLimit {
-  /** What the next batch, of this size, may unpack to. At least 1. */
+  /** The maximum decompressed size of the next batch, given its compressed size. At least 1. */
   allowedFor(batchBytes: number): number
-  /** For a batch that is too large or corrupt, this is called with all that was allowed. */
+  /** For an oversized or corrupt batch, this is called with the whole allowance. */
   unpacked(bytes: number): void
 }
 
@@ -34,7 +34,7 @@ export class UnpackedBytes implements UnpackingLimit, UnpackedSoFar {
     this.#freeBytes = freeBytes
   }
 
-  /** The first batch that is unpacked has only the limit of a single batch. */
+  /** Only the per-batch limit applies to the first batch that is decompressed. */
   allowedFor(batchBytes: number): number {
     this.packedBytes += batchBytes
     if (this.unpackedBytes === 0) return Number.POSITIVE_INFINITY

@@ -1,7 +1,6 @@
 /**
- * Watches whether the log directories of a broker accept files: writes the checkpoints regularly, and probes whether a
- * failed directory works again. As in Kafka, a broker stops when all its directories have failed. It does not stop for
- * errors that may pass by themselves, such as a full disk.
+ * Monitors whether a broker's log directories are writable: writes the checkpoints periodically, and probes failed directories. As in
+ * Kafka, a broker stops when all its directories have failed. It does not stop for transient errors, such as a full disk.
  */
 import { DiskError } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
@@ -12,17 +11,13 @@ import type { LogDirectory } from '../storage/log-directories.ts'
 export interface DirectoryHealthOptions {
   readonly directories: readonly LogDirectory[]
   /**
-   * This directory also holds the cluster's metadata. If its files are removed, changes of the metadata would be lost with
-   * the process.
+   * The directory that also holds the cluster's metadata. If its files are removed, metadata changes would be lost when the process exits.
    */
   readonly metadataDirectory?: LogDirectory | undefined
   readonly held: () => Iterable<Held>
   readonly timers: Timers
   readonly logger: Logger
-  /**
-   * The broker has to stop: every log directory has failed with an error that does not pass by itself, or the metadata are
-   * gone.
-   */
+  /** Called when the broker must stop: every log directory has failed with a permanent error, or the metadata files were removed. */
   readonly onFailure: (error: unknown) => void
 }
 
@@ -50,8 +45,8 @@ export class DirectoryHealth implements Disposable {
   }
 
   /**
-   * An old checkpoint only makes the next recovery longer. But a directory that does not accept it may have failed. Resolves when
-   * all directories have answered; a slow one delays no other.
+   * A stale checkpoint only lengthens the next recovery, but a failed write may indicate a failed directory. Resolves when all writes have
+   * completed; a slow directory delays no other.
    */
   async tryCheckpoint(): Promise<void> {
     this.#noteOffsets()
@@ -68,7 +63,7 @@ export class DirectoryHealth implements Disposable {
     if (directory.isOffline && !this.#isOver) void this.probe(directory)
   }
 
-  /** Whether the directory does not accept a file. */
+  /** Resolves to true if the directory is not writable. */
   async probe(directory: LogDirectory): Promise<boolean> {
     try {
       await directory.probe()

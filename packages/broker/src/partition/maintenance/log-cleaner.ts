@@ -1,10 +1,9 @@
 /**
- * Decides when each compacted log is cleaned. Every `log.cleaner.backoff.ms` it cleans the logs that are due, one at a time,
- * the dirtiest first. packages/storage/src/compaction/compact-log.ts does the work, in a thread. `cleaner-offset-checkpoint` holds where it
- * ended.
+ * Schedules the compaction of logs. Every `log.cleaner.backoff.ms` it cleans the logs that are due, one at a time, the dirtiest first.
+ * packages/storage/src/compaction/compact-log.ts does the work, in a thread. `cleaner-offset-checkpoint` records its progress.
  *
- * A log whose cleaning has failed is left alone until the next start, as in Kafka, unless the disk was only full. If a log
- * is deleted or truncated during its cleaning, the cleaning is given up.
+ * As in Kafka, a log whose cleaning has failed is skipped until the next start, unless the disk was only full. If a log is deleted or
+ * truncated during its cleaning, the cleaning is aborted.
  */
 
 import { Counter, Gauge } from '@ottla/base'
@@ -27,15 +26,15 @@ import type { Partition } from '../partition.ts'
 import { type CleanableLog, cleanableLog, isDue, mustRoll } from '../storage/cleanable-log.ts'
 
 const LOAD_FACTOR = 'log.cleaner.io.buffer.load.factor'
-/** What one step reads at least: with less, the overhead would be larger than the work. */
+/** The minimum read size of one step; below it the overhead would exceed the work. */
 const READ_BYTES_MIN = 16 * 1024
-/** The image of a broker with a session is not older than this. */
+/** The maximum staleness of the image on a broker with a session. */
 const IMAGE_AGE_MS_MAX = 10_000
-/** After looking at logs for so long, the cleaner lets other work run: logs whose producers are not in memory are read from the disk. */
+/** The cleaner yields after examining logs for this long, because producer state that is not in memory is read from disk. */
 const TURN_MS_MAX = 10
-/** How much longer than `delete.retention.ms` deletions stay for replicas that are absent: a long weekend. */
+/** How much longer than `delete.retention.ms` tombstones are retained for absent replicas: a long weekend. */
 const KEPT_FOR_ABSENT_MS = 3 * 24 * 60 * 60 * 1000
-/** Errors that may pass by themselves. */
+/** Transient errors. */
 const PASSING_CODES = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])
 
 export interface LogCleanerOptions extends WithProbes {
@@ -48,13 +47,13 @@ export interface LogCleanerOptions extends WithProbes {
   readonly timers: Timers
   readonly logger: Logger
   readonly config: () => BrokerConfig
-  /** For the keys of the logs that are cleaned at a time. */
+  /** The total size of the key maps of all concurrent cleanings. */
   readonly mapBytesMax: () => number
 }
 
 interface Candidate {
   readonly partition: Partition
-  /** The log that was looked at. After a failure the partition gets another log. */
+  /** The log that was examined. After a failure the partition gets a new log. */
   readonly log: Log
   readonly cleanable: CleanableLog
 }
@@ -75,7 +74,7 @@ export class LogCleaner implements AsyncDisposable {
   readonly dirtyRatioMax = new Gauge()
   readonly #options: LogCleanerOptions
   readonly #uncleanable = new Set<Partition>()
-  /** They had deletions past their horizon at their last compaction that replicas out of sync may need. */
+  /** Partitions that retained expired tombstones for out-of-sync replicas in their last compaction. */
   readonly #keeping = new Set<Partition>()
   #cleaning: Cleaning | null = null
   #timer: Timer | null = null
@@ -94,15 +93,12 @@ export class LogCleaner implements AsyncDisposable {
     return Array.from(this.#keeping).filter((partition) => outOfSync(partition).length > 0).length
   }
 
-  /**
-   * Cleans from now on, until disposed. Does nothing without `log.cleaner.enable`, and pauses while `log.cleaner.threads` is
-   * 0.
-   */
+  /** Starts cleaning, until disposed. Does nothing without `log.cleaner.enable`, and pauses while `log.cleaner.threads` is 0. */
   start(): void {
     if (this.#options.config().boolean('log.cleaner.enable')) this.#rest()
   }
 
-  /** This broker no longer holds the partition. */
+  /** Called when this broker no longer hosts the partition. */
   forget(partition: Partition): void {
     if (this.#uncleanable.delete(partition)) {
       const subject = `${partition.topicName}-${partition.index}`
@@ -188,7 +184,7 @@ export class LogCleaner implements AsyncDisposable {
   /** Returns whether the log was cleaned. */
   async #clean({ partition, log, cleanable }: Candidate): Promise<boolean> {
     const { threads, config, mapBytesMax, clock, probes } = this.#options
-    // Time has passed while the other logs were looked at.
+    // The log may have changed while the other logs were examined.
     if (!isUsable(partition) || log !== partition.log || log.isTruncatedSince(cleanable.sources)) return false
     const stop = new AbortController()
     this.#cleaning = { partition, stop }
@@ -234,7 +230,7 @@ export class LogCleaner implements AsyncDisposable {
     })
     this.#tellKept(partition, stats.deletionsKept)
     const { removedDeletions, cleanerOffsets } = this.#options.partitions.checkpointsOf(partition)
-    // A compacted log without a note would count as one of an earlier version, and may then lack any deletion.
+    // A compacted log without an entry would be attributed to an earlier version, and assumed to lack any tombstone.
     removedDeletions.set(topic, index, partition.removedDeletions.endOffset)
     cleanerOffsets.set(topic, index, nextDirtyOffset)
     // The partition may be deleted meanwhile. If the second checkpoint is lost, the log is compacted once more.
@@ -243,7 +239,7 @@ export class LogCleaner implements AsyncDisposable {
     return true
   }
 
-  /** Resolves when it is durable that deletions below `endOffset` are removed. Rejects with DiskError. */
+  /** Durably records that tombstones below `endOffset` are removed. Rejects with DiskError. */
   async #noteRemoved(partition: Partition, endOffset: number): Promise<void> {
     const { removedDeletions } = this.#options.partitions.checkpointsOf(partition)
     partition.removedDeletions.removedBelow(endOffset)
@@ -252,7 +248,7 @@ export class LogCleaner implements AsyncDisposable {
     await removedDeletions.flush()
   }
 
-  /** Logs the first of the partitions that keep deletions for absent replicas; the metrics count all. */
+  /** Logs the first partition that retains tombstones for absent replicas; the metrics count all of them. */
   #tellKept(partition: Partition, deletions: number): void {
     const replicas = outOfSync(partition)
     if (deletions === 0 || replicas.length === 0) {
@@ -303,16 +299,16 @@ function outOfSync({ image: { replicas, isr } }: Partition): number[] {
 }
 
 /**
- * The latest delete horizon whose tombstones and markers may go. Each replica compacts its own log, and one that has missed a
- * deletion never hears of it again. So deletions stay while a replica is out of sync. Replicas in sync have all that is committed,
- * and so all that is compacted.
+ * The latest delete horizon whose tombstones and markers may be removed. Each replica compacts its own log, and a replica that has missed a
+ * tombstone never receives it later. So tombstones are retained while a replica is out of sync. In-sync replicas have all committed
+ * records, and so everything that is compacted.
  *
- * This broker may learn late that a replica has left the in-sync set. What was committed since has a later horizon than the
- * change of the set, so it is not due before the image shows the change.
+ * This broker may learn late that a replica has left the ISR. Records committed since then have a later horizon than the ISR change, so
+ * they are not due before the image reflects the change.
  *
- * Deletions do not wait for an absent replica for ever. When it comes back behind some that are gone, its leader makes it copy the
- * partition from the start (`LeaderRole.hasRemovedDeletionsOf`). They do wait for a replica that is catching up: otherwise it would
- * begin anew again and again.
+ * Tombstones are not retained indefinitely for an absent replica. If it returns after some that it needs were removed, its leader makes it
+ * fetch the partition from the start (`LeaderRole.hasRemovedDeletionsOf`). They are retained for a replica that is catching up, which would
+ * otherwise restart repeatedly.
  */
 function tombstonesDueMs(partition: Partition, nowMs: number, { probes }: WithProbes): number {
   if (partition.image.replicas.length === 1) return nowMs
@@ -337,8 +333,8 @@ function limitsOf({ rules, log }: Partition, config: BrokerConfig, mapBytesMax: 
 }
 
 /**
- * Kafka's documentation calls it a percentage, but the default is 0.9. So both 0.9 and 90 are accepted. With 0 or less no
- * key would fit into the map: then the default holds.
+ * Kafka's documentation calls it a percentage, but the default is 0.9. So both 0.9 and 90 are accepted. With 0 or less no key would fit
+ * into the map, so the default applies.
  */
 function loadFactorOf(config: BrokerConfig): number {
   const written = Number(config.text(LOAD_FACTOR))
@@ -346,7 +342,7 @@ function loadFactorOf(config: BrokerConfig): number {
   return factor > 0 && factor <= 1 ? factor : Number(BROKER_KEYS.get(LOAD_FACTOR)!.defaultValue)
 }
 
-/** Operators who write 0 mean "no limit". Taken literally, nothing would ever be compacted. */
+/** 0 is treated as unlimited. Taken literally, it would prevent all compaction. */
 function paceOf(config: BrokerConfig): number {
   const bytesPerSecond = Number(config.text('log.cleaner.io.max.bytes.per.second'))
   return bytesPerSecond > 0 ? bytesPerSecond : Number.POSITIVE_INFINITY

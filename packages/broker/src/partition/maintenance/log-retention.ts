@@ -1,19 +1,18 @@
 /**
- * Deletes segments that topics no longer keep, in all logs of the broker. packages/storage/src/retention.ts decides which. Producers that
- * have written nothing for `producer.id.expiration.ms` are forgotten at the same time.
+ * Applies retention to all logs of the broker. packages/storage/src/retention.ts decides which segments to delete. The same check expires
+ * producers that have written nothing for `producer.id.expiration.ms`.
  *
- * Segments are removed one by one, each durably before the next (`LogChanges.removeOldest`). So retention needs no free space, and
- * makes room on a full disk: also in a log that is offline because the disk had no room for its records. Only two things wait
- * until there is some room:
+ * Segments are removed one by one, each durably before the next (`LogChanges.removeOldest`). So retention needs no free space, and frees
+ * space on a full disk, even in a log that is offline because the disk was full. Only two things need free space:
  *
- * - The active segment is deleted only if a new one can follow it.
- * - DeleteRecords moves the start of a log into the middle of a segment, and a checkpoint has to keep this start.
+ * - The active segment is deleted only if a new one can be created.
+ * - DeleteRecords moves the log start offset into the middle of a segment, and a checkpoint must persist it.
  *
- * Each log directory has its own checks, so that a slow disk does not hold up the others. A log that is closed, or is being
- * truncated, or has failed for another reason, is left out until the next check.
+ * Each log directory has its own checks, so that a slow disk does not block the others. A log that is closed, is being truncated, or has
+ * failed for another reason is skipped until the next check.
  *
- * A check of a tiered log may wait for the object store. These checks have a queue and a timer of their own, so that an outage
- * of the store delays neither the retention of other logs nor DeleteRecords.
+ * A check of a tiered log may wait for the object store. These checks have their own queue and timer, so that an outage of the store delays
+ * neither the retention of other logs nor DeleteRecords.
  */
 
 import { Counter, type Deferred, deferred, util } from '@ottla/base'
@@ -37,11 +36,11 @@ import type { Partition } from '../partition.ts'
 import type { LogDirectory } from '../storage/log-directories.ts'
 import type { PartitionRules } from '../topic-rules.ts'
 
-/** Logs of one directory that are checked at the same time. */
+/** The number of logs in one directory that are checked concurrently. */
 const CHECKING_MAX = 4
-/** Logs that each of these looks at in one turn of the event loop. */
+/** The number of logs that each concurrent check examines in one turn of the event loop. */
 const LOGS_PER_TURN_MAX = 25
-/** Log lines of one check. One more line counts the rest. */
+/** The maximum number of log lines for one check. One more line counts the rest. */
 const LINES_PER_CHECK_MAX = 100
 
 const ONLY_BELOW_START: RetentionRules = { deletes: false, retentionMs: -1, retentionBytes: -1 }
@@ -52,14 +51,14 @@ const MESSAGES: Readonly<Record<RetentionReason, string>> = {
   time: 'Deleted segments due to retention.ms',
 }
 
-/** The object store has these records. */
+/** The messages for records that remain in the object store. */
 const TIERED_MESSAGES: Readonly<Record<RetentionReason, string>> = {
   ...MESSAGES,
   size: 'Deleted the local copies of uploaded segments due to local.retention.bytes',
   time: 'Deleted the local copies of uploaded segments due to local.retention.ms',
 }
 
-/** Between two warnings that this broker has no object store. */
+/** The interval between warnings that this broker has no object store. */
 const STORELESS_INTERVAL_MS = 3_600_000
 
 const QUEUES = ['local', 'tiered'] as const
@@ -82,13 +81,13 @@ export interface LogRetentionOptions {
   readonly held: () => Iterable<RetainedPartition>
 }
 
-/** A log to look at. */
+/** A log to check. */
 interface Check extends RetainedPartition {
-  /** Only segments that end at or below this offset are deleted. Null: the topic's own rules hold. */
+  /** Only segments that end at or below this offset are deleted. If null, the topic's retention settings apply. */
   readonly belowOffset: number | null
 }
 
-/** A new start of a log that a client or the leader has asked for. */
+/** A new log start offset, requested by a client or the leader. */
 interface Move extends RetainedPartition {
   readonly offset: number
   readonly moved: Deferred<void>
@@ -100,11 +99,11 @@ interface Decision {
   /** Whether the active segment is deleted as well. */
   readonly rolls: boolean
   /**
-   * The topic's rules that decided. If others hold meanwhile, the next check decides anew: a person may have taken back a limit that was a
-   * mistake, or the object store has to get the segments first.
+   * The topic's rules on which the decision is based. If they change meanwhile, the next check decides again: an operator may have reverted
+   * a mistaken limit, or the segments may have to be uploaded first.
    */
   readonly rules: Pick<PartitionRules, 'retention' | 'remote'>
-  /** `Log.truncations`: after another one the offsets may have other records. */
+  /** `Log.truncations`. After another truncation, the same offsets may hold different records. */
   readonly truncations: number
 }
 
@@ -117,10 +116,10 @@ export class LogRetention implements AsyncDisposable {
   }
   readonly deletedBytes = new Counter()
   readonly #timers = new Map<Queue, Timer>()
-  /** Settles when the last check of the queue has ended. Its next check begins then. */
+  /** Settles when the queue's last check has completed, which is when its next check may begin. */
   readonly #checking: Record<Queue, Promise<void>> = { local: Promise.resolve(), tiered: Promise.resolve() }
   #isStopped = false
-  /** The logs whose warning about a timestamp in the future was written, with the first offset of the segment. */
+  /** The logs for which a future timestamp was logged, with the base offset of the segment. */
   readonly #told = new WeakMap<Partition, number>()
   #moves: Move[] = []
   #storelessToldMs = Number.NEGATIVE_INFINITY
@@ -129,7 +128,7 @@ export class LogRetention implements AsyncDisposable {
     this.#options = options
   }
 
-  /** Checks all logs after the initial delay, and again each interval after a check has ended. */
+  /** Checks all logs after the initial delay, and again one interval after each check has completed. */
   start(schedule: Schedule): void {
     for (const queue of QUEUES) this.#schedule(queue, schedule)
   }
@@ -143,8 +142,7 @@ export class LogRetention implements AsyncDisposable {
   }
 
   /**
-   * Calls `deleteBelow` if the log begins below `offset`. Resolves with the log's start. Rejects with ProtocolError
-   * KAFKA_STORAGE_ERROR.
+   * Calls `deleteBelow` if the log starts below `offset`. Resolves to the log start offset. Rejects with ProtocolError KAFKA_STORAGE_ERROR.
    */
   async advanceStart(held: RetainedPartition, offset: number): Promise<number> {
     const { partition } = held
@@ -158,9 +156,9 @@ export class LogRetention implements AsyncDisposable {
   }
 
   /**
-   * Moves the start of the log to `offset`. When the promise resolves, the new start is saved on disk; the old segments are
-   * deleted later. All calls of one turn share one write of the checkpoint. Rejects with DiskError, LogOfflineError, and with
-   * ProtocolError for a log that is truncated meanwhile.
+   * Advances the log start offset to `offset`. When the promise resolves, the new start is durable; the old segments are deleted later. All
+   * calls of one turn share one checkpoint write. Rejects with DiskError or LogOfflineError, or with ProtocolError if the log is truncated
+   * meanwhile.
    */
   deleteBelow(held: RetainedPartition, offset: number): Promise<void> {
     const moved = deferred<void>()
@@ -177,7 +175,7 @@ export class LogRetention implements AsyncDisposable {
 
   async #moveStartsIn(directory: LogDirectory, moves: readonly Move[]): Promise<void> {
     const { movable = [], late = [] } = Object.groupBy(moves, (move) => (isMovable(move) ? 'movable' : 'late'))
-    // Their log may be whole again when the checkpoint is written, but this start is not in it.
+    // The truncation may be complete when the checkpoint is written, but the checkpoint does not contain this start.
     for (const { moved } of late) moved.reject(new ProtocolError('NOT_LEADER_OR_FOLLOWER'))
     try {
       await directory.checkpoints.raiseStarts(
@@ -192,7 +190,7 @@ export class LogRetention implements AsyncDisposable {
     await this.#removeBelow(movable)
   }
 
-  /** A full disk takes no checkpoint. But whole segments can be deleted, and then there is room a while later. */
+  /** A checkpoint cannot be written to a full disk. But whole segments can be deleted, which frees space shortly afterwards. */
   async #moveWithoutCheckpoint(moves: readonly Move[], error: unknown): Promise<void> {
     await this.#removeBelow(moves)
     for (const { partition, offset, moved } of moves) {
@@ -201,14 +199,14 @@ export class LogRetention implements AsyncDisposable {
     }
   }
 
-  /** The other rules wait for the regular check. */
+  /** The other retention rules are left to the periodic check. */
   #removeBelow(moves: readonly Move[]): Promise<void> {
     const last = new Map(moves.map((move) => [move.partition, move]))
     const checks = Array.from(last.values(), (move) => ({ ...move, belowOffset: move.offset }))
     return this.#enqueue('local', checks)
   }
 
-  /** Deletes what these logs no longer keep; never rejects. */
+  /** Applies retention to these logs. Never rejects. */
   async check(held: Iterable<RetainedPartition>): Promise<void> {
     const all = Array.from(held, (one) => ({ ...one, belowOffset: null }))
     this.#tellStoreless(all.filter(isStoreless))
@@ -252,7 +250,7 @@ export class LogRetention implements AsyncDisposable {
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
   }
 
-  /** One after the other. Several calls share the iterator. */
+  /** Runs checks sequentially. Several concurrent calls share the iterator. */
   async #checkEach(checks: Iterator<Check>, lines: BoundedLines): Promise<void> {
     let count = 0
     for (let next = checks.next(); !next.done && !this.#isStopped; next = checks.next()) {
@@ -276,19 +274,19 @@ export class LogRetention implements AsyncDisposable {
     }
   }
 
-  /** The partition then begins there, also for the object store. Followers hear of it from their leader. */
+  /** This also advances the partition's start offset in the object store. Followers learn it from their leader. */
   #expireStoreless(check: Check, endOffset: number): void {
     const { partition } = check
     if (!partition.isLeader || endOffset <= partition.logStartOffset) return
-    // It ends after this check.
+    // The deletion completes after this check.
     void this.#unlessDiskFails(check, () => this.deleteBelow(check, endOffset))
   }
 
-  /** With tiered storage the log loses what is copied. remote-writer.ts deletes what the partition no longer keeps. */
+  /** With tiered storage, only uploaded segments are deleted from the log. remote-writer.ts applies the partition's total retention. */
   async #copiedEnd({ partition, directory }: Check): Promise<number> {
     try {
       const endOffset = (await partition.remote?.copiedEndOffset()) ?? 0
-      // The start of the partition would move with that of the log.
+      // The partition's start offset would advance with the log's.
       if (partition.knownStartOffset === null) return 0
       const place = { topic: partition.topicName, partition: partition.index }
       const { checkpoints } = directory
@@ -296,19 +294,19 @@ export class LogRetention implements AsyncDisposable {
         endOffset > partition.log.logStartOffset &&
         checkpoints.remoteStarts.get(place.topic, place.partition) === undefined
       ) {
-        // Otherwise the partition would seem to begin with the log after a crash.
+        // Otherwise the partition would appear to start with the local log after a crash.
         checkpoints.noteRemoteStart(place, partition.logStartOffset)
         await checkpoints.remoteStarts.flush()
       }
       return endOffset
     } catch (error) {
-      // The object store is away, and was logged there.
+      // The object store is unavailable, which has already been logged.
       if (error instanceof RemoteLogError) return 0
       throw error
     }
   }
 
-  /** Otherwise nobody would know why the disk fills. */
+  /** Logs a future timestamp that blocks retention, so that the operator knows why the disk is filling. */
   #tellFuture({ partition }: Check, lines: BoundedLines): void {
     const segments = partition.log.retainedSegments
     const nowMs = this.#options.clock.wallMs()
@@ -324,7 +322,7 @@ export class LogRetention implements AsyncDisposable {
     )
   }
 
-  /** Null if nothing is deleted. */
+  /** Resolves to null if there is nothing to delete. */
   async #decide({ belowOffset, directory, partition }: Check): Promise<Decision | null> {
     const { log } = partition
     for (let asked = -1; log.changes.canShrink; ) {
@@ -333,7 +331,7 @@ export class LogRetention implements AsyncDisposable {
       const segments = hasCopies ? datedByClosing(log.retainedSegments, nowMs) : log.retainedSegments
       const { logEndOffset, highWatermark } = partition
       const logStartOffset = Math.max(log.logStartOffset, belowOffset ?? 0)
-      // remote-writer.ts ends the segments of diskless partitions.
+      // remote-writer.ts rolls the segments of diskless partitions.
       const canRoll = log.canRoll && !directory.isOffline && !partition.rules.isDiskless
       const now = { segments, logStartOffset, logEndOffset, highWatermark, canRoll }
       const rules = belowOffset === null ? rulesOf(partition) : ONLY_BELOW_START
@@ -416,8 +414,8 @@ export class LogRetention implements AsyncDisposable {
 }
 
 /**
- * Saves the start that an untiered log has without its oldest segment. Tiering may be enabled before the next checkpoint, or while this broker
- * is down, and the removed offsets would then count as a gap. Resolves to false if the segment stays.
+ * Persists the start offset that an untiered log will have without its oldest segment. Tiering may be enabled before the next checkpoint,
+ * or while this broker is down, and the removed offsets would then be treated as a gap. Resolves to false if the segment must stay.
  */
 async function saveNextStart(
   { partition, directory: { checkpoints } }: RetainedPartition,
@@ -443,7 +441,7 @@ function queueOf({ partition }: RetainedPartition): Queue {
   return partition.isTiered ? 'tiered' : 'local'
 }
 
-/** `remote.log.storage.system.enable` is missing on this broker. */
+/** Whether the partition is tiered, but this broker lacks `remote.log.storage.system.enable`. */
 function isStoreless({ partition, belowOffset }: Check): boolean {
   return belowOffset === null && partition.isTiered && partition.remote === null
 }
@@ -452,7 +450,7 @@ function rulesOf(partition: Partition): RetentionRules {
   const { remote, retention } = partition.rules
   if (remote === null) return retention
   if (partition.remote !== null) return remote.local
-  // Older records that only the object store has may have newer timestamps. The limit of bytes counts from the newest record on.
+  // Older records that exist only in the object store may have newer timestamps. The size limit is measured from the newest record.
   const hasAll = (partition.knownStartOffset ?? 0) >= partition.log.logStartOffset
   return hasAll ? retention : { ...retention, retentionMs: -1 }
 }
@@ -461,7 +459,7 @@ function limitsOf({ rules: { retention, remote } }: Partition): Decision['rules'
   return { retention, remote }
 }
 
-/** Time has passed since the request, and passes again until the new start is durable: the log may have been truncated. */
+/** The log may be truncated at any time between the request and the moment when the new start is durable. */
 function isMovable({ partition, offset }: Move): boolean {
   return !partition.log.changes.isTruncating && offset <= partition.logEndOffset
 }

@@ -1,10 +1,10 @@
 /**
- * Finds logs whose files were removed while the broker runs: by a cleaner of /tmp, by an `rm`, or because a volume is no
- * longer mounted. The kernel lets a process go on with a deleted file that it has open. So no write and no sync would fail,
- * and the acknowledged records would be lost when the process ends.
+ * Detects logs whose files were removed while the broker is running: by a /tmp cleaner, by `rm`, or because a volume was unmounted. The
+ * kernel lets a process keep using a deleted file that it has open. So no write or fsync would fail, and the acknowledged records would be
+ * lost when the process exits.
  *
- * Each second up to 500 logs are checked, one after the other. Each costs one `stat` of its newest segment. No request waits
- * for it. The files of the journals are checked, too.
+ * Up to 500 logs are checked each second, sequentially. Each check costs one `stat` of the newest segment, and no request waits for it. The
+ * journal files are checked too.
  */
 import { type Disk, DiskError } from '@ottla/base/disk'
 import type { Timer, Timers } from '@ottla/base/time'
@@ -15,7 +15,7 @@ import type { Held } from '../held-partitions.ts'
 import type { LogDirectory } from '../storage/log-directories.ts'
 
 const INTERVAL_MS = 1000
-/** Logs that are checked in one interval, and in one turn of the event loop. */
+/** The maximum number of logs that are checked in one interval, and in one turn of the event loop. */
 const LOGS_MAX = 500
 const LOGS_PER_TURN_MAX = 50
 
@@ -24,7 +24,7 @@ export interface LostFilesOptions {
   readonly directories: readonly LogDirectory[]
   readonly held: () => Iterable<Held>
   readonly timers: Timers
-  /** The `meta.properties` of the directory was deleted. */
+  /** Called when the directory's `meta.properties` was deleted. */
   readonly onEmptied: (directory: LogDirectory) => void
 }
 
@@ -39,7 +39,7 @@ export class LostFiles implements Disposable {
     this.#options = options
   }
 
-  /** Checks from now on, until disposed. */
+  /** Starts the checks, which run until disposal. */
   start(): void {
     this.#timer = this.#options.timers.after(INTERVAL_MS, () => {
       for (const directory of this.#options.directories) {
@@ -76,11 +76,9 @@ export class LostFiles implements Disposable {
   }
 }
 
-/**
- * The path of the log's newest segment if the file is gone, or is empty although records were written to it. Otherwise null.
- */
+/** Returns the path of the log's newest segment if the file is missing, or is empty although records were written to it. Otherwise null. */
 export function lostFileOf(log: Log, disk: Disk): string | null {
-  // It may have failed between the removal of its segments and the next one.
+  // The log may have failed after removing its segments and before creating the next one.
   if (log.changes.isPartlyTruncated) return null
   const path = `${log.directory}/${fileName(log.activeBaseOffset, LOG_SUFFIX)}`
   try {
@@ -95,9 +93,9 @@ export function lostFileOf(log: Log, disk: Disk): string | null {
 }
 
 /**
- * Whether a replica whose files are gone may continue with an empty log. Not while it could be elected leader, as the followers would
- * truncate their logs to its end. And not before the controller knows of the loss (`isTold`): the leader may have asked already for
- * the replica to be in sync.
+ * Whether a replica whose files are lost may continue with an empty log. It may not while it is electable, because the followers would
+ * truncate their logs to its end. Nor may it before the controller knows of the loss (`isTold`): the leader may already have proposed
+ * adding it to the ISR.
  */
 export function mayStartEmpty(
   partition: PartitionImage,

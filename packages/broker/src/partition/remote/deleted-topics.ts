@@ -1,9 +1,9 @@
 /**
- * Deletes the objects of topics that the cluster does not have any more.
+ * Deletes the objects of topics that no longer exist in the cluster.
  *
- * A topic that this broker has seen go was deleted by a request. Another one may be missing because the metadata are an older backup: its
- * objects stay for three days, in which an operator can bring the topic back. The logs on disks stay in this case, too. These three days
- * begin anew with each controller.
+ * If this broker saw a topic disappear, it was deleted by a request. Any other topic may be missing because the metadata was restored from
+ * an older backup: its objects are retained for three days, during which an operator can restore the topic. The logs on disk are also
+ * retained in this case. The three days restart with each controller.
  */
 import { LayeredMap } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -17,27 +17,27 @@ export interface DeletedTopicsOptions extends WithProbes {
   readonly clock: Clock
   readonly logger: Logger
   readonly image: () => Pick<MetadataImage, 'clusterId' | 'topicsById'>
-  /** Whether the cluster has the topic now, or had it until a moment ago. Rejects if that is not certain. */
+  /** Whether the topic exists in the cluster, or did until very recently. Rejects if that cannot be determined. */
   readonly hasTopic: (topicId: Uuid) => Promise<boolean>
 }
 
 const MISSING_MS_MAX = 3 * 24 * 3_600_000
-/** The oldest of more than these are treated as missing. */
+/** Beyond this number, the oldest deleted topics are treated as missing. */
 const SEEN_MAX = 100_000
 
 export class DeletedTopics {
   readonly #options: DeletedTopicsOptions
   #topics: MetadataImage['topicsById'] | null = null
-  /** Topics that have gone while this broker ran. They stay after their sweep, as an upload may still be in flight. */
+  /** Topics that were deleted while this broker was running. They remain after their sweep, because an upload may still be in flight. */
   readonly #seen = new Set<Uuid>()
-  /** When this broker has first missed a topic that it has not seen go. */
+  /** When this broker first found each topic missing whose deletion it did not observe. */
   readonly #missing = new Map<Uuid, number>()
 
   constructor(options: DeletedTopicsOptions) {
     this.#options = options
   }
 
-  /** The topics of the newest image. Returns whether one has gone since the last call. */
+  /** Called with the topics of the latest image. Returns whether any was deleted since the last call. */
   publish(topics: MetadataImage['topicsById']): boolean {
     const gone = LayeredMap.changedKeys(this.#topics ?? topics, topics).filter((id) => !topics.has(id))
     this.#topics = topics
@@ -49,12 +49,12 @@ export class DeletedTopics {
     return gone.length > 0
   }
 
-  /** For the controller. Rejects with ObjectStoreError, and as `hasTopic`. */
+  /** Runs on the controller. Rejects with ObjectStoreError, or with the error of `hasTopic`. */
   async sweep(isOver: () => boolean): Promise<void> {
     const { store, image, hasTopic } = this.#options
     const prefix = `${image().clusterId}/`
     for await (const topicId of foldersIn(store, prefix)) {
-      // Topic ids are never used again, and a topic is there before its objects. But the image may lack a new one.
+      // Topic ids are never reused, and a topic exists before its objects. But the image may lack a new topic.
       const isThere = image().topicsById.has(topicId) || (await hasTopic(topicId))
       if (isThere) this.#missing.delete(topicId)
       else if (this.#isDue(topicId)) await this.#deleteAll(topicId, `${prefix}${topicId}/`)
@@ -82,7 +82,7 @@ export class DeletedTopics {
     // An attach may still be copying into this folder, and must notice that its copy is incomplete.
     if (!this.#seen.has(topicId)) {
       await store.delete([prefix + ORIGIN_NAME])
-      // It may have created the topic before that took effect.
+      // The attach may have created the topic before that deletion took effect.
       if (await hasTopic(topicId)) return
     }
     let count = 0

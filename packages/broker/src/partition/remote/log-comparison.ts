@@ -1,8 +1,8 @@
 /**
- * Decides what a leader does if its log and the manifest differ, and holds back appends until it has compared them.
+ * Decides what a leader does if its log and the manifest differ, and blocks appends until it has compared them.
  *
- * The manifest has only committed records. If it has more than the log, as after a restore or an unclean election, the log continues after
- * it. Only where the log has other records at these offsets that may have been acknowledged does the log take precedence.
+ * The manifest contains only committed records. If it is ahead of the log, as after a restore or an unclean election, the log continues
+ * after it. The log takes precedence only if it has different records at these offsets that may have been acknowledged.
  */
 import { type RemoteSegment, segmentFrom, sharedEndOffset } from '@ottla/storage/remote'
 import type { RemoteParts } from './remote-parts.ts'
@@ -10,7 +10,7 @@ import type { LogDoubt, TieredPartition } from './remote-records.ts'
 
 /** How long producers wait for the first comparison. After that, an outage of the object store does not block them. */
 const WAIT_MS_MAX = 5000
-/** From the election on. It includes the timeout of a comparison that begins at once. */
+/** Measured from the election. It includes the timeout of a comparison that starts immediately. */
 const HOLD_MS_MAX = WAIT_MS_MAX + 1000
 
 export type Comparison =
@@ -23,12 +23,12 @@ export type Comparison =
 export class LogComparison implements LogDoubt {
   readonly #partition: TieredPartition
   readonly #parts: RemoteParts
-  /** `unverified`: the log may be older than the manifest. `behind`: it is. */
+  /** `unverified`: the log may be older than the manifest. `behind`: it is known to be older. */
   #state: 'unverified' | 'timed out' | 'behind' | 'verified' = 'verified'
   #firstAttemptMs: number | null = null
   /** When the log was last doubted, or a leader epoch began: an empty log is compared in each one (tiers.ts). */
   #dueSinceMs: number
-  /** The log when this replica became the leader; null once it has taken over the manifest. */
+  /** The log's offsets when this replica became the leader; null once it has taken over the manifest. */
   #elected: { readonly logEndOffset: number; readonly highWatermark: number } | null = null
   #isUnproven = false
 
@@ -99,7 +99,7 @@ export class LogComparison implements LogDoubt {
     if (this.#sharedEndOffset(segments, this.#partition.log.logEndOffset) >= endOffset) this.#state = 'verified'
   }
 
-  /** For the leader. */
+  /** Called only on the leader. */
   compare(segments: readonly RemoteSegment[]): Comparison {
     const comparison = this.#compare(segments)
     if (comparison.kind === 'contained') this.#isUnproven = false
@@ -110,14 +110,15 @@ export class LogComparison implements LogDoubt {
   #compare(segments: readonly RemoteSegment[]): Comparison {
     const { log } = this.#partition
     const elected = this.#elected
-    // What this leader has appended is not in the manifest, even if restored metadata have given it an epoch that is.
+    // The records that this leader has appended are not in the manifest, even if restored metadata gave it an epoch that the manifest
+    // contains.
     const offset = this.#sharedEndOffset(segments, (elected ?? log).logEndOffset)
     const differing = segmentFrom(segments, offset)
     if (differing === undefined) return { kind: 'contained' }
-    // This broker has led ever since the two agreed, so the difference is not from this cluster.
+    // This broker has led ever since the two agreed, so the difference did not originate in this cluster.
     if (elected === null) return { kind: 'conflict', offset }
     if (log.logEndOffset <= offset) return { kind: 'manifest ahead' }
-    // A follower's high watermark lags, so the records of a later leader count as committed, too.
+    // A follower's high watermark lags, so the records of a later leader are also treated as committed.
     const epoch = differing.epochs.findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? -1
     const lastEpoch = segments.at(-1)!.epochs.at(-1)?.epoch ?? -1
     const isLater =

@@ -1,4 +1,4 @@
-/** The corrections that a leader makes to the list of segments that it finds. remote-log.ts decides when, and writes the result. */
+/** The repairs that a leader makes to the segment list of a manifest. remote-log.ts decides when, and writes the result. */
 import { hasFailed } from '@ottla/base/objects'
 import {
   chainFrom,
@@ -33,8 +33,8 @@ export class ManifestRepair {
   }
 
   /**
-   * A full store loses expired segments before their manifest can say so. The replicas know by the start of the partition, but this one does
-   * not know that any more.
+   * In a full store, expired segments are deleted before the manifest can be updated. Replicas normally detect that from the partition's
+   * start offset, but this replica has lost it.
    */
   async withoutExpired(segments: readonly RemoteSegment[]): Promise<readonly RemoteSegment[]> {
     if (segments.length === 0 || (await this.#isThere(segments[0]!))) return segments
@@ -46,8 +46,8 @@ export class ManifestRepair {
   }
 
   /**
-   * A manifest from before tiering was disabled lists deleted objects, and the log must not drop its own copies on that evidence. The objects
-   * can replace such a list only if the start of the partition is known. Tiering of a diskless topic is never disabled.
+   * A manifest from before tiering was disabled lists deleted objects, and the log must not drop its own copies on that evidence. The list
+   * can be rebuilt from the objects only if the partition's start offset is known. Tiering of a diskless topic is never disabled.
    */
   async endsWithDeleted(segments: readonly RemoteSegment[]): Promise<boolean> {
     const { knownStartOffset, rules } = this.#host.partition
@@ -76,7 +76,7 @@ export class ManifestRepair {
     }
   }
 
-  /** If the list ends too early, continues it with objects that it lacks. `others`: segments that are known from another source. */
+  /** If the list ends too early, extends it with unlisted objects. `others` are segments that are known from another source. */
   async withRecovered(
     segments: readonly RemoteSegment[],
     { startOffset, others }: { readonly startOffset: number; readonly others: readonly RemoteSegment[] },
@@ -93,7 +93,7 @@ export class ManifestRepair {
       const described = page.flatMap(({ key }) => entries.get(key) ?? segmentInName(key) ?? [])
       candidates.push(...described.filter((one) => one.endOffset > offset && one.endOffset <= log.logEndOffset))
     }
-    // If nothing says where the partition begins, the oldest object does, provided that the objects reach the log.
+    // If the partition's start offset is unknown, the oldest object determines it, provided that the objects extend to the local log.
     const isGuessed = endOffset === 0 && knownStartOffset === null
     const from = isGuessed ? Math.max(offset, candidates[0]?.startOffset ?? 0) : offset
     const chain = chainFrom(candidates, { offset: from, epochs: log.leaderEpochs.entries })
@@ -125,7 +125,7 @@ export class ManifestRepair {
       : segments
   }
 
-  /** Saves the entries of records that the log contradicts, before the manifest loses them. */
+  /** Saves the entries of records that conflict with the log, before they are removed from the manifest. */
   async quarantineRemoved(
     removed: readonly RemoteSegment[],
     { kept, leaderEpoch }: { readonly kept: readonly RemoteSegment[]; readonly leaderEpoch: number },

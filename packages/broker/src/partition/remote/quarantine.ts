@@ -1,8 +1,8 @@
 /**
- * Keeps objects of a partition that the manifest does not list, and that nobody has asked to delete, for three days. Most are uploads that a
- * change of the leader has interrupted. But after a restore or an unclean election they may be the only copy of their records.
+ * Retains a partition's objects for three days if the manifest does not list them and their deletion was not requested. Most are uploads
+ * that a leader change has interrupted. But after a restore or an unclean election they may be the only copy of their records.
  *
- * The objects stay where they are. The time is not stored, so it restarts with each leader epoch: it can only be too long.
+ * The objects are not moved. The time is not stored, so it restarts with each leader epoch, which can only lengthen the quarantine.
  */
 import type { ObjectEntry } from '@ottla/base/objects'
 import { parseObjectName, segmentInName } from '@ottla/storage/remote'
@@ -11,7 +11,7 @@ import type { TieredPartition } from './remote-records.ts'
 
 const QUARANTINE_MS = 3 * 24 * 3_600_000
 
-/** `key`: without the prefix of the partition. */
+/** `key` excludes the partition's prefix. */
 export type NamedObject = Pick<ObjectEntry, 'key' | 'size'>
 
 export class Quarantine {
@@ -27,7 +27,7 @@ export class Quarantine {
     this.#parts = parts
   }
 
-  /** As of the last scan of this leader. */
+  /** The size as of this leader's last scan. */
   get size(): { readonly objects: number; readonly bytes: number } {
     return this.#isCurrent ? { objects: this.#sinceMs.size, bytes: this.#bytes } : { objects: 0, bytes: 0 }
   }
@@ -43,7 +43,7 @@ export class Quarantine {
     return sinceMs !== undefined && clock.monotonicMs() - sinceMs >= quarantineMs
   }
 
-  /** `objects`: all that a complete scan has left in place. */
+  /** `objects` are all unlisted objects that a complete scan has left in place. */
   hold(objects: readonly NamedObject[]): void {
     const { topicName: topic, index: partition, leaderEpoch } = this.#partition
     const before = this.#isCurrent ? this.#sinceMs : new Map<string, number>()
@@ -60,7 +60,7 @@ export class Quarantine {
   }
 }
 
-/** `names` are sorted. Those of earlier releases have no end offset. */
+/** `names` must be sorted. Names written by earlier releases have no end offset. */
 export function offsetsOf(names: readonly string[]): { readonly firstOffset: number; readonly endOffset: number } {
   const endOf = (name: string): number => segmentInName(name)?.endOffset ?? parseObjectName(name)!.firstOffset + 1
   const endOffset = names.reduce((max, name) => Math.max(max, endOf(name)), 0)

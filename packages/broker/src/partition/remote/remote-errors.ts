@@ -1,4 +1,4 @@
-/** Logs the errors of one partition in the object store, at a limited rate, and translates them for readers. */
+/** Logs the object store errors of one partition at a limited rate, and translates them for readers. */
 
 import { type LogFields, taskFields } from '@ottla/base/logging'
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
@@ -8,7 +8,7 @@ import type { RemoteParts } from './remote-parts.ts'
 import type { TieredPartition } from './remote-records.ts'
 import { LeaseError } from './store-lease.ts'
 
-/** Between two log lines about one partition. */
+/** The minimum interval between log lines about one partition. */
 const LOG_INTERVAL_MS = 60_000
 
 const FULL =
@@ -22,7 +22,7 @@ const GAP =
 const MISSING =
   'The object of a segment does not exist: consumers stop at firstOffset. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost", or delete the records below endOffset'
 
-/** Offsets of the partition are in neither tier. */
+/** Some offsets of the partition are in neither tier. */
 export class GapError extends RemoteLogError {}
 
 export class RemoteErrors {
@@ -52,12 +52,12 @@ export class RemoteErrors {
     )
   }
 
-  /** Turns the errors of the store into RemoteLogError, and logs them now and then. */
+  /** Translates the store's errors into RemoteLogError, and logs them at a limited rate. */
   async translated<T>(run: () => Promise<T>): Promise<T> {
     try {
       return await run()
     } catch (error) {
-      // Other errors pass with the next leader, or were logged.
+      // Other errors are resolved by the next leader, or have already been logged.
       const isOfStore = [ObjectStoreError, ManifestError, CorruptLogError].some((kind) => error instanceof kind)
       if (!isOfStore) throw error
       this.log(error as Error)
@@ -73,7 +73,7 @@ export class RemoteErrors {
     else this.#report('warn', UNUSABLE, { event: 'object-store.request-failed', error })
   }
 
-  /** An error is not hidden by an earlier warning. */
+  /** An earlier warning does not suppress an error. */
   #report(
     level: 'warn' | 'error',
     message: string,
@@ -87,7 +87,7 @@ export class RemoteErrors {
   }
 }
 
-/** For the fields of a log line. */
+/** Returns the fields that identify the partition in a log line. */
 export function placeOf({ topicName, index }: TieredPartition): { readonly topic: string; readonly partition: number } {
   return { topic: topicName, partition: index }
 }

@@ -1,10 +1,10 @@
 /**
- * Knows which segments of one partition are in the object store. The leader changes that (remote-writer.ts), and all replicas read them
- * (remote-reader.ts).
+ * Tracks which segments of one partition are in the object store. The leader adds and removes them (remote-writer.ts), and all replicas
+ * read them (remote-reader.ts).
  *
- * What is there stands in the manifest (packages/storage/src/remote/manifest.ts). Each replica reads it when it needs it. It counts only if the current
- * leader has written it, or has taken it over: what an earlier leader has copied may differ from the records of this one.
- * Each writer has a leader epoch of its own, so the manifest's epoch fences all earlier ones.
+ * The manifest lists the segments (packages/storage/src/remote/manifest.ts). Each replica reads it on demand. It is valid only if the
+ * current leader has written it or taken it over, because an earlier leader's uploads may differ from this leader's records. Each writer
+ * has its own leader epoch, so the manifest's epoch fences all earlier writers.
  */
 import { assert, randomUuid } from '@ottla/base'
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
@@ -35,21 +35,21 @@ import { RemoteSizes, RemoteTraffic } from './remote-stats.ts'
 
 const WRITE_ATTEMPTS_MAX = 3
 
-/** What a leader finds in the object store. */
+/** The state that a leader finds in the object store. */
 interface Found {
   /** Null if there is no manifest. */
   readonly stored: StoredManifest | null
-  /** False if the manifest or one of its chapters is missing. */
+  /** False if the manifest or one of its pages is missing. */
   readonly isWhole: boolean
 }
 
-/** The manifest as this replica knows it. */
+/** This replica's view of the manifest. */
 interface View {
   readonly segments: readonly RemoteSegment[]
   readonly chapters: readonly Chapter[]
-  /** Of the object; null if there is none. */
+  /** The version of the manifest object; null if there is none. */
   readonly version: string | null
-  /** The leader epoch in which it holds. */
+  /** The leader epoch in which the view is valid. */
   readonly leaderEpoch: number
   readonly readMs: number
 }
@@ -65,16 +65,16 @@ export class RemoteLog implements RemoteRecords {
   readonly #sizes = new RemoteSizes()
   readonly #manifests: ManifestObjects
   readonly #repair: ManifestRepair
-  /** Begins the `write` of each manifest that this object has written. */
+  /** The prefix of the `write` field in each manifest that this instance has written. */
   readonly #writerId: string
   #isClosed = false
   #missingOffsets = 0
-  /** Where the list began at the takeover. An earlier leader may have assumed this start, so it proves no deletion. */
+  /** The list's start offset at the takeover. An earlier leader may have assumed this start, so it proves no deletion. */
   inheritedStartOffset = 0
   #view: View | null = null
-  /** What a leader has found that could not write the manifest. It says enough for readers. */
+  /** The view of a leader that could not write the manifest. It is sufficient for reads. */
   #unwritten: View | null = null
-  /** Of the writer. */
+  /** The writer's last error. */
   trouble: Error | null = null
   #loading: { readonly leaderEpoch: number; readonly view: Promise<View> } | null = null
 
@@ -95,12 +95,15 @@ export class RemoteLog implements RemoteRecords {
     this.#isClosed = true
   }
 
-  /** What this replica knows now, without asking. Null if it knows nothing that holds in this leader epoch. */
+  /** The cached segment list. Null if this replica has none that is valid in this leader epoch. */
   get knownSegments(): readonly RemoteSegment[] | null {
     return this.#view?.leaderEpoch === this.partition.leaderEpoch ? this.#view.segments : null
   }
 
-  /** As `knownSegments`; of a leader also while the store has no room for its manifest. Then an earlier leader may still change them. */
+  /**
+   * Like `knownSegments`, but also set on a leader while the store is too full for its manifest. An earlier leader may then still change
+   * the list.
+   */
   get foundSegments(): readonly RemoteSegment[] | null {
     return this.knownSegments ?? this.#unwrittenNow?.segments ?? null
   }
@@ -109,7 +112,7 @@ export class RemoteLog implements RemoteRecords {
     return this.#unwritten?.leaderEpoch === this.partition.leaderEpoch ? this.#unwritten : null
   }
 
-  /** The names of the objects that the manifest needs beside those of its segments. */
+  /** The names of the manifest's page objects. */
   get chapterNames(): readonly string[] {
     return this.#view?.chapters.map(({ name }) => name) ?? []
   }
@@ -139,7 +142,7 @@ export class RemoteLog implements RemoteRecords {
     return `${this.parts.clusterId()}/${topicId}/${index}/`
   }
 
-  /** The segments that hold now. A leader takes over the manifest first. Rejects with ObjectStoreError and RemoteLogError. */
+  /** Returns the current segments. A leader first takes over the manifest. Rejects with ObjectStoreError or RemoteLogError. */
   async segments({
     ageMsMax = Number.POSITIVE_INFINITY,
   }: {
@@ -164,7 +167,7 @@ export class RemoteLog implements RemoteRecords {
 
   async #follow(leaderEpoch: number): Promise<View> {
     const stored = await this.#get()
-    // Without a manifest, nothing was ever copied.
+    // Without a manifest, nothing was ever uploaded.
     if (stored !== null && stored.manifest.leaderEpoch !== leaderEpoch) {
       throw new RemoteLogError(
         `The leader of "${nameOf(this.partition)}" has not taken over the manifest in the object store yet`,
@@ -183,7 +186,7 @@ export class RemoteLog implements RemoteRecords {
     return { ...own, chapters: stored?.manifest.chapters ?? [], version: stored?.version ?? null, readMs }
   }
 
-  /** The new leader writes its epoch into the manifest, which ends all writes of earlier ones. */
+  /** The new leader writes its epoch into the manifest, which fences all earlier leaders. */
   async #takeOver(leaderEpoch: number): Promise<View> {
     const view = await this.#reconcile(await this.#find(), leaderEpoch)
     try {
@@ -198,7 +201,7 @@ export class RemoteLog implements RemoteRecords {
     return this.#view!
   }
 
-  /** The next call takes over again. If the obstacle will last, readers use the view meanwhile. */
+  /** The next call retries the takeover. If the error is persistent, readers use the view meanwhile. */
   #suspend(view: View, error: unknown): void {
     if (view.leaderEpoch !== this.partition.leaderEpoch) return
     this.#view = null
@@ -215,7 +218,7 @@ export class RemoteLog implements RemoteRecords {
     }
   }
 
-  /** Makes the log and the list of segments fit together, from the start of the partition on. The caller writes the list. */
+  /** Reconciles the log with the segment list, from the partition's start offset on. The caller writes the list. */
   async #reconcile({ stored, isWhole: hasChapters }: Found, leaderEpoch: number): Promise<View> {
     const { partition } = this
     const { log } = partition
@@ -227,14 +230,14 @@ export class RemoteLog implements RemoteRecords {
     const comparison = this.comparison.compare(listed)
     if (stored !== null) this.#assertLatest(stored, leaderEpoch)
     if (comparison.kind === 'manifest ahead' && partition.rules.remote !== null) {
-      // The epochs in a missing chapter are known nowhere else.
+      // The epochs in a missing page are not recorded anywhere else.
       if (!hasChapters)
         throw new ManifestError(`Cannot read "${this.keyOf(MANIFEST_NAME)}": a manifest page is missing`)
       await this.#restartAfter(listed, leaderEpoch)
     }
     const isWhole = hasChapters && !(comparison.kind === 'contained' && (await this.#repair.endsWithDeleted(listed)))
     this.assertLeads(leaderEpoch)
-    // This replica may not know yet how far retention has come.
+    // This replica may not yet know how far retention has advanced.
     if (hasChapters && !isWhole) partition.logStart.remoteStartsAt(listed[0]!.startOffset)
     const shared = comparison.kind === 'conflict' ? segmentsBelow(listed, comparison.offset) : listed
     const startOffset = stored?.manifest.startOffset ?? 0
@@ -245,8 +248,8 @@ export class RemoteLog implements RemoteRecords {
     this.assertLeads(leaderEpoch)
     if (comparison.kind === 'conflict' && isWhole) segments = this.#repair.withCompacted(segments, listed)
     const view = this.#viewOf(stored, { segments, leaderEpoch })
-    // Also if the store takes no writes now: retention goes on from there. An earlier leader may have deleted records that the local log
-    // still has: then the partition starts there only until local retention removes them.
+    // This applies even if the store currently rejects writes, and retention continues from there. An earlier leader may have deleted
+    // records that the local log still has; the partition then starts with them only until local retention removes them.
     if (segments.length > 0) partition.logStart.remoteStartsAt(segments[0]!.startOffset)
     else if (isWhole || partition.knownStartOffset === null) partition.logStart.remoteStartsAt(log.logStartOffset)
     this.inheritedStartOffset = segments[0]?.startOffset ?? partition.logStartOffset
@@ -265,8 +268,8 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /**
-   * Another writer with this epoch or a later one is a later leader, or the metadata count the epochs again after a restore. The controller
-   * knows which, and raises the epoch of a broker that leads.
+   * Another writer with this epoch or a higher one is either a later leader, or predates a metadata restore that reset the epochs. The
+   * controller knows which, and bumps the epoch if this broker is the leader.
    */
   #assertLatest({ manifest }: StoredManifest, leaderEpoch: number): void {
     if (manifest.leaderEpoch < leaderEpoch || manifest.write.startsWith(this.#writerId)) return
@@ -282,7 +285,7 @@ export class RemoteLog implements RemoteRecords {
     if (this.#missingOffsets > 0) throw this.errors.gap({ firstOffset, endOffset: log.logStartOffset })
   }
 
-  /** The objects of the partition, a page at a time. */
+  /** Lists the partition's objects, one page at a time. */
   async *list(): AsyncGenerator<readonly NamedObject[]> {
     const { prefix } = this
     for (let after = prefix; ; ) {
@@ -293,7 +296,7 @@ export class RemoteLog implements RemoteRecords {
     }
   }
 
-  /** For the leader: rewrites the manifest if it was deleted or replaced. Rejects as `update`. */
+  /** On the leader, rewrites the manifest if it was deleted or replaced. Rejects like `update`. */
   async verify(leaderEpoch: number): Promise<void> {
     const { stored, isWhole } = await this.#find()
     this.assertLeads(leaderEpoch)
@@ -301,13 +304,13 @@ export class RemoteLog implements RemoteRecords {
     if (!isIntact) await this.update((all) => all)
   }
 
-  /** The log has references to objects that are gone. An outdated manifest may lack their merged copies, so the leader looks for them. */
+  /** Called when the log references deleted objects. An outdated manifest may lack their merged copies, so the leader searches for them. */
   recoverMerged(): void {
     this.#repair.neededEndOffset = this.partition.log.logEndOffset
     this.#view = null
   }
 
-  /** The object store has committed records that the log lacks. No record is appended meanwhile. */
+  /** Restarts the log after committed records that only the object store has. No record is appended meanwhile. */
   async #restartAfter(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<void> {
     const { partition, parts } = this
     const history = await this.#historyAt(segments, segments.at(-1)!)
@@ -338,8 +341,8 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /**
-   * Writes the manifest with other segments; the leader only. Resolves when that has happened for certain: then no earlier write can
-   * happen any more. Rejects with ObjectStoreError if it is not known, and with RemoteLogError if another broker leads.
+   * On the leader, writes the manifest with a new segment list. Resolves when the write has definitely succeeded, after which no earlier
+   * write can take effect. Rejects with ObjectStoreError if the outcome is unknown, and with RemoteLogError if another broker leads.
    */
   async update(change: (segments: readonly RemoteSegment[]) => readonly RemoteSegment[]): Promise<void> {
     for (let attempt = 1; ; attempt++) {
@@ -375,7 +378,7 @@ export class RemoteLog implements RemoteRecords {
 
   leads(leaderEpoch: number): boolean {
     const { partition } = this
-    // While the log is being truncated, nobody knows what it shares with the object store.
+    // While the log is being truncated, its overlap with the object store is unknown.
     return !this.#isClosed && partition.isLeader && partition.leaderEpoch === leaderEpoch && partition.log.isUsable
   }
 
@@ -392,7 +395,7 @@ export class RemoteLog implements RemoteRecords {
     this.#view = null
   }
 
-  /** As `segments`, also while the store takes no writes: readers need none. */
+  /** Like `segments`, but also works while the store rejects writes. */
   async readable(options: { readonly ageMsMax?: number } = {}): Promise<readonly RemoteSegment[]> {
     const isRecent = (view: View): boolean => this.parts.clock.monotonicMs() - view.readMs <= FOLLOWER_AGE_MS_MAX
     const known = this.#unwrittenNow
@@ -427,7 +430,7 @@ export class RemoteLog implements RemoteRecords {
   }
 }
 
-/** The store takes no writes, until a person changes something. What it has can be read. */
+/** Whether the store rejects writes until an operator intervenes. Its objects are still readable. */
 function isRefused(error: unknown): boolean {
   return hasFailed(error, 'full') || hasFailed(error, 'denied')
 }

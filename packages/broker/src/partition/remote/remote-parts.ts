@@ -1,4 +1,4 @@
-/** What the records of all partitions in the object store share on one broker. */
+/** The dependencies that all tiered partitions of one broker share. */
 import { deferred, type Random } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
@@ -22,12 +22,12 @@ export interface RemoteParts extends WithProbes {
   readonly openSegments: OpenSegments
   readonly chunks: ObjectChunks
   readonly opened: OpenedSegments
-  /** Reads the records of diskless partitions once, to copy them. */
+  /** Reads the records of diskless partitions once, to merge them. */
   readonly readShared: ReadObject
   readonly isSharedCached: PrefetchOptions['isCached']
-  /** What was read there is damaged: the next call reads it from the object store. */
+  /** Called when cached data is corrupt, so that the next read goes to the object store. */
   readonly distrustShared: () => void
-  /** The shared objects that are gone for good. */
+  /** The shared objects that are permanently deleted. */
   readonly deletedShared: Pick<DeletedObjects, 'emptied'>
   /** `diskless.merge.interval.ms` */
   readonly mergeIntervalMs: () => number
@@ -36,15 +36,15 @@ export interface RemoteParts extends WithProbes {
   readonly fetchQuota: ReplicationQuota
   /** `remote.fetch.max.wait.ms` */
   readonly fetchWaitMs: () => number
-  /** Schedules the next run of the partition's writer at once. */
+  /** Schedules the next run of the partition's writer immediately. */
   readonly runSoon: (partition: TieredPartition) => void
-  /** Moves the start of the partition, durably. */
+  /** Durably advances the partition's start offset. */
   readonly advanceLogStart: (partition: TieredPartition, offset: number) => Promise<void>
 }
 
 /**
- * What was read, or LATE_LEASE after `remote.fetch.max.wait.ms`: the records stay in memory for the next request. An error is told after
- * that time, too. Otherwise a client would ask again without a pause.
+ * Resolves to the result of the read, or to LATE_LEASE after `remote.fetch.max.wait.ms`; the records then stay in memory for the next
+ * request. An error is also delayed by that time, because a client would otherwise retry without backoff.
  */
 export async function inTime(
   reading: Promise<ReadLease>,
@@ -68,10 +68,10 @@ export async function inTime(
   return first
 }
 
-/** Each has up to 80 KB of indexes. */
+/** Each open segment has up to 80 KB of indexes. */
 const OPENED_MAX = 100
 
-/** The segments in the object store that were read last, with their indexes. */
+/** A cache of the most recently read remote segments, with their indexes. */
 export class OpenedSegments {
   readonly #chunks: ObjectChunks
   /** By key, the least recently used first. */

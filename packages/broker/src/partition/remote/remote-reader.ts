@@ -1,4 +1,6 @@
-/** Reads the records of one partition from the object store, by offset and by time. remote-log.ts knows which segments have them. */
+/**
+ * Reads the records of one partition from the object store, by offset and by timestamp. remote-log.ts tracks which segments contain them.
+ */
 import { hasFailed } from '@ottla/base/objects'
 import {
   type AbortedTransaction,
@@ -18,7 +20,7 @@ import { inTime, type RemoteParts } from './remote-parts.ts'
 import type { RemoteReads, TieredPartition } from './remote-records.ts'
 import type { RemoteTraffic } from './remote-stats.ts'
 
-/** How old the manifest may be on which a follower relies. */
+/** The maximum age of the manifest on which a follower relies. */
 export const FOLLOWER_AGE_MS_MAX = 5000
 
 type ListSegments = (options?: { readonly ageMsMax?: number }) => Promise<readonly RemoteSegment[]>
@@ -41,13 +43,13 @@ export class RemoteReader implements RemoteReads {
   readonly #partition: TieredPartition
   readonly #parts: RemoteParts
   readonly #readOwn: Log['read']
-  /** Where it was necessary to read them. */
+  /** Cached for the segments that had to be read to find it. */
   readonly #largestTimestamps = new WeakMap<RemoteSegment, { startOffset: number; timestamp: number }>()
 
-  /** The last segment whose object a read has not found. */
+  /** The last segment whose object was missing on a read. */
   #missing: { readonly segment: RemoteSegment; readonly error: RemoteLogError } | null = null
 
-  /** `readOwn`: as `Log.read`, with the records themselves where the log has references. */
+  /** `readOwn` is like `Log.read`, but resolves diskless references to their records. */
   constructor(host: ReaderHost, { readOwn }: { readonly readOwn: Log['read'] }) {
     this.#host = host
     this.#partition = host.partition
@@ -62,7 +64,7 @@ export class RemoteReader implements RemoteReads {
     return { offsets: segment.endOffset - Math.max(segment.startOffset, this.#partition.logStartOffset), error }
   }
 
-  /** Only the leader knows for certain that retention has not deleted it. */
+  /** Only the leader knows for certain that retention has not deleted the segment. */
   #isNeeded({ name, endOffset }: RemoteSegment): boolean {
     const { isLeader, logStartOffset } = this.#partition
     const listed = segmentFrom(this.#host.knownSegments ?? [], endOffset - 1)
@@ -70,8 +72,8 @@ export class RemoteReader implements RemoteReads {
   }
 
   /**
-   * As `read`, where the log has references to objects that are gone. Null if the records are not copied either. A follower may have to look
-   * again, as the leader goes on copying.
+   * Like `read`, for references to deleted objects. Returns null if the records have no merged copy either. A follower may have to reload
+   * the manifest, because the leader keeps uploading.
    */
   async readCopy(request: ReadRequest): Promise<ReadLease | null> {
     for (const ageMsMax of [Number.POSITIVE_INFINITY, 0]) {
@@ -84,10 +86,10 @@ export class RemoteReader implements RemoteReads {
     return null
   }
 
-  /** `copiedEnd`: copies are read up to there, also where the log begins earlier. */
+  /** Uploaded segments are read up to `copiedEnd`, even if the local log starts earlier. */
   async read(request: ReadRequest, copiedEnd = 0): Promise<ReadLease> {
     const { clock, fetchQuota, probes } = this.#parts
-    // A reader that gets nothing asks again.
+    // A consumer that receives no records fetches again.
     if (fetchQuota.availableBytes(clock.monotonicMs()) <= 0 || probes?.buggify('remote.fetch-throttled'))
       return EMPTY_LEASE
     probes?.reach('remote.fetch')
@@ -108,7 +110,7 @@ export class RemoteReader implements RemoteReads {
       // Retention or a truncation may have changed the log meanwhile.
       if (ownStart !== Math.max(copiedEnd, log.logStartOffset)) continue
       const from = Math.max(offset, Math.min(segment?.startOffset ?? ownStart, ownStart))
-      // Only a deletion explains offsets that no tier has.
+      // Offsets may be absent from both tiers only if they were deleted.
       if (from > Math.max(offset, this.#partition.logStartOffset)) throw this.#notListed({ offset, from })
       if (segment === undefined || from >= ownStart) {
         return from > log.logEndOffset ? EMPTY_LEASE : await this.#readOwn({ ...request, offset: from })
@@ -134,14 +136,16 @@ export class RemoteReader implements RemoteReads {
     }
   }
 
-  /** A follower may not have heard of a deletion yet, so only the leader reports a gap. */
+  /** A follower may not have learned of a deletion yet, so only the leader reports a gap. */
   #notListed({ offset, from }: { readonly offset: number; readonly from: number }): RemoteLogError {
     if (this.#partition.isLeader) return this.#host.errors.gap({ firstOffset: offset, endOffset: from })
     this.#host.forgetManifest()
     return new RemoteLogError(`The manifest of "${nameOf(this.#partition)}" does not list offset ${offset}`)
   }
 
-  /** The first segment with records from `offset` on. A follower may have to look again, as the leader goes on copying. */
+  /**
+   * The first segment with records at or after `offset`. A follower may have to reload the manifest, because the leader keeps uploading.
+   */
   async #segmentFrom(offset: number): Promise<RemoteSegment | undefined> {
     const known = segmentFrom(await this.#host.readable(), offset)
     if (known !== undefined || this.#partition.isLeader) return known
@@ -152,13 +156,13 @@ export class RemoteReader implements RemoteReads {
     try {
       return await this.#parts.opened.open(this.#host.keyOf(segment.name), segment)
     } catch (error) {
-      // Retention may have removed it on the leader, whose new start this replica will hear of.
+      // Retention may have removed the segment on the leader, whose new start offset this replica will receive.
       if (hasFailed(error, 'absent') && !this.#partition.isLeader) this.#host.forgetManifest()
       throw error
     }
   }
 
-  /** Records that were read at once may be in several objects, or in the log: batches that compaction has emptied are passed over. */
+  /** The records of one read may span several objects and the log, because batches that compaction has emptied are skipped. */
   abortedTransactions(from: number, to: number): Promise<AbortedTransaction[] | null> {
     return this.#host.errors.translated(async () => {
       const found = new Map<string, AbortedTransaction>()
@@ -211,10 +215,10 @@ export class RemoteReader implements RemoteReads {
     })
   }
 
-  /** Of the records that count: an unclean election or DeleteRecords may have cut off the newest one. */
+  /** Considers only valid records: an unclean election or DeleteRecords may have removed the newest one. */
   async #largestTimestamp(segment: RemoteSegment): Promise<number> {
     const startOffset = Math.max(segment.startOffset, this.#partition.logStartOffset)
-    // A cut segment has no producers.
+    // A truncated segment has no producer state.
     if (startOffset === segment.baseOffset && segment.sizes.producers > 0) return segment.maxTimestamp
     const known = this.#largestTimestamps.get(segment)
     if (known?.startOffset === startOffset) return known.timestamp
@@ -224,7 +228,7 @@ export class RemoteReader implements RemoteReads {
     return timestamp
   }
 
-  /** Those with records that the log does not have. */
+  /** The segments with records that the local log does not have. */
   async #onlyRemote(): Promise<readonly RemoteSegment[]> {
     const { log, isLeader, logStartOffset } = this.#partition
     const segments = await this.#host.readable(isLeader ? {} : { ageMsMax: FOLLOWER_AGE_MS_MAX })

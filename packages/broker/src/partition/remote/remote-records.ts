@@ -1,6 +1,6 @@
 /**
- * What a partition needs from tiered storage (`remote.storage.enable`): the records that only an object store has. remote-log.ts
- * implements it. Types only, as most brokers have no object store and load none of that code.
+ * The interface between a partition and tiered storage (`remote.storage.enable`), for the records that exist only in the object store.
+ * remote-log.ts implements it. Types only, because most brokers have no object store and load none of that code.
  */
 
 import type { Uuid } from '@ottla/metadata'
@@ -17,16 +17,16 @@ import type { DisklessRecords } from '../storage/diskless-records.ts'
 
 /** The settings of a topic with `remote.storage.enable`. */
 export interface RemoteRules {
-  /** `local.retention.ms` and `local.retention.bytes`: what is deleted here once it is copied. */
+  /** `local.retention.ms` and `local.retention.bytes`: when uploaded segments are deleted locally. */
   readonly local: RetentionRules
-  /** Not `remote.log.copy.disable`. */
+  /** The inverse of `remote.log.copy.disable`. */
   readonly copies: boolean
-  /** `remote.copy.lag.ms` and `remote.copy.lag.bytes`; −1 is the local limit. */
+  /** `remote.copy.lag.ms` and `remote.copy.lag.bytes`; −1 means the local retention limit. */
   readonly copyLagMs: number
   readonly copyLagBytes: number
 }
 
-/** The partition, as tiered storage needs it. */
+/** The part of a partition that tiered storage needs. */
 export interface TieredPartition {
   readonly topicId: Uuid
   readonly topicName: string
@@ -36,11 +36,11 @@ export interface TieredPartition {
   readonly isLeader: boolean
   readonly highWatermark: number
   readonly lastStableOffset: number
-  /** Where the partition begins, in the object store or here. */
+  /** The partition's start offset, in either tier. */
   readonly logStartOffset: number
-  /** Null if this broker has lost where the partition begins: then the object store says it. */
+  /** Null if this broker has lost the partition's start offset, which the object store then supplies. */
   readonly knownStartOffset: number | null
-  /** Of the leader: below it, no replica that may lead has records any more. −1 while that is not known. */
+  /** On the leader, the offset below which no electable replica has records. −1 while it is unknown. */
   readonly lowWatermark: number
   readonly rules: {
     readonly remote: RemoteRules | null
@@ -51,24 +51,27 @@ export interface TieredPartition {
     readonly retention: RetentionRules
   }
   readonly logStart: {
-    /** The records in the object store begin there. Does nothing if the partition begins later. */
+    /** Called with the first offset in the object store. Does nothing if the partition starts later. */
     remoteStartsAt(offset: number): void
   }
   readonly reads: { failed(error: Error): void }
-  /** The object store knows this leader epoch already. If this broker leads, the controller raises the epoch of the partition above it. */
+  /**
+   * Called when the object store already contains this leader epoch. If this broker leads, the controller bumps the partition's epoch above
+   * it.
+   */
   needsEpochAbove(epoch: number): void
   /** Null while another broker leads. */
   readonly leaderRole: { readonly producersWaiting: number } | null
-  /** For a leader whose log is older than the object store: the log restarts after all that the store has. No producer may wait. */
+  /** Restarts a leader's log, which is older than the object store, after the last uploaded record. No producer may be waiting. */
   beginBehind(history: History): Promise<void>
 }
 
 export interface History extends LogHistory {
-  /** Where a log begins that has this history below it. */
+  /** The start offset of a log that follows this history. */
   readonly startOffset: number
 }
 
-/** For the metrics: counts since the partition was opened here, and sizes of now. */
+/** The metrics of a partition: counters since it was opened on this broker, and current sizes. */
 export interface RemoteFigures {
   readonly fetchedBytes: number
   readonly fetches: number
@@ -78,74 +81,74 @@ export interface RemoteFigures {
   readonly failedCopies: number
   readonly deletions: number
   readonly failedDeletions: number
-  /** In the object store. */
+  /** The size in the object store. */
   readonly bytes: number
   readonly segments: number
-  /** Closed segments that are not copied yet. */
+  /** Closed segments that are not uploaded yet. */
   readonly waitingBytes: number
   readonly waitingSegments: number
-  /** 1 if the object store was full when this partition was last copied. */
+  /** 1 if the object store was full at this partition's last upload. */
   readonly waitingForRoom: number
   /** See quarantine.ts. */
   readonly quarantinedObjects: number
   readonly quarantinedBytes: number
-  /** Offsets of the partition that neither the manifest nor the leader's log has. */
+  /** The number of offsets that are in neither the manifest nor the leader's log. */
   readonly missingOffsets: number
 }
 
 /** Whether the log may be older than the object store: see log-comparison.ts. */
 export interface LogDoubt {
-  /** For the leader. */
+  /** Called only on the leader. */
   blocksAppends(): boolean
-  /** Whether a comparison that is pending has been so for a few seconds at most. */
+  /** Whether a comparison has been pending for at most a few seconds. */
   readonly isRecent: boolean
   /** Whether the log is known to have all records of the manifest. */
   readonly isVerified: boolean
   /** Whether this replica was elected with a log in doubt, and has since neither found all uploaded records in it nor taken over. */
   readonly isUnproven: boolean
-  /** The log may lack committed records. */
+  /** Marks the log as possibly lacking committed records. */
   doubt(): void
-  /** This replica has become the leader, or its log was truncated after that. */
+  /** Called when this replica has become the leader, or its log was truncated after that. */
   elected(): void
-  /** This replica leads in a new epoch. If producers would have to wait, it reads the manifest before they come. */
+  /** Called when this replica leads in a new epoch. If producers would have to wait, it reads the manifest ahead of them. */
   compareSoon(): void
 }
 
-/** Rejects as `RemoteRecords`. */
+/** Rejects like `RemoteRecords`. */
 export interface RemoteReads {
-  /** For the leader: a listed segment whose object a consumer needs, and the store does not have. */
+  /** On the leader, a listed segment that a consumer needs and whose object is missing. */
   readonly missing: { readonly offsets: number; readonly error: Error } | null
-  /** As `Log.read`, from an offset below the start of the log. LATE_LEASE: the object store needs longer. */
+  /** Like `Log.read`, for an offset below the local log start. Resolves to LATE_LEASE if the object store is too slow. */
   read(request: ReadRequest): Promise<ReadLease>
-  /** As `Log.abortedTransactions`, for records that were read here. */
+  /** Like `Log.abortedTransactions`, for records that `read` has returned. */
   abortedTransactions(from: number, to: number): Promise<AbortedTransaction[] | null>
-  /** As `Log.offsetForTimestamp`, of the records below the start of the log. */
+  /** Like `Log.offsetForTimestamp`, for the records below the local log start. */
   offsetForTimestamp(timestamp: number): Promise<TimestampOffset | null>
-  /** As `Log.maxTimestampOffset`, of the records below the start of the log. */
+  /** Like `Log.maxTimestampOffset`, for the records below the local log start. */
   maxTimestampOffset(): Promise<TimestampOffset | null>
 }
 
-/** All calls reject with RemoteLogError while the object store, or the leader, does not say what is there. */
+/** All calls reject with RemoteLogError while the object store is unavailable, or the leader has not taken over the manifest. */
 export interface RemoteRecords {
   readonly figures: RemoteFigures
-  /** Why the leader could not copy or delete when it last tried; null if it could. */
+  /** The error of the leader's last upload or deletion; null if it succeeded. */
   readonly trouble: Error | null
-  /** Whether this replica knows what the object store has in this leader epoch. */
+  /** Whether this replica knows the contents of the object store in this leader epoch. */
   readonly isKnown: boolean
   readonly comparison: LogDoubt
   readonly reader: RemoteReads
-  /** Tiering was enabled or disabled: work in flight changes nothing from now on. */
+  /** Called when tiering is enabled or disabled. Work in flight has no further effect. */
   close(): void
   /** All records of the local log below this offset are in the object store. */
   copiedEndOffset(): Promise<number>
-  /** What a log that begins at about this offset has to know; null if the object store has nothing below it. */
+  /** The state that a log starting near this offset needs; null if the object store has nothing below it. */
   historyBelow(offset: number): Promise<History | null>
 }
 
 export interface RemoteStorage {
   open(partition: TieredPartition): {
     readonly remote: RemoteRecords
-    /** Null if the log of the partition has the records themselves. */
+    /** Null unless the topic is diskless. */
     readonly diskless: DisklessRecords | null
   }
 }

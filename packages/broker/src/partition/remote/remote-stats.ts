@@ -1,4 +1,4 @@
-/** The counts and sizes of one partition in the object store, for the metrics. See `RemoteFigures`. */
+/** The tiered storage metrics of one partition. See `RemoteFigures`. */
 import { Counter } from '@ottla/base'
 import type { RemoteSegment } from '@ottla/storage/remote'
 import type { RemoteFigures, TieredPartition } from './remote-records.ts'
@@ -21,7 +21,7 @@ export class RemoteTraffic {
 }
 
 export class RemoteSizes {
-  /** Of a list with tens of thousands of segments, the sum is computed once. */
+  /** The sum is cached, because a list may have tens of thousands of segments. */
   #counted: { readonly segments: readonly RemoteSegment[]; readonly bytes: number } = { segments: [], bytes: 0 }
 
   /** Only the leader knows the sizes. */

@@ -1,13 +1,13 @@
 /**
- * What the leader of a tiered partition does in the object store, one run after the other: it copies closed segments, deletes what
- * retention does not keep, and removes objects that nobody needs.
+ * The object store work of a tiered partition's leader, in sequential runs: it uploads closed segments, applies retention, and removes
+ * orphaned objects.
  *
- * A segment is copied if all its records are committed, in no open transaction, durable here, and not damaged. The object comes first,
- * then the manifest that names it. Deletions go the other way: first the start of the partition moves, durably, then the manifest no
- * longer names the object, then it is deleted. So a crash between two steps leaves at most an object that no manifest names.
+ * A segment is uploaded if all its records are committed, outside open transactions, locally durable, and not corrupt. The object is
+ * written first, then the manifest that lists it. Deletions go the other way: the partition's start offset advances durably, the object is
+ * removed from the manifest, and then it is deleted. So a crash between two steps leaves at most an unlisted object.
  *
- * Only retention, DeleteRecords and disabled tiering delete a segment at once. Any other object that the manifest does not list is
- * quarantined first (quarantine.ts). Its name has the leader epoch in which it was made, so a later leader's objects are left alone.
+ * Only retention, DeleteRecords and disabled tiering delete a segment immediately. Any other unlisted object is quarantined first
+ * (quarantine.ts). Its name contains the leader epoch in which it was created, so a later leader's objects are not touched.
  */
 import { assert, randomUuid } from '@ottla/base'
 import { hasFailed, ObjectSourceError } from '@ottla/base/objects'
@@ -34,20 +34,23 @@ import {
 import { type NamedObject, offsetsOf } from './quarantine.ts'
 import type { RemoteLog } from './remote-log.ts'
 
-/** A leader looks for objects that nobody needs when its term begins, after a failure, and each time this has passed. */
+/** A leader scans for orphaned objects when its epoch begins, after a failure, and at this interval. */
 const LEFTOVERS_INTERVAL_MS = 3_600_000
 
-/** Then others have their turn, and retention its own. */
+/** After this many uploads, other partitions and retention get their turn. */
 const COPIES_PER_RUN_MAX = 10
 
-/** How soon a leader that writes nothing notices that its manifest is gone. */
+/** How soon an idle leader detects that its manifest is missing. */
 const VERIFY_INTERVAL_MS = 600_000
 
-/** After so many failed copies in a row, runs are skipped before the next one: 1, 2, 4, and then the maximum. */
+/** After this many consecutive failed uploads, runs are skipped before the next attempt: 1, 2, 4, and then the maximum. */
 const FAILURES_WITHOUT_BACKOFF = 3
 const SKIPPED_RUNS_MAX = 7
 
-/** As `sinceMs`: such records are merged at once, so that restarts and elections do not extend the time until they are recoverable. */
+/**
+ * A value for `sinceMs`: such records are merged immediately, so that restarts and elections do not extend the time until they are
+ * recoverable.
+ */
 const UNKNOWN_AGE = Number.NEGATIVE_INFINITY
 
 const NEVER = { leaderEpoch: -1, atMs: Number.NEGATIVE_INFINITY }
@@ -60,7 +63,7 @@ interface Closed {
   readonly index: number
 }
 
-/** The attempts to copy one segment. They all use one key, so that failures do not fill the object store. */
+/** The attempts to upload one segment. They all use one key, so that failures do not fill the object store. */
 interface Upload {
   readonly leaderEpoch: number
   readonly truncations: number
@@ -75,15 +78,15 @@ interface Upload {
 
 export class RemoteWriter {
   readonly #remote: RemoteLog
-  /** When and in which leader epoch the last look for leftovers was complete. */
+  /** The time and leader epoch of the last complete scan for orphaned objects. */
   #cleaned = NEVER
   #verified = NEVER
   #upload: Upload | null = null
-  /** The active segment of a diskless partition, and since when this broker knows that it has records. */
+  /** The active segment of a diskless partition, and when this broker first saw records in it. */
   #active: { readonly baseOffset: number; readonly sinceMs: number }
   /** The leader epoch in which the object store was emptied for a topic that is no longer tiered. */
   #emptiedIn = -1
-  /** The last copy has failed because the object store lacks records of a diskless partition. */
+  /** Whether the last upload failed because the object store lacks records of a diskless partition. */
   #lacksRecords = false
 
   constructor(remote: RemoteLog) {
@@ -93,8 +96,8 @@ export class RemoteWriter {
   }
 
   /**
-   * Resolves with the time after which there is more to copy; null if there is nothing more now. Rejects with ObjectStoreError,
-   * RemoteLogError, DiskError and so on: the next run tries again.
+   * Resolves to the delay after which there is more to upload, or null if nothing is pending. Rejects with ObjectStoreError,
+   * RemoteLogError, DiskError and so on; the next run retries.
    */
   async run(): Promise<number | null> {
     const { partition } = this.#remote
@@ -115,11 +118,11 @@ export class RemoteWriter {
       this.#rollIfOld()
       waitMs = await this.#copy(leaderEpoch)
     } catch (error) {
-      // What is deleted makes room.
+      // Continue with the deletions, which free space.
       if (!hasFailed(error, 'full') || this.#remote.foundSegments === null) throw error
       full = error
     } finally {
-      // Also while the store is away: the disk would fill.
+      // Retention also runs while the store is unavailable, or the disk would fill.
       if (this.#remote.leads(leaderEpoch)) await this.#expire(leaderEpoch)
     }
     await this.#deleteBelowStart(leaderEpoch)
@@ -130,8 +133,8 @@ export class RemoteWriter {
   }
 
   /**
-   * References are copied soon, as the objects that they name cannot be deleted before. Followers end their segments, too: they can delete
-   * only whole ones.
+   * Rolls a segment of references early, because the shared objects cannot be deleted until it is merged. Followers also roll their
+   * segments, because they can delete only whole ones.
    */
   rollInTime(): void {
     const { partition, parts } = this.#remote
@@ -149,7 +152,7 @@ export class RemoteWriter {
     if (nowMs - sinceMs >= parts.mergeIntervalMs() && partition.log.canRoll) partition.log.roll()
   }
 
-  /** An append applies `segment.ms`, too. But the records of an idle partition would never reach the object store. */
+  /** An append also applies `segment.ms`, but the records of an idle partition would never be uploaded. */
   #rollIfOld(): void {
     const { partition, parts } = this.#remote
     const { log, rules } = partition
@@ -162,7 +165,7 @@ export class RemoteWriter {
     const { clock, probes } = this.#remote.parts
     const nowMs = clock.monotonicMs()
     const intervalMs = probes?.knob('remote.orphan-scan-interval-ms') ?? VERIFY_INTERVAL_MS
-    // The takeover has just read it.
+    // The takeover has just read the manifest.
     if (this.#verified.leaderEpoch === leaderEpoch) {
       if (nowMs - this.#verified.atMs < intervalMs) return
       await this.#remote.verify(leaderEpoch)
@@ -195,14 +198,14 @@ export class RemoteWriter {
     return this.#upload
   }
 
-  /** Whether the next copy is a retry of this one. */
+  /** Whether the next upload is a retry of this one. */
   #isPending({ leaderEpoch, truncations, baseOffset }: Upload): boolean {
     const { partition } = this.#remote
     const isSameLog = partition.leaderEpoch === leaderEpoch && partition.log.truncations === truncations
     return isSameLog && this.#nextClosed()?.baseOffset === baseOffset
   }
 
-  /** False if the log has changed meanwhile. */
+  /** Returns false if the log has changed meanwhile. */
   async #copySegment(next: Closed, leaderEpoch: number): Promise<boolean> {
     const { partition, parts, traffic } = this.#remote
     const upload = this.#uploadOf(next, leaderEpoch)
@@ -211,15 +214,15 @@ export class RemoteWriter {
     try {
       upload.stored ??= await this.#store(next, { leaderEpoch, random: upload.random })
       const copied = upload.stored
-      // Another leader may have removed the copy as a leftover, also if this broker leads again.
+      // Another leader may have removed the object as an orphan, even if this broker leads again.
       this.#remote.assertLeads(leaderEpoch)
       const isValid = copied !== null && partition.log.truncations === upload.truncations
-      // The list may lose all its segments, if the partition begins after them.
+      // The list may lose all its segments if the partition starts after them.
       if ((this.#remote.knownSegments?.at(-1)?.endOffset ?? Infinity) < partition.logStartOffset) this.#cleaned = NEVER
       if (isValid) await this.#remote.update((segments) => withCopy(segments, copied, partition.logStartOffset))
       this.#upload = null
       if (copied === null || this.#remote.knownSegments?.at(-1)?.name !== copied.name) {
-        // Its records were deleted meanwhile, for example.
+        // For example, the segment's records were deleted meanwhile.
         this.#cleaned = NEVER
         return false
       }
@@ -242,7 +245,7 @@ export class RemoteWriter {
     }
   }
 
-  /** Stores the object of the segment. Null if the log has changed meanwhile. */
+  /** Uploads the segment's object. Returns null if the log has changed meanwhile. */
   async #store(next: Closed, naming: { leaderEpoch: number; random: string }): Promise<RemoteSegment | null> {
     const { partition, parts } = this.#remote
     const { log } = partition
@@ -272,7 +275,7 @@ export class RemoteWriter {
     })
   }
 
-  /** The batches of a diskless partition, whose segments have references; null for others. */
+  /** Merges a diskless segment with the records that it references. Returns null for other partitions. */
   async #merge(segment: Segment): Promise<MergedSegment | null> {
     const { partition, parts } = this.#remote
     if (!partition.rules.isDiskless) return null
@@ -294,7 +297,7 @@ export class RemoteWriter {
     const left = await parts.deletedShared.emptied(batches)
     const lost = batches.filter((batch, at) => batch !== left[at])
     if (lost.length > 0) {
-      // Fails if another broker leads meanwhile, which may have copied these records.
+      // This fails if another broker has become the leader, which may have merged these records.
       await this.#remote.update((segments) => segments)
       const { topicName: topic, index } = partition
       const fields = { firstOffset: batchBaseOffset(lost[0]!, 0), lastOffset: batchLastOffset(lost.at(-1)!, 0) }
@@ -314,7 +317,7 @@ export class RemoteWriter {
     return Math.max(this.#remote.knownSegments?.at(-1)?.endOffset ?? 0, logStartOffset)
   }
 
-  /** The oldest closed segment with records that are not copied. */
+  /** The oldest closed segment with records that are not uploaded. */
   #nextClosed(): Closed | null {
     const { log, lastStableOffset } = this.#remote.partition
     const segments = log.retainedSegments
@@ -337,12 +340,12 @@ export class RemoteWriter {
     const nowMs = parts.clock.wallMs()
     const segments = datedByClosing(partition.log.retainedSegments, nowMs)
     const newerBytes = segments.slice(index + 1).reduce((sum, { bytes }) => sum + bytes, 0)
-    // What is not known yet counts as old.
+    // A segment with an unknown timestamp is treated as old.
     const ageMs = nowMs - (segments[index]!.retentionTimeMs ?? 0)
     return (lagMs >= 0 && ageMs >= lagMs) || (lagBytes >= 0 && newerBytes >= lagBytes)
   }
 
-  /** Moves the start of the partition behind what `retention.ms` and `retention.bytes` do not keep, in the object store or here. */
+  /** Advances the partition's start offset past the segments that exceed `retention.ms` or `retention.bytes`, in either tier. */
   async #expire(leaderEpoch: number): Promise<void> {
     const { partition, parts } = this.#remote
     const { log } = partition
@@ -352,7 +355,7 @@ export class RemoteWriter {
       const now = { segments, logStartOffset, highWatermark, logEndOffset: log.logEndOffset, canRoll: log.canRoll }
       const verdict = decideRetention(now, this.#retention, parts.clock.wallMs())
       if (verdict.kind === 'unknown time') {
-        // It was written to meanwhile.
+        // The segment was appended to meanwhile.
         if (verdict.segment === asked) return
         asked = verdict.segment
         await log.learnRetentionTime(asked - localFrom)
@@ -367,8 +370,8 @@ export class RemoteWriter {
   }
 
   /**
-   * Until the object store says what it has, time deletes nothing: the older records there may have newer timestamps. The limit of bytes
-   * holds all the same, as it counts from the newest record on.
+   * Time-based retention is suspended until the manifest is known, because older remote records may have newer timestamps. The size limit
+   * still applies, because it is measured from the newest record.
    */
   get #retention(): RetentionRules {
     const { rules, log, logStartOffset } = this.#remote.partition
@@ -376,7 +379,7 @@ export class RemoteWriter {
     return isKnown ? rules.retention : { ...rules.retention, retentionMs: -1 }
   }
 
-  /** The copied segments, and behind them those that are only here. `localFrom`: the index that the log's first one would have. */
+  /** The uploaded segments, followed by those that are only local. `localFrom` is the index that the log's first segment would have. */
   #allSegments(): { segments: readonly RetainedSegment[]; localFrom: number } {
     const { log, logStartOffset } = this.#remote.partition
     const copied = (this.#remote.foundSegments ?? []).filter(({ endOffset }) => endOffset > logStartOffset)
@@ -405,7 +408,7 @@ export class RemoteWriter {
     if (known.length === 0 || known[0]!.startOffset >= logStartOffset) return
     const expired = namesBelow(known, logStartOffset)
     const { chapterNames } = this.#remote
-    // The first segment that is left says where the partition begins, for a leader that has lost its disk.
+    // The first remaining segment gives the partition's start offset to a leader that has lost its disk.
     const update = (): Promise<void> => this.#remote.update((segments) => segmentsFrom(segments, logStartOffset))
     try {
       await update()
@@ -419,8 +422,8 @@ export class RemoteWriter {
   }
 
   /**
-   * The manifest needs room, too. So where the store is full, expired segments are deleted before it can say so: those that no replica needs
-   * that may lead, whichever leader has written the manifest last.
+   * Writing the manifest needs free space too. So in a full store, expired segments are deleted before the manifest is updated: those that
+   * no electable replica needs, whichever leader wrote the manifest last.
    */
   async #makeRoom(): Promise<void> {
     const { logStartOffset, lowWatermark } = this.#remote.partition
@@ -456,7 +459,7 @@ export class RemoteWriter {
     for await (const page of this.#remote.list()) {
       if (this.#unlisted(page, leaderEpoch).some(isDue)) {
         probes?.reach('remote.orphans-listed')
-        // No earlier write can name them after this one.
+        // After this write, no earlier write can add them to the manifest.
         if (!isFenced) await this.#remote.update((segments) => segments)
         isFenced = true
       }
@@ -479,13 +482,13 @@ export class RemoteWriter {
   }
 
   #unlisted(page: readonly NamedObject[], leaderEpoch: number): readonly NamedObject[] {
-    // Only what this leader knows in its own epoch says what is listed.
+    // Only the list that this leader holds in its own epoch is authoritative.
     this.#remote.assertLeads(leaderEpoch)
     const known = this.#remote.knownSegments
     assert(known !== null, 'The leader has taken over the manifest')
     const isEarlier = (name: string): boolean => (parseObjectName(name)?.leaderEpoch ?? Infinity) <= leaderEpoch
     const left = new Set(page.map(({ key }) => key).filter(isEarlier))
-    // There may be tens of thousands, and a page for each thousand.
+    // There may be tens of thousands of segments, and a listing page for each thousand.
     for (const { name } of known) left.delete(name)
     for (const name of this.#remote.chapterNames) left.delete(name)
     // A retry must not use the key of an object that may be deleted.
@@ -494,7 +497,7 @@ export class RemoteWriter {
     return page.filter(({ key }) => left.has(key) && (pending === undefined || !key.includes(pending)))
   }
 
-  /** Whether retention, DeleteRecords or disabled tiering has deleted the records of this object. A chapter has none. */
+  /** Whether retention, DeleteRecords or disabled tiering has deleted the records of this object. A manifest page has no records. */
   #isDeleted(name: string): boolean {
     const { partition, parts } = this.#remote
     const { remote, retention } = partition.rules
@@ -507,7 +510,7 @@ export class RemoteWriter {
     return isExpired || segment.endOffset > this.#remote.inheritedStartOffset
   }
 
-  /** `remote.storage.enable=false` with `remote.log.delete.on.disable=true`: the log has all that is left. */
+  /** Handles `remote.storage.enable=false` with `remote.log.delete.on.disable=true`, after which only the local log remains. */
   async #deleteAll(leaderEpoch: number): Promise<void> {
     if (this.#emptiedIn === leaderEpoch) return
     this.#remote.parts.probes?.reach('remote.tiering-cleanup-begun')
@@ -519,7 +522,9 @@ export class RemoteWriter {
   }
 }
 
-/** All replicas delete their own copies later, so damage on this disk must not take their place. Rejects with CorruptLogError. */
+/**
+ * All replicas later delete their local copies, so a corrupt segment from this disk must not replace them. Rejects with CorruptLogError.
+ */
 async function assertWhole(segment: Segment): Promise<void> {
   const range = { from: 0, to: segment.writtenBytes, depth: 'whole' } as const
   const position = await segment.scan(range, (buffer, at) => checkCrc(buffer, at))
@@ -533,14 +538,14 @@ function namesBelow(segments: readonly RemoteSegment[], offset: number): readonl
   return segments.filter(({ endOffset }) => endOffset <= offset).map(({ name }) => name)
 }
 
-/** Never leaves a gap: a leader that has lost its disk takes the start of the list for the start of the partition. */
+/** Never leaves a gap, because a leader that has lost its disk uses the start of the list as the partition's start offset. */
 function withCopy(
   segments: readonly RemoteSegment[],
   copied: RemoteSegment,
   logStartOffset: number,
 ): readonly RemoteSegment[] {
   const endOffset = segments.at(-1)?.endOffset ?? logStartOffset
-  // Another write of this leader may have named a copy of it already.
+  // Another write by this leader may already have listed a copy of the segment.
   if (copied.startOffset <= endOffset) return [...segments, ...segmentsFrom([copied], endOffset)]
   return copied.startOffset <= logStartOffset ? segmentsFrom([copied], logStartOffset) : segments
 }
@@ -550,8 +555,8 @@ function backoffRuns(failures: number): number {
 }
 
 /**
- * About how many bytes of the segment are from the offset on. Replicas divide their logs differently, so an earlier leader may have copied
- * the first records already. Counted twice, they would let `retention.bytes` delete too much.
+ * Estimates the segment's bytes from the offset on. Replicas roll segments at different offsets, so an earlier leader may already have
+ * uploaded the first records. Counting them twice would make `retention.bytes` delete too much.
  */
 function bytesFrom(
   offset: number,

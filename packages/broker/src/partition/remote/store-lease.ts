@@ -1,16 +1,17 @@
 /**
- * Decides whether this process may change objects in the store. A copy of a cluster has the same cluster id, topic ids and epochs as the
- * original, and differs from a restored cluster only in that the original is still running. The lease shows that.
+ * Decides whether this process may modify objects in the store. A clone of a cluster has the same cluster id, topic ids and epochs as the
+ * original, and differs from a restored cluster only in that the original is still running. The lease detects that.
  *
  * The lease is the object `leases/<cluster id>`: `{ "version": 1, "write": "…", "durationMs": 90000, "members": ["process id", …] }`. It is
- * only written conditionally, and `write` is `<process id>.<number>`, which rises with each write of that process.
+ * only written conditionally, and `write` is `<process id>.<number>`, which increases with each write of that process.
  *
- * - A member renews it, and lists the brokers that are registered in its own metadata. So it never admits a process of a copy.
+ * - A member renews it, and lists the brokers that are registered in its own metadata. So it never admits a process of a clone.
  * - Any other process acquires it only if it is absent, or was unchanged for `durationMs` by the monotonic clock of that process.
  * - The last running member releases it at its shutdown, by writing a short `durationMs`.
- * - A process that has seen it written without it may belong to a copy, and waits longer. So a restarted original acquires it first.
- * - A process that was never a member, and has seen this three times, belongs to a copy. It never acquires the lease.
- * - A write counts only if it is later than all that were seen of its process: a rollback of the store brings back earlier ones.
+ * - A process that has seen a write which does not list it may belong to a clone, and waits longer. So a restarted original acquires it
+ *   first.
+ * - A process that was never a member, and has seen three such writes, belongs to a clone. It never acquires the lease.
+ * - A write is ignored unless it is later than all writes seen from its process, because a rollback of the store restores earlier ones.
  */
 
 import { createHash } from 'node:crypto'
@@ -27,13 +28,13 @@ const BYTES_MAX = 256 * 1024
 const RENEWAL_MS_MIN = 1000
 const RENEWAL_MS_MAX = 30_000
 const RENEWALS_PER_DURATION = 3
-/** One or two may come from members of this cluster whose metadata did not have this process yet. */
+/** One or two renewals may come from members of this cluster whose metadata did not include this process yet. */
 const RENEWALS_OF_ANOTHER_CLUSTER = 3
-/** How long a process waits that has seen the lease written without it. */
+/** How many renewal intervals a process waits after it has seen a write that does not list it. */
 const RENEWALS_FOR_A_RESTART = 12
 /** The duration of a released lease. */
 const RELEASED_MS = 1000
-/** The oldest are forgotten. */
+/** The oldest writers are evicted. */
 const WRITERS_MAX = 10_000
 
 const IN_USE = 'Another running cluster with the same cluster id holds the lease on "object.store"'
@@ -55,14 +56,14 @@ export interface StoreLeaseOptions extends WithProbes {
 }
 
 interface Lease {
-  /** Of the object. */
+  /** The version of the lease object. */
   readonly version: string
   readonly write: string
   readonly durationMs: number
   readonly members: readonly string[]
 }
 
-/** Names a process in the object store. Its incarnation is a secret of the cluster. */
+/** Derives the id of a process in the object store. The incarnation itself is a secret of the cluster. */
 export function processIdOf(incarnation: Uuid): Uuid {
   return createHash('sha256').update(incarnation).digest().subarray(0, 16).toString('base64url')
 }
@@ -71,9 +72,9 @@ export class StoreLease {
   readonly #options: StoreLeaseOptions
   readonly #processId: Uuid
   #state: 'unknown' | 'waiting' | 'held' | 'in use' = 'unknown'
-  /** The last version that was read or written, and since when it is known. */
+  /** The last version that was read or written, and when it was first seen. */
   #seen: (Lease & { readonly sinceMs: number }) | null = null
-  /** The number of the latest write that was seen of each process. */
+  /** The number of the latest write seen from each process. */
   readonly #latestWrites = new Map<string, number>()
   #renewalsByOthers = 0
   #wasHeld = false
@@ -90,9 +91,9 @@ export class StoreLease {
     return this.#state === 'held'
   }
 
-  /** Rejects with LeaseError, or with the ObjectStoreError that has kept this process from reading or writing the lease. */
+  /** Rejects with LeaseError, or with the ObjectStoreError that has prevented this process from reading or writing the lease. */
   async assertHeld(): Promise<void> {
-    // A process that waits polls anyway.
+    // A waiting process polls anyway.
     if (this.#state === 'unknown' || this.#refreshing !== null) await this.#refresh()
     this.assertNotInUse()
     if (!this.isHeld) throw new LeaseError(AWAITED, 'denied')
@@ -106,13 +107,13 @@ export class StoreLease {
   /** Called every second. Rejects with ObjectStoreError. */
   async refreshIfDue(): Promise<void> {
     const isUrgent = this.#state === 'waiting' || (this.isHeld && this.#lacksMembers(this.#seen))
-    // The calls do not come exactly on time.
+    // Allow for timer jitter.
     const intervalMs = (isUrgent ? RENEWAL_MS_MIN : this.#renewalMs) - RENEWAL_MS_MIN / 2
     const isDue = this.#options.clock.monotonicMs() - this.#refreshedMs >= intervalMs
     if (isDue && this.#refreshing === null) await this.#refresh()
   }
 
-  /** At shutdown, after the last `refreshIfDue`. Does nothing while another member may be running. Rejects with ObjectStoreError. */
+  /** Called at shutdown, after the last `refreshIfDue`. Does nothing while another member may be running. Rejects with ObjectStoreError. */
   async release(): Promise<void> {
     const { image, incarnation } = this.#options
     await this.#refreshing?.catch(() => undefined)
@@ -166,13 +167,13 @@ export class StoreLease {
       this.#observe(await this.#write(lease, RENEWALS_PER_DURATION * this.#renewalMs))
     } catch (error) {
       if (hasFailed(error, 'precondition-failed')) return this.#observe(await this.#read())
-      // Only deletions make room.
+      // Only deletions can free space, and they need the lease.
       if (hasFailed(error, 'full')) this.#enter('held')
       else throw error
     }
   }
 
-  /** `unchangedMs` is null if the lease has changed since the last refresh. So only one member renews it. */
+  /** `unchangedMs` is null if the lease has changed since the last refresh, so that only one member renews it. */
   #shouldWrite(lease: Lease | null, unchangedMs: number | null): boolean {
     if (this.isHeld) return unchangedMs !== null || lease === null || this.#lacksMembers(lease)
     if (this.#state === 'in use' && !this.#wasHeld) return false
@@ -194,7 +195,7 @@ export class StoreLease {
     this.#enter(this.#renewalsByOthers >= RENEWALS_OF_ANOTHER_CLUSTER ? 'in use' : 'waiting')
   }
 
-  /** False if this write, or a later one of its process, was seen before. */
+  /** Returns false if this write, or a later one by the same process, was seen before. */
   #noteWrite({ write }: Lease): boolean {
     const [, writer, number] = /^([\w-]{1,64})\.(\d+)$/.exec(write) ?? []
     if (writer === undefined) return true

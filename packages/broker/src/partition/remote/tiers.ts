@@ -1,7 +1,7 @@
 /**
- * A partition with tiered storage in two parts: the records that only the object store has, and behind them the log of this broker.
- * Owns where the partition begins. Where this broker has no object store, the first part cannot be read, but it is not lost. The log of a
- * diskless partition has references, and `diskless` the records.
+ * The two tiers of a partition: the records that exist only in the object store, followed by this broker's local log. Owns the partition's
+ * start offset. If this broker has no object store, the remote tier is unreadable, but not lost. For a diskless partition, the log holds
+ * references, and `diskless` supplies the records.
  */
 import {
   type AbortedTransaction,
@@ -15,12 +15,12 @@ import type { DisklessRecords } from '../storage/diskless-records.ts'
 import type { History, RemoteRecords, RemoteStorage, TieredPartition } from './remote-records.ts'
 
 export class Tiers {
-  /** Null where this broker has no object store. */
+  /** Null if this broker has no object store. */
   readonly remote: RemoteRecords | null
-  /** Null where this broker has no object store, and where the log has the records themselves. */
+  /** Null if this broker has no object store, or the topic is not diskless. */
   readonly diskless: DisklessRecords | null
   readonly #partition: TieredPartition
-  /** Null if it is not known: then the manifest in the object store, or the leader, says it. */
+  /** Null if unknown; the manifest or the leader then supplies it. */
   #startOffset: number | null
   #isLowered = false
 
@@ -43,14 +43,14 @@ export class Tiers {
     return Math.min(this.#startOffset ?? Number.POSITIVE_INFINITY, this.#log.logStartOffset)
   }
 
-  /** Null while only the object store, or the leader, knows where the partition begins. */
+  /** Null while only the object store or the leader knows the partition's start offset. */
   get knownStartOffset(): number | null {
     return this.#startOffset
   }
 
   /**
-   * The log begins somewhere, and nobody has said yet whether the partition begins earlier. Until then its start must not be told: other
-   * replicas would take it over, and delete what is below. This makes the leader look now.
+   * Whether the log starts above 0 and it is not yet known whether the partition starts earlier. Until then the start must not be reported:
+   * other replicas would adopt it, and delete the records below it. Reading this property makes the leader load the manifest.
    */
   get isStartUnknown(): boolean {
     if (this.#startOffset !== null || this.#log.logStartOffset === 0 || this.remote === null) return false
@@ -58,13 +58,13 @@ export class Tiers {
     return true
   }
 
-  /** The records below this offset do not count any more. Never goes back. */
+  /** Deletes the records below this offset logically. The start never decreases. */
   advanceStart(offset: number): void {
     this.#startOffset = Math.max(this.#startOffset ?? 0, offset)
     this.#log.leaderEpochs.truncateFromStart(this.startOffset)
   }
 
-  /** The log was cut, or begins anew: after an unclean election perhaps below the start of the partition. */
+  /** Called after the log was truncated or restarted, which after an unclean election may be below the partition's start. */
   restarted(): void {
     if ((this.#startOffset ?? 0) <= this.#log.logStartOffset) return
     this.#startOffset = null
@@ -83,13 +83,13 @@ export class Tiers {
   }
 
   /**
-   * The object store may have records after the end of the log: the disk was replaced or restored, or the election was unclean. Nothing may be
-   * appended before the leader has looked. This makes it look now.
+   * Whether the object store may have records after the log end: the disk was replaced or restored, or the election was unclean. Nothing
+   * may be appended until the leader has checked. Reading this property starts that check.
    */
   get isEndUnknown(): boolean {
     const { remote } = this
     if (remote === null) return false
-    // A new topic has nothing in the object store. Otherwise an empty log waits without a limit.
+    // A new topic has nothing in the object store. Any other empty log waits without a timeout.
     const isLost = this.#log.logEndOffset === 0 && this.#partition.leaderEpoch > 0 && !remote.isKnown
     if (!isLost && !remote.comparison.blocksAppends()) return false
     remote.copiedEndOffset().catch(() => undefined)
@@ -101,14 +101,14 @@ export class Tiers {
     return offset < this.#log.logStartOffset
   }
 
-  /** As `Log.read`, for readers that are no followers. */
+  /** Like `Log.read`, for readers other than followers. */
   read(request: ReadRequest): ReadLease | Promise<ReadLease> {
     if (this.isRemote(request.offset)) return this.#remoteOrThrow().reader.read(request)
     if (!this.#partition.rules.isDiskless) return this.#log.read(request)
     return this.#disklessOrThrow().read(request)
   }
 
-  /** As `Log.abortedTransactions`, from an offset that is remote. */
+  /** Like `Log.abortedTransactions`, for a remote offset. */
   abortedTransactions(from: number, to: number): Promise<AbortedTransaction[] | null> {
     return this.#remoteOrThrow().reader.abortedTransactions(from, to)
   }
@@ -125,12 +125,12 @@ export class Tiers {
     return remote !== null && remote.timestamp >= (local?.timestamp ?? -1) ? remote : local
   }
 
-  /** What a log of this broker has to know that begins at `offset`. */
+  /** The state that a local log starting at `offset` needs. */
   historyBelow(offset: number): Promise<History | null> {
     return this.#remoteOrThrow().historyBelow(offset)
   }
 
-  /** Only the broker's own references count: a producer may have set the same flag in its batches. */
+  /** Only the broker's own references are resolved: a producer may have set the same flag in its batches. */
   get #load(): LoadRecords | undefined {
     return this.#partition.rules.isDiskless ? (reference) => this.#disklessOrThrow().load(reference) : undefined
   }

@@ -1,9 +1,9 @@
 /**
- * The controller's task that keeps the descriptor of each tiered topic (packages/storage/src/remote/topic-descriptor.ts) equal to the metadata. It deletes
- * nothing: the descriptor of a topic that is gone is marked as removed, and is deleted with the topic's other objects.
+ * The controller task that keeps the descriptor of each tiered topic (packages/storage/src/remote/topic-descriptor.ts) in sync with the
+ * metadata. It deletes nothing: the descriptor of a deleted topic is marked as removed, and is deleted with the topic's other objects.
  *
- * A write replaces only the version that was read before the controller confirmed its session, so a deposed controller cannot overwrite
- * its successor's descriptor.
+ * A write replaces only the version that was read before the controller confirmed its session, so a deposed controller cannot overwrite its
+ * successor's descriptor.
  */
 
 import { type Logger, taskFields } from '@ottla/base/logging'
@@ -27,9 +27,9 @@ export interface TopicCatalogOptions {
   readonly image: () => Pick<MetadataImage, 'clusterId' | 'topicsById' | 'controllerEpoch'>
   readonly config: () => BrokerConfig
   readonly isController: () => boolean
-  /** Whether the cluster has the topic now, or had it until a moment ago. Rejects if that is not certain. */
+  /** Whether the topic exists in the cluster, or did until very recently. Rejects if that cannot be determined. */
   readonly hasTopic: (topicId: Uuid) => Promise<boolean>
-  /** Whether this broker may write now, as of a moment after the call. */
+  /** Whether this broker may write, as of some moment after the call. */
   readonly mayWrite: () => Promise<boolean>
 }
 
@@ -49,10 +49,10 @@ const REMOVED = 'removed'
 
 export class TopicCatalog {
   readonly #options: TopicCatalogOptions
-  /** By topic id: the `#stampOf` what the store has; null if that has to be read. */
+  /** The `#stampOf` of each stored descriptor, by topic id; null if it must be read. */
   readonly #stored = new Map<Uuid, string | null>()
   #audited = { controllerEpoch: -1, atMs: Number.NEGATIVE_INFINITY }
-  /** What the last complete run began with. */
+  /** The inputs of the last complete run. */
   #synced: { readonly topics: MetadataImage['topicsById']; readonly config: BrokerConfig } | null = null
   #defaults: TopicDescriptor['defaults'] = {}
   #notBeforeMs = Number.NEGATIVE_INFINITY
@@ -94,7 +94,7 @@ export class TopicCatalog {
     for await (const topicId of foldersIn(store, `${image().clusterId}/`)) this.#stored.set(topicId, null)
   }
 
-  /** False if a descriptor is still outdated. */
+  /** Returns false if a descriptor is still outdated. */
   async #syncAll(): Promise<boolean> {
     const { image, config, isController } = this.#options
     this.#defaults = defaultsOf(config())
@@ -138,7 +138,7 @@ export class TopicCatalog {
       return true
     } catch (error) {
       if (!hasFailed(error, 'precondition-failed') && !hasFailed(error, 'absent')) throw error
-      // The sweep deletes the folder of a deleted topic at the same time.
+      // The sweep may delete the folder of a deleted topic concurrently.
       return wanted.state === REMOVED && (await readDescriptor(store, folder)) === null
     }
   }
@@ -172,7 +172,7 @@ function idOf({ id }: TopicImage): Uuid {
   return id
 }
 
-/** During a reassignment, those that it ends with. */
+/** During a reassignment, counts only the target replicas. */
 function replicasOf({ partitions }: TopicImage): number {
   const { replicas, removingReplicas = [] } = partitions[0]!
   return replicas.length - removingReplicas.length

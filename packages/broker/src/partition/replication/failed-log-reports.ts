@@ -1,9 +1,9 @@
 /**
- * Reports to the controller which replicas of this broker have failed logs, so that other replicas lead and producers do not wait
- * for the failed ones (Kafka's offlineLogDirs, for single logs). The report is repeated while a log is offline: an answer may be
- * lost, and a replica that can lead may have come back. A repeated report changes nothing.
+ * Reports this broker's failed logs to the controller, so that other replicas are elected and producers do not wait for the failed ones
+ * (Kafka's offlineLogDirs, for individual logs). The report is resent while a log is offline: a response may be lost, or an electable
+ * replica may have returned. Reports are idempotent.
  *
- * Logs that were copied from another cluster are reported too, until their partitions have a later leader epoch than these logs.
+ * Logs that were copied from another cluster are also reported, until their partitions have a higher leader epoch than these logs.
  */
 import type { Logger } from '@ottla/base/logging'
 import { pause, type Timers } from '@ottla/base/time'
@@ -22,31 +22,31 @@ export interface FailedLogReportsOptions {
   readonly session: BrokerSession
   readonly controller: Pick<ControllerClient, 'reportFailedLogs'>
   readonly image: () => MetadataImage
-  /** Logs that are offline, that have come back and wait for a new epoch to lead in, or that were copied from another cluster. */
+  /** Logs that are offline, were reopened and need a new epoch to lead in, or were copied from another cluster. */
   readonly failedLogs: () => Iterable<FailedLog>
-  /** Whether the log's files are gone. Reads the disk. */
+  /** Whether the log's files are lost. Reads the disk. */
   readonly isLost: (topicId: Uuid, index: number) => boolean
   readonly timers: Timers
   readonly logger: Logger
 }
 
-/** Between two reports of the same failed logs. */
+/** The interval between reports of the same failed logs. */
 const REPORT_AGAIN_MS = 1000
-/** Logs in one request. */
+/** The maximum number of logs in one request. */
 const LOGS_MAX = 5000
 
 export class FailedLogReports implements Disposable {
   readonly #options: FailedLogReportsOptions
   readonly #stop = new AbortController()
   #isReporting = false
-  /** The logs, by key, whose files are gone, and of which the controller has learned that. */
+  /** The keys of the logs whose loss the controller has acknowledged. */
   readonly #toldLosses = new Set<string>()
 
   constructor(options: FailedLogReportsOptions) {
     this.#options = options
   }
 
-  /** Reports what `failedLogs` has. All logs that fail in one turn of the event loop are reported together. */
+  /** Reports the logs in `failedLogs`. All logs that fail in one turn of the event loop are reported together. */
   logFailed(): void {
     if (this.#isReporting) return
     this.#isReporting = true
@@ -54,14 +54,14 @@ export class FailedLogReports implements Disposable {
   }
 
   /**
-   * Whether the controller has learned that the log's files are gone. From then on no earlier request of the leader can bring the
-   * replica into the in-sync set.
+   * Whether the controller has acknowledged that the log's files are lost. From then on, no earlier request of the leader can add the
+   * replica to the ISR.
    */
   isLossTold(topicId: Uuid, index: number): boolean {
     return this.#toldLosses.has(keyOf(topicId, index))
   }
 
-  /** Its next loss is another one. */
+  /** A later loss of this log must be reported again. */
   logOpened(topicId: Uuid, index: number): void {
     this.#toldLosses.delete(keyOf(topicId, index))
   }
@@ -75,7 +75,7 @@ export class FailedLogReports implements Disposable {
     const { signal } = this.#stop
     for (let logs = [...failedLogs()]; logs.length > 0 && !signal.aborted; logs = [...failedLogs()]) {
       const told = logs.filter((log) => this.#concernsOthers(log)).map((log) => this.#described(log))
-      // All logs each time: logs for which there is no other leader must not keep the rest out of the report.
+      // Report all logs each time, so that logs without an alternative leader do not crowd out the rest.
       for (let at = 0; at < told.length && !signal.aborted; at += LOGS_MAX) {
         await this.#tell(told.slice(at, at + LOGS_MAX))
       }
@@ -86,8 +86,8 @@ export class FailedLogReports implements Disposable {
   }
 
   /**
-   * False for a partition with a single replica, which no other broker can lead, and for a replica in no set, for which no
-   * producer waits. But each loss of files is told, once at least.
+   * Returns false for a sole replica, which no other broker can replace, and for a replica outside the ISR, for which no producer waits.
+   * But the latter's loss of files is reported at least once, and for as long as it is electable.
    */
   #concernsOthers({ topicId, index, isCopied }: FailedLog): boolean {
     const { image, brokerId, isLost } = this.#options
@@ -107,7 +107,7 @@ export class FailedLogReports implements Disposable {
 
   async #tell(logs: readonly FailedLog[]): Promise<void> {
     const { brokerId, session, controller, logger } = this.#options
-    // A controller in this process does not answer while it is being stopped.
+    // A controller in this process does not respond while it is stopping.
     const outcome = await controller
       .reportFailedLogs({ brokerId, brokerEpoch: session.epoch, logs })
       .catch((error: unknown) => new ProtocolError('REQUEST_TIMED_OUT', undefined, { cause: error }))
@@ -122,7 +122,7 @@ export class FailedLogReports implements Disposable {
   }
 }
 
-/** The logs that are offline, by their keys, and the open logs whose partitions need a new leader epoch. */
+/** Yields the offline logs, given their keys, and the open logs whose partitions need a new leader epoch. */
 export function* failedLogs(
   offlineKeys: Iterable<string>,
   partitions: { find(topicId: Uuid, index: number): Partition | undefined; all(): Iterable<Partition> },

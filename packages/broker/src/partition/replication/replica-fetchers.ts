@@ -1,6 +1,6 @@
 /**
- * Assigns each partition that follows to the fetcher of its leader. There is one fetcher for each broker that leads some of them
- * (replica-fetcher.ts). The partition itself handles the fetched records.
+ * Assigns each followed partition to the fetcher of its leader. There is one fetcher for each such leader (replica-fetcher.ts). The
+ * partition itself handles the fetched records.
  */
 import type { Timer } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
@@ -10,11 +10,9 @@ import { ReplicaFetcher, type ReplicaFetcherOptions, type ReplicaFetchSettings }
 import { SILENT_FOLLOWER_MS } from '../leader/leader-epoch-state.ts'
 import type { Partition } from '../partition.ts'
 
-/** Looks during one session timeout. */
+/** The number of liveness checks in one session timeout. */
 export const LOOKS_PER_SESSION = 9
-/**
- * After this many looks without an answer a leader is silent. This takes between eight and nine ninths of a session timeout.
- */
+/** A leader is unresponsive after this many checks without a response, which takes between eight and nine ninths of a session timeout. */
 const SILENT_LOOKS = 8
 
 type Ports = Pick<ReplicaFetcherOptions, 'network' | 'clock' | 'timers' | 'random' | 'logger' | 'quota'>
@@ -46,7 +44,7 @@ export class ReplicaFetchers implements AsyncDisposable {
     this.#options = options
   }
 
-  /** Follows the leader that the partition's image names, from the end of the log. Does nothing if this broker leads. */
+  /** Follows the partition's current leader, from the log end offset. Does nothing if this broker leads. */
   update(partition: Partition): void {
     const { leader, leaderEpoch } = partition.image
     if (partition.isLeader || leader === NO_LEADER || leader === this.#options.brokerId) return this.remove(partition)
@@ -63,7 +61,7 @@ export class ReplicaFetchers implements AsyncDisposable {
     this.#following.delete(partition)
   }
 
-  /** The next fetch has to tell the leader something new about the partition. */
+  /** The next fetch must report the partition's new state to the leader. */
   changed(partition: Partition): void {
     this.#following.get(partition)?.fetcher.changed(partition)
   }
@@ -109,7 +107,7 @@ export class ReplicaFetchers implements AsyncDisposable {
     return fetcher
   }
 
-  /** Checks for silent leaders from time to time, as long as there are fetchers. */
+  /** Periodically checks for unresponsive leaders, as long as there are fetchers. */
   #lookLater(): void {
     const { timers, config, onSilent, onHeard } = this.#options
     const sessionMs = config().int('broker.session.timeout.ms')
@@ -125,7 +123,7 @@ export class ReplicaFetchers implements AsyncDisposable {
   }
 }
 
-/** The broker's address for other brokers; undefined while it is not known. */
+/** The broker's inter-broker address; undefined while it is unknown. */
 export function addressOf(brokerId: number, image: MetadataImage, config: BrokerConfig): BrokerListener | undefined {
   const broker = image.brokers.get(brokerId)
   return broker && endpointOf(broker, config.interBrokerListenerName)
@@ -133,7 +131,7 @@ export function addressOf(brokerId: number, image: MetadataImage, config: Broker
 
 function settingsOf(config: BrokerConfig): ReplicaFetchSettings {
   return {
-    // With a longer wait the follower would take the leader for silent, and the leader would take the follower for dead.
+    // With a longer wait, the follower would consider the leader unresponsive, and the leader would consider the follower dead.
     waitMaxMs: Math.min(config.int('replica.fetch.wait.max.ms'), SILENT_FOLLOWER_MS / 2),
     minBytes: config.int('replica.fetch.min.bytes'),
     partitionBytesMax: config.int('replica.fetch.max.bytes'),
@@ -145,28 +143,25 @@ function settingsOf(config: BrokerConfig): ReplicaFetchSettings {
 }
 
 export interface FollowedLeader {
-  /** Answers from this leader so far. */
+  /** The number of responses from this leader so far. */
   readonly answers: number
-  /** Partitions that are followed at this leader. A leader with none gets no fetch, so it owes no answer. */
+  /** The number of partitions followed from this leader. A leader with none receives no fetch, so no response is expected. */
   readonly count: number
 }
 
 export interface SilenceChange {
   readonly silent: readonly number[]
-  /**
-   * The silent leaders to which the fetcher should reconnect. Not at each look: this would cut off an answer on its way each
-   * time.
-   */
+  /** The unresponsive leaders to which the fetcher should reconnect. Reconnecting at each check would abort every response in flight. */
   readonly stuck: readonly number[]
-  /** Leaders that were silent and answer again, or are no longer followed. */
+  /** Leaders that were unresponsive and now respond again, or are no longer followed. */
   readonly heard: readonly number[]
 }
 
 /**
- * Finds leaders that have not answered this broker's fetches for about as long as a session lasts. Pure.
+ * Detects leaders that have not responded to this broker's fetches for about one session timeout. Pure.
  *
- * Time is counted in calls of `look`, not read from a clock. A process that was suspended has made one call only, whatever
- * the clock says, and reads the waiting answers before the next call.
+ * Time is counted in calls of `look`, not read from a clock. A suspended process has made only one call, regardless of the clock, and reads
+ * the pending responses before the next call.
  */
 export class SilentLeaderWatch {
   readonly #seen = new Map<number, { answers: number; looks: number }>()

@@ -1,6 +1,6 @@
 /**
- * Everything that this broker's partitions need from other brokers: fetchers for the partitions that follow, changes of in-sync
- * sets for the partitions that lead, and checks for followers that lag or have died.
+ * The replication work of this broker's partitions: fetchers for followed partitions, ISR changes for led partitions, and checks for
+ * lagging or dead followers.
  */
 import type { Network } from '@ottla/base/network'
 import type { WithProbes } from '@ottla/base/probes'
@@ -29,11 +29,11 @@ export interface ClusterPorts {
   readonly network: Network
   readonly session: BrokerSession
   readonly controller: Pick<ControllerClient, 'alterPartitions' | 'reportFailedLogs'>
-  /** That broker's address refuses connections. */
+  /** Called when the broker's address refuses connections. */
   readonly onRefused: (brokerId: number) => void
-  /** That leader has not answered for about as long as a session lasts. Called repeatedly while that is so. */
+  /** Called repeatedly while the leader has not responded for about one session timeout. */
   readonly onSilent: (brokerId: number) => void
-  /** That leader was silent, and now answers again or is no longer followed. */
+  /** Called when an unresponsive leader responds again, or is no longer followed. */
   readonly onHeard: (brokerId: number) => void
 }
 
@@ -42,31 +42,29 @@ export interface ReplicationOptions extends WithProbes, Omit<ReplicaFetchersOpti
   readonly image: () => MetadataImage
   readonly config: () => BrokerConfig
   readonly all: () => Iterable<Partition>
-  /** For both see `FailedLogReportsOptions`. */
+  /** See `FailedLogReportsOptions` for this field and the next. */
   readonly failedLogs: () => Iterable<FailedLog>
   readonly isLost: (topicId: string, index: number) => boolean
   readonly lowerCheckpoints: (partition: Partition, offset: number) => Promise<void>
   readonly advanceLogStart: (partition: Partition, offset: number) => Promise<unknown>
 }
 
-/** A follower that is about to join the in-sync set needs one more fetch, which nearly always takes less than this. */
+/** A follower that is about to join the ISR needs one more fetch, which nearly always takes less than this. */
 const LOOK_AGAIN_MS = 500
 
 export class Replication implements AsyncDisposable {
   /** What each partition needs from the cluster. */
   readonly cluster: PartitionCluster
-  /** For throttled replicas. */
+  /** The quotas for throttled replicas. */
   readonly quotas = { leader: new ReplicationQuota(), follower: new ReplicationQuota() }
-  /** Tells the controller of logs that have failed, could not be opened, or need a later leader epoch. */
+  /** Reports logs to the controller that have failed, could not be opened, or need a higher leader epoch. */
   readonly failedLogReports: FailedLogReports
   readonly isrChangeLog: IsrChangeLog
   readonly #options: ReplicationOptions
   readonly #fetchers: ReplicaFetchers
   readonly #deadFollowerWatch: DeadFollowerWatch
   #lagTimer: Timer | null = null
-  /**
-   * Checks of leaders that hold back the high watermark for a joining follower. This follower may have died, or lag again.
-   */
+  /** The pending rechecks of leaders that hold back the high watermark for a joining follower, which may have died or be lagging again. */
   readonly #looks = new Set<() => void>()
   #looksTimer: Timer | null = null
   /** True after disposal. A log that was being opened then may still call `update`. */
@@ -95,9 +93,9 @@ export class Replication implements AsyncDisposable {
     }
   }
 
-  /** The partition was opened, or its image has changed: follows the current leader. */
+  /** Follows the current leader. Called when the partition was opened, or its image has changed. */
   update(partition: Partition): void {
-    // Once the log is open again, another `Partition` takes its place and follows.
+    // Once the log is reopened, a new `Partition` replaces this one and follows the leader.
     if (partition.isOffline || this.#isOver) return this.remove(partition)
     this.#fetchers.update(partition)
     if (partition.isBehindCopy) this.failedLogReports.logFailed()
@@ -110,7 +108,7 @@ export class Replication implements AsyncDisposable {
     this.#fetchers.remove(partition)
   }
 
-  /** All partitions have taken over the new image. */
+  /** Called when all partitions have applied the new image. */
   published(): void {
     const config = this.#options.config()
     for (const role of ['leader', 'follower'] as const) {
@@ -140,7 +138,7 @@ export class Replication implements AsyncDisposable {
     })
   }
 
-  /** Twice in `replica.lag.time.max.ms`, so that a follower that lags is found soon after that time. */
+  /** Checks twice per `replica.lag.time.max.ms`, so that a lagging follower is detected soon after that time. */
   #watchFollowers(): void {
     const lagMaxMs = this.#options.config().int('replica.lag.time.max.ms')
     this.#lagTimer = this.#options.timers.after(lagMaxMs / 2, () => {
@@ -152,18 +150,18 @@ export class Replication implements AsyncDisposable {
 
 interface DeadFollowerWatchOptions {
   readonly all: () => Iterable<Partition>
-  /** The broker's address for other brokers; undefined while it is not known. */
+  /** The broker's inter-broker address; undefined while it is unknown. */
   readonly address: (brokerId: number) => { readonly host: string; readonly port: number } | undefined
-  /** Nothing listens at the broker's address. */
+  /** Called when the broker's address refuses connections. */
   readonly onRefused: (brokerId: number) => void
   readonly network: Network
   readonly timers: Timers
 }
 
 /**
- * Finds in-sync followers that have died while records wait for them. A dead leader is found by its followers, whose connections
- * are refused. No broker fetches from a broker that leads nothing, so without this check every producer with `acks=all` would wait
- * until the session of the dead follower expires.
+ * Detects in-sync followers that have died while records wait for them. A dead leader is detected by its followers, whose connections are
+ * refused. But no broker fetches from a broker that leads nothing, so without this check every producer with `acks=all` would wait until
+ * the dead follower's session expires.
  */
 class DeadFollowerWatch implements Disposable {
   readonly #options: DeadFollowerWatchOptions
@@ -174,7 +172,7 @@ class DeadFollowerWatch implements Disposable {
     this.#options = options
   }
 
-  /** Checks from now on, until disposed. Idempotent. */
+  /** Starts the checks, which run until disposal. Idempotent. */
   start(): void {
     this.#timer ??= this.#options.timers.after(DEAD_CHECK_INTERVAL_MS, () => void this.#look())
   }

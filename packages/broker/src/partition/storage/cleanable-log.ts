@@ -1,14 +1,14 @@
 /**
- * Decides which part of a compacted log can be cleaned now, and whether it is due. Reads timestamps from the log only where
- * the topic's settings need them.
+ * Determines the cleanable range of a compacted log, and whether its compaction is due. Reads timestamps from the log only if the topic's
+ * settings require them.
  *
- * The active segment is never cleaned, nor anything at or beyond the last stable offset, nor records younger than
- * `min.compaction.lag.ms`. A log is due when the dirty part is more than `min.cleanable.dirty.ratio` of all, or when a dirty
- * record has waited longer than `max.compaction.lag.ms`.
+ * The active segment is never cleaned, nor anything at or beyond the last stable offset, nor records younger than `min.compaction.lag.ms`.
+ * A log is due when its dirty ratio exceeds `min.cleanable.dirty.ratio`, or when a dirty record has waited longer than
+ * `max.compaction.lag.ms`.
  */
 import { type CompactionSources, datedByClosing, type Log } from '@ottla/storage'
 
-/** A topic's settings of compaction. */
+/** A topic's compaction settings. */
 export interface CompactionRules {
   readonly minDirtyRatio: number
   readonly minLagMs: number
@@ -18,19 +18,19 @@ export interface CompactionRules {
 
 export interface CleanableLog {
   readonly firstDirtyOffset: number
-  /** The cleaning ends here: records from this offset on stay as they are. */
+  /** The end of the cleanable range: records from this offset on are not changed. */
   readonly belowOffset: number
-  /** The share of bytes that were never compacted, among all that a compaction would read. */
+  /** The fraction of never compacted bytes among all that a compaction would read. */
   readonly dirtyRatio: number
-  /** A dirty record has waited longer than `max.compaction.lag.ms`. */
+  /** Whether a dirty record has waited longer than `max.compaction.lag.ms`. */
   readonly isOverdue: boolean
-  /** Tells whether the log was truncated since. If so, this result is no longer valid. */
+  /** Used to detect a later truncation, which invalidates this result. */
   readonly sources: CompactionSources
 }
 
 export interface CleanableRequest {
   readonly rules: CompactionRules
-  /** Where the last compaction ended; undefined if there was none. */
+  /** The end offset of the last compaction; undefined if there was none. */
   readonly checkpoint: number | undefined
   readonly lastStableOffset: number
   readonly nowMs: number
@@ -40,7 +40,7 @@ export function isDue(cleanable: CleanableLog, { minDirtyRatio }: CompactionRule
   return cleanable.isOverdue || cleanable.dirtyRatio > minDirtyRatio
 }
 
-/** Null if there is nothing to clean. Records may be appended to the log meanwhile. */
+/** Resolves to null if there is nothing to clean. Records may be appended to the log meanwhile. */
 export async function cleanableLog(log: Log, request: CleanableRequest): Promise<CleanableLog | null> {
   const { rules, nowMs } = request
   const firstDirtyOffset = firstDirty(log, request.checkpoint)
@@ -60,7 +60,7 @@ export async function cleanableLog(log: Log, request: CleanableRequest): Promise
   }
 }
 
-/** Whether the log's newest segment has to end now, so that its first record is compacted in time. */
+/** Whether the active segment must be rolled now, so that its first record is compacted in time. */
 export async function mustRoll(log: Log, { maxLagMs }: CompactionRules, nowMs: number): Promise<boolean> {
   if (maxLagMs >= nowMs) return false
   const { firstMs } = await log.segmentTimestamps(log.activeBaseOffset)
@@ -77,17 +77,15 @@ function partsOf({ sources, endOffset }: CompactionSources): Part[] {
   return sources.map((source, index) => ({ ...source, endOffset: sources[index + 1]?.baseOffset ?? endOffset }))
 }
 
-/**
- * A checkpoint outside the log belongs to another log, or records were deleted since. Then everything counts as dirty.
- */
+/** A checkpoint outside the log belongs to another log, or predates a deletion. The whole log is then treated as dirty. */
 function firstDirty(log: Log, checkpoint = log.logStartOffset): number {
   const isInside = checkpoint >= log.logStartOffset && checkpoint <= log.logEndOffset
   return isInside ? checkpoint : log.logStartOffset
 }
 
 /**
- * The parts before the first one with a record that is younger than `minLagMs`. A record from the future is as old as the end of its segment:
- * otherwise it would hold up all that follows until its time has come.
+ * Returns the parts before the first one with a record younger than `minLagMs`. A record with a future timestamp is treated as being as old
+ * as the end of its segment; otherwise it would block everything after it until that time.
  */
 async function ripeAmong(
   log: Log,

@@ -1,11 +1,10 @@
 /**
- * Removes the directories of partitions that this broker no longer holds. Each is renamed, durably, as soon as the checkpoints
- * of its log directory are written without the partition: otherwise they would tell of a partition whose files are gone. It is
- * removed after `log.segment.delete.delay.ms`.
+ * Removes the directories of partitions that this broker no longer hosts. Each is renamed durably as soon as the checkpoints of its log
+ * directory are written without the partition; otherwise they would list a partition whose files are missing. It is removed after
+ * `log.segment.delete.delay.ms`.
  *
- * A failure with one directory does not affect the others. A directory that could not be renamed is tried again after each
- * delay, while the broker runs and no partition uses the name again. The next start finds that it belongs to no topic and
- * renames it to `-stray`.
+ * A failure with one directory does not affect the others. A failed rename is retried after each delay, while the broker is running and no
+ * partition reuses the name. The next start finds that the directory belongs to no topic, and renames it to `-stray`.
  */
 
 import { type Disk, DiskError } from '@ottla/base/disk'
@@ -16,7 +15,7 @@ import { unlessFailing, unlessRejected } from './unless-failing.ts'
 
 export interface GoneDirectory {
   readonly directory: LogDirectory
-  /** Within the log directory. */
+  /** The name within the log directory. */
   readonly name: string
   readonly renamedTo: string
   /** Null if the log is not open. */
@@ -34,7 +33,7 @@ export interface DeletedDirectoriesOptions {
 export class DeletedDirectories {
   readonly #options: DeletedDirectoriesOptions
   #closings: Promise<unknown> = Promise.resolve()
-  /** Resolves when the directory with this path has another name, or cannot get one, and its log is closed. */
+  /** By path: resolves when the directory has been renamed or the rename has failed, and its log is closed. */
   readonly #leaving = new Map<string, Promise<unknown>>()
   #isOver = false
 
@@ -42,14 +41,14 @@ export class DeletedDirectories {
     this.#options = options
   }
 
-  /** Begins to close the logs at once. Resolves when they are closed and the directories renamed. */
+  /** Starts closing the logs immediately. Resolves when they are closed and the directories renamed. */
   remove(gone: readonly GoneDirectory[], delayMs: number): Promise<void> {
     const closed = this.#takeNames(gone, { areLogsOpen: true }).then((left) => this.#removeLater(gone, left, delayMs))
     this.#closings = Promise.all([this.#closings, closed])
     return closed
   }
 
-  /** Resolves when nothing is about to rename the directory with this name, or to write into it. */
+  /** Resolves when no rename of, or write to, the directory with this name is pending. */
   async left(directory: LogDirectory, name: string): Promise<void> {
     await this.#leaving.get(pathOf({ directory, name }))
   }
@@ -81,8 +80,8 @@ export class DeletedDirectories {
   }
 
   /**
-   * Renames the directories and returns those that have to be tried again. The new names are durable before any file inside
-   * is removed. Otherwise a crash could bring back a directory under its old name without its topic id.
+   * Renames the directories, and returns those that need a retry. The new names are durable before any file inside is removed. Otherwise a
+   * crash could restore a directory under its old name without its topic id.
    */
   async #takeNames(
     gone: readonly GoneDirectory[],
@@ -114,8 +113,7 @@ export class DeletedDirectories {
     own: readonly GoneDirectory[],
     left: Map<GoneDirectory, DiskError>,
   ): Promise<void> {
-    // This may fail on a full disk, which may be the reason for the deletion. The checkpoints are written before the name is used
-    // again.
+    // This may fail on a full disk, which may be the reason for the deletion. The checkpoints are written before the name is reused.
     await unlessRejected(checkpoints.flush())
     for (const one of own) await attempt([one], left, async () => rename(this.#options.disk, one))
   }

@@ -1,13 +1,13 @@
 /**
- * What a diskless partition (`diskless.enable`) needs from the object store: a place for the records of the batches that producers send,
- * and these records for readers. Its log has references to them. diskless-log.ts implements it. Types only, as most brokers have no object
- * store and load none of that code.
+ * The interface between a diskless partition (`diskless.enable`) and the object store: it stores the records of producers' batches, and
+ * loads them for readers. The partition's log holds references to them. diskless-log.ts implements it. Types only, because most brokers
+ * have no object store and load none of that code.
  */
 
 import type { Uuid } from '@ottla/metadata'
 import type { Log, ReadLease, ReadRequest } from '@ottla/storage'
 
-/** The partition, as its records in shared objects need it. */
+/** The part of a partition that diskless storage needs. */
 export interface DisklessPartition {
   readonly topicId: Uuid
   readonly topicName: string
@@ -26,13 +26,13 @@ export interface StoringBatch {
 
 export interface DisklessRecords {
   /**
-   * False if too much waits for the object store already: nothing is stored then. If that may happen soon, `whenRoom` says when the
-   * producer may go on.
+   * Returns false, and stores nothing, if too much data is already waiting for upload. When that limit is near, `whenRoom` signals when the
+   * producer may continue.
    */
   store(batch: StoringBatch): boolean
   readonly whenRoom: Promise<void> | null
-  /** As `Log.read`, with the batches themselves in place of references. LATE_LEASE: the object store needs longer. */
+  /** Like `Log.read`, but resolves references to their batches. Resolves to LATE_LEASE if the object store is too slow. */
   read(request: ReadRequest): Promise<ReadLease>
-  /** The batch of a reference. Rejects with RemoteLogError. */
+  /** Loads the batch of a reference. Rejects with RemoteLogError. */
   load(reference: Buffer): Promise<Buffer>
 }

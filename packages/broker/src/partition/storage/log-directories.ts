@@ -1,24 +1,23 @@
 /**
- * The log directories of a broker: their locks, identities, checkpoints and clean-shutdown markers.
+ * The log directories of a broker: their locks, identities, checkpoints and clean shutdown markers.
  *
- * | file                   | content                                                             |
- * | ---------------------- | ------------------------------------------------------------------- |
- * | `.lock`                | locked while a broker runs; the kernel frees it with the process    |
- * | `meta.properties`      | version=1, cluster.id, node.id, directory.id: whose directory it is |
- * | `.kafka_cleanshutdown` | JSON {"version":0,"brokerEpoch":N}; exists only from a clean stop   |
- * |                        | until the next start                                                |
- * | `.ottla_boot`          | JSON {"brokerEpoch":N,"bootId":"…"} of the last process that used   |
- * |                        | the directory; never synced, as it says nothing after a reboot      |
- * | `.ottla_generation`    | JSON {"generation":N}: see cluster/membership/data-generations.ts. |
- * |                        | Replaced as a whole, durably; a missing or damaged file counts as 0 |
- * | `.ottla-probe`         | written and removed to test whether a failed directory works again  |
- * | `.ottla_logs`          | see log/log-summaries-file.ts; written and removed with the marker  |
- * | `.ottla_journal_*`     | see packages/storage/src/journal/journal-format.ts; none after a clean stop          |
- * | `.ottla_truncated`     | see truncated-records.ts                                            |
- * | `*-offset-checkpoint`  | see log/checkpoint-file.ts                                          |
+ * | file                   | content                                                                              |
+ * | ---------------------- | ------------------------------------------------------------------------------------ |
+ * | `.lock`                | locked while a broker runs; the kernel releases the lock when the process exits      |
+ * | `meta.properties`      | version=1, cluster.id, node.id, directory.id: the owner of the directory             |
+ * | `.kafka_cleanshutdown` | JSON {"version":0,"brokerEpoch":N}; exists from a clean shutdown to the next start   |
+ * | `.ottla_boot`          | JSON {"brokerEpoch":N,"bootId":"…"} of the last process that used the directory;     |
+ * |                        | never fsynced, because it is meaningless after a reboot                              |
+ * | `.ottla_generation`    | JSON {"generation":N}: see cluster/membership/data-generations.ts. Replaced          |
+ * |                        | atomically and durably; a missing or corrupt file is read as 0                       |
+ * | `.ottla-probe`         | written and removed to test whether a failed directory works again                   |
+ * | `.ottla_logs`          | see log-summaries-file.ts; written and removed with the marker                       |
+ * | `.ottla_journal_*`     | see packages/storage/src/journal/journal-format.ts; none after a clean shutdown      |
+ * | `.ottla_truncated`     | see truncated-records.ts                                                             |
+ * | `*-offset-checkpoint`  | see checkpoint-file.ts                                                               |
  *
- * Crash rule: a start removes the marker durably before it writes anything else, and a clean stop writes it last. So the
- * marker proves that every log was closed completely. `.ottla_logs` is removed with the marker, and written before it.
+ * Crash rule: startup removes the marker durably before it writes anything else, and a clean shutdown writes it last. So the marker proves
+ * that every log was closed cleanly. `.ottla_logs` is removed with the marker, and written before it.
  */
 import { dirname, resolve } from 'node:path'
 import { type Random, randomUuid } from '@ottla/base'
@@ -42,24 +41,24 @@ const LOCK = '.lock'
 const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
 const BOOT = '.ottla_boot'
 const GENERATION = '.ottla_generation'
-/** In the directory of a partition, followed by the generation of its log directory. */
+/** The name prefix of a marker file in a partition's directory. The generation of its log directory follows. */
 const EARLY_MARK = '.ottla_created_after_'
 const PROBE = '.ottla-probe'
-/** About as much as a log writes in a moment. */
+/** Roughly the size of a typical write. */
 const PROBE_BYTES = 256 * 1024
-/** Errors that an operator can mend while the broker runs, or that pass by themselves. */
+/** Errors that are transient, or that an operator can fix while the broker is running. */
 const PASSING_ERRORS: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EROFS', 'EMFILE', 'ENFILE', 'ENOMEM'])
 
-/** A process of the broker, and the boot of the machine that it ran in. */
+/** One broker process, and the boot of the machine during which it ran. */
 export interface Run {
-  /** Null if the operating system does not tell it. */
+  /** Null if the operating system provides no boot id. */
   readonly bootId: string | null
   readonly brokerEpoch: number
 }
 
 type JournalChoice = JournalLimits &
   Pick<JournalOptions, 'isOn' | 'random' | 'clock' | 'timers' | 'logger'> & {
-    /** All log directories of the broker. Default: this one alone. */
+    /** All log directories of the broker. Default: only this one. */
     readonly directories?: readonly LogDirectory[]
   }
 
@@ -77,25 +76,23 @@ export interface LogDirectoryOptions {
 
 export class LogDirectory {
   readonly path: string
-  /** Whether every log in it was closed completely before this start. */
+  /** Whether every log in the directory was closed cleanly before this start. */
   readonly wasCleanlyStopped: boolean
-  /** The broker epoch that the clean stop wrote down; null after a crash, or if it cannot be read. */
+  /** The broker epoch in the clean shutdown marker; null after a crash, or if it cannot be read. */
   readonly stoppedEpoch: number | null
-  /** The generation of the data when this process opened the directory; 0 if none was noted. */
+  /** The data generation when this process opened the directory; 0 if none was recorded. */
   readonly generation: number
   readonly checkpoints: LogDirectoryCheckpoints
   readonly truncatedRecords: TruncatedRecords
-  /** Whether the file system takes `Orders-0` and `orders-0` for the same name, as macOS and Windows do. */
+  /** Whether the file system treats `Orders-0` and `orders-0` as the same name, as macOS and Windows do. */
   readonly ignoresCase: boolean
-  /**
-   * Registered with the cluster (KIP-858). If a broker comes back without this id, the data of the directory are lost.
-   */
+  /** The id that is registered with the cluster (KIP-858). If a broker returns without this id, the directory's data is considered lost. */
   readonly id: Uuid
-  /** What the clean stop wrote down about each log, by the name of its directory. Used during the start only. */
+  /** The log summaries from the clean shutdown, by directory name. Used only during startup. */
   remembered: ReadonlyMap<string, RememberedLog> = new Map()
   #journal: Journal | null = null
   readonly #disk: Disk
-  /** The same disk, for what happens before a broker serves and after that. */
+  /** The same disk with blocking calls, for use during startup and shutdown. */
   readonly #idleDisk: BlockingDisk
   readonly #syncs: SyncQueue
   #probing: Promise<void> | null = null
@@ -105,7 +102,7 @@ export class LogDirectory {
   #isGenerationNoted = false
   /** See meta-properties.ts. Null if it is not known. */
   #reservation: string | null
-  /** Journal files, if there are any, were left before an older release was made to use the directory. */
+  /** Whether any journal files predate a forced use of the directory by an older release. */
   readonly #isJournalStale: boolean
 
   private constructor(disk: BlockingDisk, path: string, options: LogDirectoryOptions & { lock: DirectoryLock }) {
@@ -119,7 +116,8 @@ export class LogDirectory {
     this.#lock = lock
     this.#reservation = properties.reservation
     this.ignoresCase = disk.exists(`${path}/${LOCK.toUpperCase()}`)
-    // No release writes the marker beside its own journal. A snapshot was copied over the directory, and the marker is not of it.
+    // No release writes the marker next to its own journal. If both exist, a snapshot was copied over the directory, and the marker is
+    // stale.
     const hasJournal = properties.reservation !== '' && journalFilesIn(disk, path).length > 0
     this.wasCleanlyStopped = !hasJournal && disk.exists(`${path}/${CLEAN_SHUTDOWN}`)
     this.stoppedEpoch = this.wasCleanlyStopped ? epochIn(disk.readFile(`${path}/${CLEAN_SHUTDOWN}`).toString()) : null
@@ -143,19 +141,19 @@ export class LogDirectory {
     }
   }
 
-  /** Null until `openJournal`, and if the journal is off and was empty. */
+  /** Null until `openJournal`, or if the journal is disabled and was empty. */
   get journal(): Journal | null {
     return this.#journal
   }
 
-  /** An operation on the directory itself has failed, and none has succeeded since. */
+  /** Whether an operation on the directory itself has failed, and none has succeeded since. */
   get isOffline(): boolean {
     return this.#failure !== null
   }
 
   /**
-   * Offline by an error that does not pass by itself. A full disk, a read-only one, and a lack of file handles or memory may
-   * pass.
+   * Whether the directory is offline because of a permanent error. A full or read-only disk, and a lack of file descriptors or memory, are
+   * considered transient.
    */
   get isLost(): boolean {
     return this.#failure !== null && !PASSING_ERRORS.has(this.#failure.code)
@@ -167,7 +165,7 @@ export class LogDirectory {
     return nodeId === undefined || !/^\d+$/.test(nodeId) ? null : Number(nodeId)
   }
 
-  /** `meta.properties` was there and has been deleted. Then the other files are deleted too, or soon will be. */
+  /** Whether `meta.properties` existed and has been deleted. The other files are then deleted too, or soon will be. */
   get isEmptied(): boolean {
     if (!this.#isIdentified) return false
     return unlessFailing(() => !this.#disk.exists(`${this.path}/${META_PROPERTIES_NAME}`)) ?? false
@@ -182,8 +180,8 @@ export class LogDirectory {
   }
 
   /**
-   * Writes a file, syncs it and removes it again. Rejects with DiskError if that fails, or if the directory was emptied.
-   * Concurrent callers share one probe, because two would remove each other's file.
+   * Writes, fsyncs and removes a file. Rejects with DiskError if that fails, or if the directory was emptied. Concurrent callers share one
+   * probe, because two would remove each other's file.
    */
   probe(): Promise<void> {
     this.#probing ??= this.#probe().finally(() => {
@@ -207,8 +205,8 @@ export class LogDirectory {
   }
 
   /**
-   * The broker epoch of the last process, if everything that it wrote is still there: either it closed every log completely,
-   * or the machine was not rebooted since and so kept what was not synced. Null if some of it may be lost.
+   * The broker epoch of the previous process, if all its writes have survived: either it closed every log cleanly, or the machine has not
+   * rebooted, so the page cache kept the unsynced data. Null if some writes may be lost.
    */
   wholeEpoch(bootId: string | null): number | null {
     const path = `${this.path}/${BOOT}`
@@ -249,9 +247,9 @@ export class LogDirectory {
     if (reservation === this.#reservation) return
     const properties = readMetaProperties(this.#disk, this.path)
     if (properties.nodeId === undefined) return
-    // If the replacement fails, the file has either text.
+    // If the replacement fails, the file may have either content.
     this.#reservation = null
-    // In a queue of its own: producers wait for the journal's first file, and thousands of fsyncs may be queued.
+    // Use a separate queue: producers wait for the journal's first file, and thousands of fsyncs may be queued.
     const syncs = new SyncQueue(this.#disk)
     await syncs.replaceFile(`${this.path}/${META_PROPERTIES_NAME}`, reservedProperties(properties, reservation))
     this.#reservation = reservation
@@ -263,7 +261,7 @@ export class LogDirectory {
     return this.#journal?.isEmpty ?? true
   }
 
-  /** Removes the marker of the clean stop: see the crash rule. */
+  /** Removes the clean shutdown marker: see the crash rule. */
   beginUse(run: Run = UNTOLD): void {
     const paths = [CLEAN_SHUTDOWN, LOG_SUMMARIES_NAME].map((name) => `${this.path}/${name}`)
     const left = paths.filter((path) => this.#disk.exists(path))
@@ -276,7 +274,7 @@ export class LogDirectory {
     const path = `${this.path}/${BOOT}`
     if (this.#disk.exists(path)) this.#disk.remove(path)
     if (bootId === null) return
-    // A full disk may refuse it. Without the note, or with a part of it, this process counts as one that may have lost records.
+    // The write may fail on a full disk. If the file is missing or incomplete, this process is assumed to have possibly lost records.
     unlessFailing(() => {
       const file = this.#disk.open(path, { create: true })
       try {
@@ -287,16 +285,16 @@ export class LogDirectory {
     })
   }
 
-  /** Durable when it resolves. Rejects with DiskError. One call at a time. */
+  /** Resolves when the generation is durable. Rejects with DiskError. Calls must not overlap. */
   async noteGeneration(generation: number): Promise<void> {
     this.#isGenerationNoted = true
     await this.#syncs.replaceFile(`${this.path}/${GENERATION}`, Buffer.from(JSON.stringify({ generation })))
   }
 
   /**
-   * Called before the directory of a new partition is used. Until this start has noted its generation, a log directory that is missing
-   * now could come back with the same one, and with the partition. Then the mark tells that the new partition has never been in sync.
-   * It is durable with the first record.
+   * Called before the directory of a new partition is used. Until this start has recorded its generation, a log directory that is missing
+   * now could return with the same generation, and with the partition. The marker then shows that the new partition has never been in sync.
+   * It becomes durable with the first record.
    */
   markEarly(name: string): void {
     if (this.#isGenerationNoted) return
@@ -304,7 +302,7 @@ export class LogDirectory {
     this.#disk.open(this.#earlyMark(name), { create: true }).close()
   }
 
-  /** Whether the partition was created by a start that has not noted its generation. */
+  /** Whether the partition was created by a start that had not recorded its generation. */
   isEarly(name: string): boolean {
     return this.#disk.exists(this.#earlyMark(name))
   }
@@ -313,17 +311,17 @@ export class LogDirectory {
     return `${this.path}/${name}/${EARLY_MARK}${this.generation}`
   }
 
-  /** Writes down the state of each log for the next start. Called before `endUse`. Throws DiskError. */
+  /** Writes the log summaries for the next start. Called before `endUse`. Throws DiskError. */
   remember(logs: Iterable<RememberedLog>): void {
     writeLogSummaries(this.#idleDisk, this.path, logs)
   }
 
-  /** Makes the names in the directory durable. */
+  /** Fsyncs the directory. */
   syncNames(): Promise<void> {
     return this.#syncs.syncNames(this.path)
   }
 
-  /** Writes the marker of a clean stop. Every log has to be closed. */
+  /** Writes the clean shutdown marker. Every log must be closed. */
   endUse(brokerEpoch: number): void {
     const marker = JSON.stringify({ version: 0, brokerEpoch })
     this.#idleDisk.replaceFile(`${this.path}/${CLEAN_SHUTDOWN}`, Buffer.from(marker))
@@ -352,7 +350,7 @@ export class LogDirectory {
     this.#idleDisk.replaceFile(path, Buffer.from(`${lines.join('\n')}\n`))
   }
 
-  /** Size of the file system, in bytes; −1 where it is not known. */
+  /** The size of the file system in bytes; −1 if it is unknown. */
   space(): { totalBytes: number; usableBytes: number } {
     try {
       return this.#disk.space(this.path)
@@ -368,8 +366,8 @@ export class LogDirectory {
 }
 
 /**
- * The broker epoch of the last process, if everything that it wrote to these directories is still there; null if some of it
- * may be lost. New directories do not count.
+ * The broker epoch of the previous process, if all its writes to these directories have survived; null if some may be lost. New directories
+ * are ignored.
  */
 export function stoppedEpochOf(directories: readonly LogDirectory[], bootId: string | null = null): number | null {
   const used = directories.filter(({ nodeId }) => nodeId !== null)
@@ -377,15 +375,12 @@ export function stoppedEpochOf(directories: readonly LogDirectory[], bootId: str
   return epochs.size === 1 ? [...epochs][0]! : null
 }
 
-/** Where one of several brokers that start together keeps its data, below the directory that they share. */
+/** The data directory of one of several brokers that start together, inside their shared directory. */
 export function directoryOfBroker(shared: string, id: number): string {
   return `${shared}/broker-${id}`
 }
 
-/**
- * A single broker would take the directories `broker-1`, `broker-2` … for partitions of a deleted topic "broker", and rename
- * them.
- */
+/** A single broker would mistake the directories `broker-1`, `broker-2` … for partitions of a deleted topic "broker", and rename them. */
 function refuseSeveral(disk: Disk, path: string): void {
   if (!isOfSeveral(disk, path)) return
   throw new LogDirectoryError(
@@ -423,7 +418,7 @@ function epochIn(marker: string): number | null {
   return epoch === undefined ? null : Number(epoch)
 }
 
-/** All acknowledged records will lie inside, so the names of the new directories must survive a power failure too. */
+/** All acknowledged records will be stored inside, so the new directory entries must also survive a power failure. */
 function makeDurably(disk: BlockingDisk, path: string): void {
   if (disk.exists(path)) return
   const parent = dirname(path)

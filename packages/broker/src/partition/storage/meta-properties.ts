@@ -1,10 +1,9 @@
 /**
- * Owns the content of `meta.properties` in a log directory: to which cluster and node it belongs, and its id. The form is that of Apache
- * Kafka.
+ * Owns the content of a log directory's `meta.properties`: its cluster, node and directory ids, in Apache Kafka's format.
  *
- * While the directory has a journal, the node id is followed by a text. Releases that cannot replay this journal, and Apache Kafka, then
- * take it for the id of another node and reject the directory, with the text in their message. Otherwise they would start without the
- * records that only the journal has, and a later replay would bring back records that they have truncated.
+ * While the directory has a journal, the node id has a text suffix. Apache Kafka, and releases that cannot replay this journal, then see
+ * the id of another node and reject the directory, with the suffix in their error message. Otherwise they would start without the records
+ * that exist only in the journal, and a later replay would restore records that they have truncated.
  */
 
 import { decodeText, parseProperties } from '@ottla/base'
@@ -12,7 +11,7 @@ import type { Disk } from '@ottla/base/disk'
 import { META_PROPERTIES_NAME } from '@ottla/storage'
 
 export const RESERVATION = ' (has a journal: first start the newer version of Ottla again, and stop it with SIGTERM)'
-/** Written with journals whose entries have no incarnation. */
+/** The suffix that was written for journals whose entries have no incarnation. */
 const LEGACY_RESERVATION = ' (first start the newer version of Ottla again, and stop it with SIGTERM)'
 const NODE_ID_KEYS = ['node.id', 'broker.id']
 
@@ -21,7 +20,7 @@ export interface MetaProperties {
   readonly entries: ReadonlyMap<string, string>
   /** Undefined if there is none. */
   readonly nodeId: string | undefined
-  /** The text after the node id; empty if any release may use the directory. */
+  /** The suffix of the node id; empty if any release may use the directory. */
   readonly reservation: string
 }
 
@@ -35,7 +34,7 @@ export function readMetaProperties(disk: Disk, directory: string): MetaPropertie
   return { entries, nodeId: written?.slice(0, written.length - reservation.length), reservation }
 }
 
-/** The same content, with another text after the node id. */
+/** Returns the same content with a different node id suffix. */
 export function reservedProperties({ entries, nodeId }: MetaProperties, reservation: string): Buffer {
   const value = `${nodeId}${reservation}`
   const lines = Array.from(entries, ([key, old]) => `${key}=${NODE_ID_KEYS.includes(key) ? value : old}`)

@@ -1,13 +1,13 @@
 /**
- * The log directories that the broker had and was started without: not mounted yet, taken out, or replaced. A partition without
- * files may have its only records there. It waits for them offline, because records that it took meanwhile would be hidden when the
- * directory is back. It begins empty once its topic has `unclean.leader.election.enable`: then an operator prefers that to waiting.
+ * Tracks the broker's log directories that were missing at startup: not mounted yet, removed, or replaced. A partition without files may
+ * have its only records there. It stays offline, because records that it accepted meanwhile would be hidden when the directory returns. It
+ * restarts empty once its topic has `unclean.leader.election.enable`, by which an operator chooses availability.
  */
 import type { Logger } from '@ottla/base/logging'
 import { NO_LEADER, type PartitionImage } from '@ottla/metadata'
 import { possibleLeaders } from '../../cluster/controller/partition-change.ts'
 
-/** The number of partitions that a line of the log names. */
+/** The maximum number of partitions in one log line. */
 const NAMED_MAX = 100
 
 /** A partition that has no files on this broker. */
@@ -29,7 +29,7 @@ export class MissingDirectories {
     this.#options = options
   }
 
-  /** The paths, by the ids of the directories. Called before the first log is opened. */
+  /** Sets the paths, by directory id. Called before the first log is opened. */
   are(paths: ReadonlyMap<string, string>): void {
     this.#paths = paths
   }
@@ -38,12 +38,12 @@ export class MissingDirectories {
     return this.#paths.size > 0
   }
 
-  /** Those that partitions wait for. */
+  /** The missing directories, if any partition waits for them. */
   get awaited(): ReadonlyMap<string, string> {
     return this.#waiting.size > 0 ? this.#paths : new Map()
   }
 
-  /** Every partition that existed at the start has been looked for. Later ones are new, and have no records anywhere. */
+  /** Called when every partition that existed at startup has been looked up. Later partitions are new, and have no records anywhere. */
   started(): void {
     this.#isStarted = true
     if (this.#waiting.size === 0) return
@@ -74,7 +74,7 @@ export class MissingDirectories {
     return false
   }
 
-  /** The partition is open, or has gone. */
+  /** Called when the partition is open, or was removed. */
   remove(key: string): void {
     this.#waiting.delete(key)
   }
@@ -83,7 +83,7 @@ export class MissingDirectories {
     return [...this.#waiting.values()].slice(0, NAMED_MAX)
   }
 
-  /** Whether the records come from another replica, or an unclean election has given them up. */
+  /** Whether the records can be fetched from another replica, or an unclean election has discarded them. */
   #isCopied(partition: PartitionImage): boolean {
     const { replicas, leader } = partition
     if (possibleLeaders(partition).some((id) => id !== this.#options.brokerId)) return true

@@ -1,41 +1,41 @@
 /**
- * The logs of this broker that have failed or could not be opened, and when each is tried again. The owner of this object
- * does the trying; this file touches no files.
+ * Tracks the logs of this broker that have failed or could not be opened, and schedules their retries. The owner of this object performs
+ * the retries; this file does no I/O.
  *
- * One timer serves all logs. The wait doubles with each failure of a log, and is short again once the log has worked for a
- * while. So a full disk costs little, and space that returns is soon used.
+ * One timer serves all logs. The backoff doubles with each failure of a log, and is reset once the log has worked for a while. So a full
+ * disk costs little, and freed space is soon used.
  */
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 
 export const RETRY_MS_MIN = 500
 export const RETRY_MS_MAX = 10_000
-/** After a log has worked for this time, its next failure starts with the shortest wait again. */
+/** The backoff is reset after a log has worked for this long. */
 const FORGOTTEN_AFTER_MS = 60_000
 
 interface Failures {
-  /** In a row. */
+  /** The number of consecutive failures. */
   count: number
   isOffline: boolean
-  /** While the log is offline: when to try it again. Otherwise: when it came back. */
+  /** The time of the next retry while the log is offline; otherwise the time when it came back online. */
   atMs: number
 }
 
 export interface OfflineLogsOptions {
   readonly clock: Clock
   readonly timers: Timers
-  /** A log went offline, or failed again when it was tried. */
+  /** Called when a log has gone offline, or its retry has failed. */
   readonly onFailed: () => void
-  /** Gets the keys of all logs that are due. For each of them `failed` or `cameBack` has to follow. */
+  /** Called with the keys of all logs that are due. The owner must call `failed` or `cameBack` for each. */
   readonly onDue: (keys: readonly string[]) => void
 }
 
 export class OfflineLogs {
   readonly #options: OfflineLogsOptions
-  /** By the key of the log. Logs that work again stay here, so that a new failure soon afterwards waits longer. */
+  /** By log key. Recovered logs keep their entry, so that another failure soon afterwards has a longer backoff. */
   readonly #failures = new Map<string, Failures>()
   #offlineCount = 0
   #timer: Timer | null = null
-  /** No log is tried any more. Logs that are offline still count. */
+  /** Whether retries have stopped. Offline logs are still counted. */
   #isOver = false
 
   constructor(options: OfflineLogsOptions) {
@@ -74,7 +74,7 @@ export class OfflineLogs {
     failures.atMs = this.#options.clock.monotonicMs()
   }
 
-  /** The log was deleted. */
+  /** Called when the log was deleted. */
   remove(key: string): void {
     if (this.has(key)) this.#offlineCount--
     this.#failures.delete(key)

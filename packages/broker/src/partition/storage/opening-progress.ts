@@ -1,4 +1,4 @@
-/** Logs the progress while a broker that was not stopped cleanly recovers its logs: one line a second. */
+/** Logs the progress of log recovery after an unclean shutdown, once a second. */
 import type { Logger } from '@ottla/base/logging'
 import type { Timer, Timers } from '@ottla/base/time'
 
@@ -21,7 +21,7 @@ export class OpeningProgress implements Disposable {
   #checkedBytes = 0
   #timer: Timer
 
-  /** Null if every log was closed completely, so that there is nothing to recover. */
+  /** Returns null if every log was closed cleanly, so that there is nothing to recover. */
   static begin(options: OpeningProgressOptions & Stops): OpeningProgress | null {
     const wasStopped = options.directories.every(({ wasCleanlyStopped }) => wasCleanlyStopped)
     return options.total === 0 || wasStopped ? null : new OpeningProgress(options)

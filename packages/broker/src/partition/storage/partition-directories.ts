@@ -1,18 +1,18 @@
 /**
- * The directories of partitions within the log directories: finds the directory of each partition, chooses the place of a
- * new one, and removes those that are no longer wanted. The files inside belong to the log.
+ * The partition directories within the log directories: finds the directory of each partition, places new ones, and removes obsolete ones.
+ * The files inside belong to the log.
  *
  * | name                             | content                                                                    |
  * | -------------------------------- | -------------------------------------------------------------------------- |
- * | `<topic>-<partition>`            | a partition; `partition.metadata` holds the topic id, and the name of      |
- * |                                  | `.ottla_created_after_N` tells which of two copies is none                 |
+ * | `<topic>-<partition>`            | a partition; `partition.metadata` holds the topic id, and the file         |
+ * |                                  | `.ottla_created_after_N` marks a copy that yields to another               |
  * | `<topic>-<partition>.<x>-stray`  | belongs to no topic or to other brokers, or is an older copy; never        |
  * |                                  | removed                                                                    |
- * | `<topic>-<partition>.<x>-delete` | of a deleted partition; removed after `log.segment.delete.delay.ms`, or at |
+ * | `<topic>-<partition>.<x>-delete` | a deleted partition; removed after `log.segment.delete.delay.ms`, or at    |
  * |                                  | the next start                                                             |
  *
- * Crash rule: before a name is used again, the checkpoints on disk must have no entry for it. Otherwise a new log would
- * inherit the offsets of an old one.
+ * Crash rule: before a name is reused, the checkpoints on disk must have no entry for it. Otherwise a new log would inherit the offsets of
+ * an old one.
  */
 
 import { type Random, randomUuid } from '@ottla/base'
@@ -34,7 +34,7 @@ import { DeletedDirectories, type GoneDirectory } from './deleted-directories.ts
 import type { LogDirectory } from './log-directories.ts'
 import { unlessFailing, unlessRejected } from './unless-failing.ts'
 
-/** Why a directory is renamed. Each time its records are kept. */
+/** The reasons for renaming a directory to `-stray`. Its records are always preserved. */
 const STRAY_REASONS = {
   unknown:
     'Renamed a partition directory that belongs to no topic. Its records are preserved; remove it when they are no longer needed',
@@ -44,7 +44,7 @@ const STRAY_REASONS = {
     'Renamed the older of two directories of a partition. Its records are preserved; remove it once the partition has a leader and no records are missing',
 } as const
 
-/** The longest name that a file system allows, with its suffix. */
+/** The maximum length of a file name, including its suffix. */
 const NAME_LENGTH_MAX = 255
 const SUFFIXED = /-(delete|stray|future)$/
 const PARTITION_DIRECTORY = /^(.+)-(\d+)$/
@@ -56,7 +56,7 @@ export interface PartitionDirectoriesOptions {
   readonly removals: DelayedRemovals
   readonly random: Random
   readonly logger: Logger
-  /** Whether the directory takes no new partitions, unless all others are cordoned too. */
+  /** Whether the directory accepts no new partitions, unless all others are cordoned too. */
   readonly isCordoned: (directory: LogDirectory) => boolean
 }
 
@@ -67,7 +67,7 @@ export interface PartitionName {
 
 export interface PlaceOptions {
   readonly topicId: string
-  /** Whether the partition may start with an empty log if its files are gone. */
+  /** Whether the partition may start with an empty log if its files are lost. */
   readonly mayStartEmpty: boolean
 }
 
@@ -89,15 +89,15 @@ export class PartitionDirectories {
   /** The names of the partition directories in each log directory. */
   readonly #names: ReadonlyMap<LogDirectory, Set<string>>
   /**
-   * Partitions that were deleted shortly before the last process ended. On a full disk the checkpoints may still name them, and a topic
-   * that was made anew since has never had the records of which they tell.
+   * Partitions that were deleted shortly before the previous process exited. On a full disk the checkpoints may still list them, but a
+   * recreated topic never had those records.
    */
   readonly #deletedBefore = new Set<string>()
   /** The names of directories that were found at the start, and whose logs this process has not opened. */
   readonly #asFound = new Set<string>()
   /** Where new partitions were placed whose logs have not opened yet. The directories may not exist. */
   readonly #begun = new Map<string, LogDirectory>()
-  /** Names of directories for which `place` looks for a place. */
+  /** The names of the directories that `place` is currently placing. */
   readonly #placing = new Set<string>()
   readonly #deleted: DeletedDirectories
 
@@ -109,7 +109,7 @@ export class PartitionDirectories {
     this.#deleted = new DeletedDirectories({ ...options, isUsed })
   }
 
-  /** Finds the partitions in all log directories. Removes deleted ones that an earlier process had no time to remove. */
+  /** Finds the partitions in all log directories. Removes deleted ones that an earlier process did not get to remove. */
   scan(): void {
     for (const directory of this.#options.directories) {
       for (const { name, isDirectory } of this.#options.disk.list(directory.path)) {
@@ -124,8 +124,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * The state that the last clean stop wrote down for the partition's log, if the files have not changed since and no other
-   * log directory has one of the same name. The partition keeps its place then. Null otherwise.
+   * Returns the log's summary from the last clean shutdown, if its files have not changed since and no other log directory has a directory
+   * with the same name. The partition then stays in its log directory. Otherwise returns null.
    */
   recall(partition: PartitionName, topicId: string): { directory: LogDirectory; summary: LogSummary } | null {
     const name = directoryName(partition)
@@ -140,9 +140,9 @@ export class PartitionDirectories {
   }
 
   /**
-   * The log directory that has the partition's files already, otherwise one that is not cordoned, with the fewest partitions. Renames other
-   * directories of the same name: they belong to another topic, or are older. Rejects with DiskError if it is not known which of two
-   * is older, if the files are lost and the partition may not start with an empty log, or if the disk takes no directory.
+   * Returns the log directory that already has the partition's files, or else the uncordoned one with the fewest partitions. Renames other
+   * directories with the same name, which belong to another topic or are older. Rejects with DiskError if it cannot determine which of two
+   * is older, if the files are lost and the partition may not start with an empty log, or if the directory cannot be created.
    */
   async place(partition: PartitionName, options: PlaceOptions): Promise<LogDirectory> {
     const name = directoryName(partition)
@@ -162,8 +162,7 @@ export class PartitionDirectories {
     await Promise.all(directories.map((one) => this.#deleted.left(one, name)))
     const holders = directories.filter((one) => this.#holds(one, name))
     const owners = new Map(holders.map((one) => [one, this.#ownerOf(`${one.path}/${name}`)]))
-    // A directory without a topic id counts as this partition's: a crash has interrupted its creation, or its metadata file
-    // is damaged.
+    // A directory without a topic id is treated as this partition's: a crash interrupted its creation, or its metadata file is corrupt.
     const ownedBy = (owner: string | null): LogDirectory[] => holders.filter((one) => owners.get(one) === owner)
     const own = newest(ownedBy(topicId), name) ?? newest(ownedBy(null), name)
     if (own !== undefined) this.#namesIn(own).add(name)
@@ -176,9 +175,9 @@ export class PartitionDirectories {
     }
     const others = directories.filter((one) => one !== own)
     if (own !== undefined) {
-      // The journal of the log directory that it was moved from may still have to replay it.
+      // If the directory was moved, the journal of its previous log directory may still have records for it.
       await Promise.all(others.map(({ journal }) => journal?.restore(`${own.path}/${name}`)))
-      // Somebody has moved the log here. If it is moved back, the old checkpoints do not hold any more.
+      // An operator has moved the log here. The old checkpoints would be invalid if it is moved back.
       const left = others.filter((one) => knows(one, partition))
       await Promise.all(left.map((one) => unlessRejected(forget(one, partition))))
       return own
@@ -196,15 +195,15 @@ export class PartitionDirectories {
     return least
   }
 
-  /** The partition's log was opened in the place that `place` has returned. */
+  /** Called when the partition's log has been opened in the directory that `place` returned. */
   opened(partition: PartitionName): void {
     this.#begun.delete(directoryName(partition))
     this.#asFound.delete(directoryName(partition))
   }
 
   /**
-   * Whether the last process has left the partition's log as it is. Otherwise a clean stop says nothing of it: this process has created
-   * it, perhaps in part, or has written to it.
+   * Whether the partition's log is as the previous process left it. Otherwise the clean shutdown marker does not apply to it: this process
+   * has created it, perhaps partially, or has written to it.
    */
   isAsFound(partition: PartitionName): boolean {
     return this.#asFound.has(directoryName(partition))
@@ -225,7 +224,7 @@ export class PartitionDirectories {
     return this.#options.directories.some((one) => this.#holds(one, directoryName(partition)))
   }
 
-  /** Whether the checkpoints know records of the partition, but its directory is gone. */
+  /** Whether the checkpoints list records of the partition, but its directory is missing. */
   misses(partition: PartitionName): boolean {
     return this.#isRemembered(partition) && !this.has(partition)
   }
@@ -263,8 +262,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * Closes the logs at once. Their directories are renamed soon, and removed after the delay. Resolves when the logs are closed
-   * and the directories renamed.
+   * Closes the logs immediately. Their directories are renamed soon, and removed after the delay. Resolves when the logs are closed and the
+   * directories renamed.
    */
   remove(gone: readonly GonePartition[], delayMs: number): Promise<void> {
     for (const { directory, partition } of gone) {
@@ -274,7 +273,7 @@ export class PartitionDirectories {
     return this.#deleted.remove(gone.map(this.#named), delayMs)
   }
 
-  /** Partitions of a topic that have a directory here, but no open log. Directories that cannot be read are left out. */
+  /** The partitions of a topic that have a directory here, but no open log. Unreadable directories are skipped. */
   find({ id, name: topicName }: { id: string; name: string }, indexes: readonly number[]): GonePartition[] {
     return indexes.flatMap((index) => {
       const partition = { topicName, index }
@@ -303,8 +302,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * If the log directory cannot be read, it still counts as holding what it held before. Otherwise the partition would start
-   * anew in another log directory although its log exists.
+   * An unreadable log directory is assumed to have its previous contents. Otherwise the partition would be recreated in another log
+   * directory although its log exists.
    */
   #holds(directory: LogDirectory, name: string): boolean {
     const { disk } = this.#options
@@ -326,8 +325,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * The topic id of the directory; null if it has none, or if the file is damaged. Such a directory counts as this topic's:
-   * the directory of a deleted topic is renamed before its topic id is removed.
+   * The topic id of the directory; null if it has none, or if the file is corrupt. Such a directory is treated as this topic's, because the
+   * directory of a deleted topic is renamed before its topic id is removed.
    */
   #ownerOf(path: string): string | null {
     const { disk, logger } = this.#options
@@ -351,8 +350,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * Throws DiskError. The caller has tried to write the checkpoints without the partition. A full disk may refuse that, but renaming
-   * needs no space, and the checkpoints are written before the name is used again.
+   * Throws DiskError. The caller has tried to write the checkpoints without the partition. That may fail on a full disk, but renaming needs
+   * no space, and the checkpoints are written before the name is reused.
    */
   #renameStray(directory: LogDirectory, name: string, reason: keyof typeof STRAY_REASONS): void {
     const { disk, logger } = this.#options
@@ -378,8 +377,8 @@ export class PartitionDirectories {
 }
 
 /**
- * The one of these log directories that the broker used last, as all of them have the partition; undefined if there are none. Throws
- * DiskError if that is not known: somebody has copied a directory, and has to say which copy counts.
+ * Among log directories that all contain the partition, returns the one that the broker used last; undefined if there are none. Throws
+ * DiskError if that is ambiguous: an operator has copied a directory, and must choose which copy is valid.
  */
 function newest(directories: readonly LogDirectory[], name: string): LogDirectory | undefined {
   const generation = Math.max(...directories.map((one) => one.generation))
@@ -394,7 +393,7 @@ function newest(directories: readonly LogDirectory[], name: string): LogDirector
   )
 }
 
-/** Whether the checkpoints tell of records of the partition. */
+/** Whether the checkpoints list records of the partition. */
 function knows({ checkpoints }: LogDirectory, { topicName, index }: PartitionName): boolean {
   const has = (checkpoint: OffsetCheckpoint): boolean => (checkpoint.get(topicName, index) ?? 0) > 0
   return has(checkpoints.recoveryPoints) || has(checkpoints.highWatermarks)

@@ -1,12 +1,14 @@
 /**
- * Owns what is known about the tombstones and transaction markers that compaction has removed from a log, here or in the log that it
- * was copied from. A replica that missed one of them would keep a deleted key or an open transaction, so it must copy the log again.
+ * Tracks which tombstones and transaction markers compaction has removed from a log, here or in the log that it was replicated from. A
+ * replica that missed one of them would keep a deleted key or an open transaction, so it must fetch the log again.
  *
- * There are two bounds. They differ where one is not known exactly, and each then errs in its safe direction.
+ * There are two bounds. They differ if the exact offset is unknown, and each then errs in its safe direction.
  */
 
 export interface DeletionBounds {
-  /** An upper bound: the log has all tombstones and markers from this offset on. While it is copied, this may be beyond its end. */
+  /**
+   * An upper bound: the log has all tombstones and markers from this offset on. While the log is being copied, this may be beyond its end.
+   */
   readonly endOffset: number
   /**
    * A lower bound: the log has no record that a tombstone below this offset deletes, unless it has the tombstone. This says nothing
@@ -46,39 +48,39 @@ export class RemovedDeletions implements DeletionBounds {
     return this.#cleanOffset
   }
 
-  /** Compaction removes deletions below this offset from now on. It has removed the records that they delete before. */
+  /** Called before compaction removes tombstones below this offset. It has already removed the records that they delete. */
   removedBelow(offset: number): void {
     this.#endOffset = Math.max(this.#endOffset, offset)
     this.#cleanOffset = Math.max(this.#cleanOffset, offset)
   }
 
-  /** The log is about to be truncated to `offset`, or a leader epoch of this broker begins there. */
+  /** Called before the log is truncated to `offset`, or when a leader epoch of this broker starts there. */
   logEndsAt(offset: number): void {
     this.#endOffset = Math.min(this.#endOffset, offset)
     this.#cleanOffset = Math.min(this.#cleanOffset, offset)
     this.#copiers = null
   }
 
-  /** The log continues as a copy of one with these bounds. */
+  /** Called when the log continues as a copy of a log with these bounds. */
   copiedFrom({ endOffset, cleanOffset }: DeletionBounds): void {
     this.#endOffset = endOffset
     this.#cleanOffset = Math.min(cleanOffset, endOffset)
   }
 
-  /** A follower with an empty log has fetched from this leader. */
+  /** Called when a follower with an empty log has fetched from this leader. */
   copyBegins({ replicaId, brokerEpoch }: ReplicaProcess): void {
     if (this.#cleanOffset === this.#endOffset) return
     this.#copiers ??= new Map()
     this.#copiers.set(replicaId, brokerEpoch)
   }
 
-  /** Whether a replica out of sync may have records whose tombstones were removed here before it got them. */
+  /** Whether an out-of-sync replica may have records whose tombstones were removed here before it fetched them. */
   areMissedBy({ replicaId, brokerEpoch }: ReplicaProcess, copied: CopiedRange): boolean {
     const { fetchOffset, logStartOffset, cleanOffset } = copied
-    // A replica that has all its records from this log can miss only what was removed since, which has raised the lower bound.
+    // A replica that fetched all its records from this log can miss only tombstones that were removed since, which raised the lower bound.
     const isOwnCopy = this.#copiers?.get(replicaId) === brokerEpoch
     if (Math.max(fetchOffset, cleanOffset) >= (isOwnCopy ? this.#cleanOffset : this.#endOffset)) return false
-    // −1: the replica's version cannot report that its log is a clean copy, so it would restart indefinitely.
+    // With −1, the replica's version cannot report that its log is a clean copy, so it would restart indefinitely.
     return cleanOffset >= 0 && fetchOffset !== logStartOffset
   }
 }

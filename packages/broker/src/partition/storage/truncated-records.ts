@@ -17,11 +17,11 @@ export const TRUNCATED_NAME = '.ottla_truncated'
 export const LOSS_REASONS = ['committed', 'possibly-committed', 'unclean-election'] as const
 export type LossReason = (typeof LOSS_REASONS)[number]
 
-/** Read, written and synced at a time. */
+/** The number of bytes that are read, written and fsynced at a time. */
 const CHUNK_BYTES_MAX = 1024 * 1024
-/** A copy leaves this much of the disk to the logs. */
+/** A copy leaves at least this much free space for the logs. */
 const FREE_BYTES_MIN = 16 * 1024 * 1024
-/** Files and directories that one call of `bytes` looks at. */
+/** The maximum number of files and directories that one call of `bytes` scans. */
 const SCANNED_ENTRIES_MAX = 500
 
 export interface SaveOptions {
@@ -51,8 +51,8 @@ export class TruncatedRecords {
   }
 
   /**
-   * Resolves with the path when the copy is durable, and with null if it is not wanted any more. Rejects with DiskError, CorruptLogError
-   * or LogOfflineError.
+   * Resolves to the path when the copy is durable, or to null if it is no longer needed. Rejects with DiskError, CorruptLogError or
+   * LogOfflineError.
    */
   async save(log: Log, options: SaveOptions): Promise<string | null> {
     const { topicId, topicName, index, offset, reason } = options
@@ -142,7 +142,7 @@ export class TruncatedRecords {
     this.#sizes = sizes
   }
 
-  /** One number for each entry below the directory. */
+  /** Yields one size for each entry below the directory. */
   *#sizesIn(directory: string): Generator<number> {
     if (!this.#disk.exists(directory)) return
     for (const { name, isDirectory } of this.#disk.list(directory)) {

@@ -1,7 +1,7 @@
 import { DiskError } from '@ottla/base/disk'
 import { LogOfflineError } from '@ottla/storage'
 
-/** The result of `act`, or null if the log is offline or the disk fails. Other errors are thrown on. */
+/** Returns the result of `act`, or null if the log is offline or the disk fails. Other errors are rethrown. */
 export function unlessFailing<T>(act: () => T): T | null {
   try {
     return act()
@@ -10,7 +10,7 @@ export function unlessFailing<T>(act: () => T): T | null {
   }
 }
 
-/** As `unlessFailing`, for a promise. */
+/** Like `unlessFailing`, for a promise. */
 export function unlessRejected<T>(acting: Promise<T>): Promise<T | null> {
   return acting.catch(nullFor)
 }

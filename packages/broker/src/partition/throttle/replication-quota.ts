@@ -1,19 +1,19 @@
 /**
- * How many bytes a second may be sent to, or fetched by, replicas that catch up. A broker has one quota for what it sends as
- * a leader and one for what it fetches as a follower. Pure: the caller passes the time of a monotonic clock.
+ * Limits the rate at which bytes are sent to, or fetched by, replicas that are catching up. A broker has one quota for what it sends as a
+ * leader and one for what it fetches as a follower. Pure: the caller passes the time of a monotonic clock.
  *
- * The rate earns credit over time. Unused credit is kept for up to `replication.quota.window.num` windows, so that a replica
- * that was late can catch up with the rate. If nothing was moved for so long, only one window's credit is left. Bytes are
- * counted after they were moved, and a batch is never cut, so the credit can become negative. Later credit pays this back.
- * So a rate that is far below the size of a batch holds on average too. Only a rate of 0 stops replication completely.
+ * Credit accrues at the configured rate. Unused credit is kept for up to `replication.quota.window.num` windows, so that a delayed replica
+ * can still reach the rate. After being idle for that long, only one window's credit remains. Bytes are recorded after they are
+ * transferred, and a batch is never split, so the credit can become negative; later credit repays the debt. So even a rate far below the
+ * size of a batch holds on average. Only a rate of 0 stops replication completely.
  *
- * Difference from Kafka: bytes for in-sync replicas are not counted. Otherwise they could use up the quota of the replicas
- * that catch up.
+ * Difference from Kafka: bytes for in-sync replicas are not counted. Otherwise they could exhaust the quota of the replicas that are
+ * catching up.
  */
 import { assert, Counter } from '@ottla/base'
 
 export interface QuotaSettings {
-  /** Infinity: no limit. */
+  /** Infinity means unlimited. */
   readonly bytesPerSecond: number
   readonly windows: number
   readonly windowMs: number
@@ -23,7 +23,7 @@ export class ReplicationQuota {
   /** All bytes that were ever recorded, for metrics. */
   readonly throttledBytes = new Counter()
   #settings: QuotaSettings = { bytesPerSecond: Number.POSITIVE_INFINITY, windows: 1, windowMs: 1000 }
-  /** Bytes that may be moved, as of `#creditMs`. Negative if too much was moved. */
+  /** The bytes that may be transferred, as of `#creditMs`. Negative if the quota was exceeded. */
   #credit = Number.POSITIVE_INFINITY
   /** Null if the credit was not used since the settings changed. */
   #creditMs: number | null = null
@@ -35,7 +35,7 @@ export class ReplicationQuota {
     const isSame = windows === settings.windows && windowMs === settings.windowMs
     if (isSame && bytesPerSecond === settings.bytesPerSecond) return
     this.#settings = settings
-    // Negative credit stays, and is paid back at the new rate.
+    // Negative credit remains, and is repaid at the new rate.
     this.#credit = this.#isUnlimited
       ? Number.POSITIVE_INFINITY
       : Math.min(this.#credit, this.#allowedBytes(settings.windowMs))
@@ -49,13 +49,13 @@ export class ReplicationQuota {
     this.#recordedMs = nowMs
   }
 
-  /** Bytes that may be moved now. If this is 0 or less, nothing may be moved for `waitMs`. */
+  /** The bytes that may be transferred now. If this is 0 or less, nothing may be transferred for `waitMs`. */
   availableBytes(nowMs: number): number {
     this.#earn(nowMs)
     return this.#credit
   }
 
-  /** Time until bytes may be moved again; Infinity at rate 0. */
+  /** The time until bytes may be transferred again; Infinity at rate 0. */
   waitMs(nowMs: number): number {
     const available = this.availableBytes(nowMs)
     if (available > 0) return 0

@@ -4,13 +4,13 @@
  */
 import type { PartitionImage } from '@ottla/metadata'
 
-/** Null: no replica, the usual case. `*`: all. Otherwise the listed replicas, each as `partition:broker`. */
+/** Null for no replica, which is the usual case; `*` for all; otherwise the listed replicas, each as `partition:broker`. */
 export type ThrottledReplicas = '*' | ReadonlySet<string> | null
 
 export interface ThrottleRules {
-  /** For what a leader sends. */
+  /** Applies to what a leader sends. */
   readonly leader: ThrottledReplicas
-  /** For what a follower fetches. */
+  /** Applies to what a follower fetches. */
   readonly follower: ThrottledReplicas
 }
 
@@ -19,9 +19,7 @@ export interface ThrottledPartition {
   readonly index: number
   readonly image: Pick<PartitionImage, 'isr' | 'leader'>
   readonly rules: { readonly throttle: ThrottleRules }
-  /**
-   * Whether the replica is about to join the in-sync set, as far as this broker knows. Producers may already wait for it.
-   */
+  /** Whether the replica is about to join the ISR, as far as this broker knows. Producers may already be waiting for it. */
   isNearlyInSync(replicaId: number): boolean
 }
 
