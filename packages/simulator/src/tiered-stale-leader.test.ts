@@ -1,7 +1,7 @@
 /** Ways in which a log that lacks uploaded records becomes the leader's. In each, it is compared with the manifest before it serves. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { electLeaders, incrementalAlterConfigs, listOffsets } from '@ottla/client/admin'
+import { alterPartitionReassignments, electLeaders, incrementalAlterConfigs, listOffsets } from '@ottla/client/admin'
 import type { PartitionImage } from '@ottla/metadata'
 import { RemoteLogError } from '@ottla/storage'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
@@ -155,4 +155,48 @@ test('a former leader that has never taken over the manifest, and read it before
   reads.mock.restore()
   assert.equal(partition.isEndUnknown, true)
   assert.equal((await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }])))[0]!.offset, 9)
+})
+
+test('a replica that learns of its election and of the removal of all other replicas at once', async (t) => {
+  await using w = await tieredFixture({ replicas: [3, 2], settings: SETTINGS })
+  const { cluster, client } = w
+  const { time } = cluster
+  await w.put(2)
+  await time.run(1000)
+  const partition = w.held(2)
+  const update = partition.update.bind(partition)
+  t.mock.method(partition, 'update', (image: PartitionImage) => image.replicas.length === 1 && update(image))
+  t.mock.method(partition.followerRole, 'appendFetched', () => new Promise(() => {}))
+  await electStaleReplica(w)
+  cluster.objects.latencyMs.get = 1000
+  await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [2] }]))
+  await time.untilTrue(() => partition.isLeader)
+  await w.put(1)
+  await time.run(5000)
+  assert.deepEqual(await w.read(), [...numbers(9), '10'])
+})
+
+test('a leader from a backup that predates tiering keeps its new records when tiering is enabled again', async () => {
+  await using w = await tieredFixture({ replicas: [2], configs: { 'remote.storage.enable': 'false' } })
+  const { cluster } = w
+  const { time } = cluster
+  await w.put(2)
+  await time.run(3000)
+  const disks = new Map(cluster.ids.map((id) => [id, copyOf(cluster.disk(id), DATA_DIRECTORY)]))
+  const restoreMetadata = cluster.snapshotMetadata()
+  const changes = [{ name: 'remote.storage.enable', operation: 'set', value: 'true' }] as const
+  // Both starts from the backup have the same leader epoch.
+  for (const name of ['old', 'new']) {
+    for (const [id, copy] of disks) {
+      cluster.crashBroker(id, { power: false })
+      cluster.replaceDisk(id)
+      restore(cluster.disk(id), copy)
+    }
+    restoreMetadata()
+    await time.until(Promise.all(cluster.ids.map((id) => cluster.launchBroker(id))))
+    await w.put(3, name)
+    await time.until(incrementalAlterConfigs(w.client, [{ resource: { type: 'topic', name: TOPIC }, changes }]))
+    await time.run(120_000)
+  }
+  assert.deepEqual(await w.read(), ['0', '1', 'new5', 'new6', 'new7'])
 })

@@ -270,9 +270,12 @@ export class Partition implements FollowedPartition, TieredPartition {
     // After a compacted watch, an image skips epochs, in which another broker may have led and uploaded.
     const hasSkipped = image.leaderEpoch > this.#image.leaderEpoch + 1
     const wasBehindCopy = this.isBehindCopy
+    // A reassignment may have removed the other replicas after an unclean election.
+    const becomesSoleReplica = this.#image.replicas.length > 1 && image.replicas.length === 1
     this.#image = image
     if (isNewEpoch) {
-      if (hasSkipped && this.isTiered && this.#mayLackCommitted) this.#doubtAfterSkip(wasBehindCopy)
+      const mayLackCommitted = this.#mayLackCommitted || becomesSoleReplica
+      if (hasSkipped && this.isTiered && mayLackCommitted) this.#doubtAfterSkip(wasBehindCopy)
       this.#takeRole()
       if (this.isLeader) this.remote?.comparison.compareSoon()
       this.waiters.wake()
@@ -308,8 +311,9 @@ export class Partition implements FollowedPartition, TieredPartition {
    */
   #doubtAfterSkip(wasBehindCopy: boolean): void {
     const comparison = this.remote?.comparison
-    if (!wasBehindCopy || comparison?.isUnproven !== true) this.#endLeaderRole()
-    else if (comparison.isVerified) comparison.doubt()
+    const keepsRole = wasBehindCopy && comparison?.isUnproven === true
+    if (!keepsRole) this.#endLeaderRole()
+    if (!keepsRole || comparison.isVerified) comparison?.doubt()
   }
 
   #endLeaderRole(): void {
@@ -318,9 +322,9 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   /** Called when a role begins, and when tiering is enabled. */
-  #prepareComparison(): void {
+  #prepareComparison(electedEndOffset?: number): void {
     if (this.#mayLackCommitted) this.remote?.comparison.doubt()
-    if (this.isLeader) this.remote?.comparison.elected()
+    if (this.isLeader) this.remote?.comparison.elected(electedEndOffset)
   }
 
   /**
@@ -427,7 +431,10 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#log.configure(settings)
     this.logStart.rulesChanged(before)
     // The image that enables tiering may be the first in a long time.
-    if (before.remote === null && this.isTiered) this.#prepareComparison()
+    if (before.remote === null && this.isTiered) {
+      // Unless the topic was tiered before, this leader's records are not in the manifest, even if restored metadata repeat its epoch.
+      this.#prepareComparison(before.deletesRemote ? undefined : this.#leader?.epochStartOffset)
+    }
     this.#leader?.configure(rules)
   }
 

@@ -70,9 +70,8 @@ export class LogComparison implements LogDoubt {
     this.#firstAttemptMs = null
   }
 
-  elected(): void {
-    const { log, highWatermark } = this.#partition
-    this.#elected = { logEndOffset: log.logEndOffset, highWatermark }
+  elected(logEndOffset = this.#partition.log.logEndOffset): void {
+    this.#elected = { logEndOffset, highWatermark: this.#partition.highWatermark }
     this.#isUnproven = this.#state !== 'verified'
     if (this.#isUnproven) this.doubt()
   }
