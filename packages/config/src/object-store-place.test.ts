@@ -11,7 +11,7 @@ const plain = {
   pathStyle: false,
   encryption: null,
   ca: null,
-  silenceMsMax: 10_000,
+  idleTimeoutMs: 10_000,
 }
 const other = { ...plain, endpoint: 'http://minio:9000', pathStyle: true }
 
@@ -26,7 +26,7 @@ const PLACES: readonly (readonly [text: string, place: object])[] = [
   ['s3://logs?endpoint=http%3A%2F%2Fminio%3A9000/&path-style=false', { ...other, pathStyle: false }],
   ['s3://logs?encryption=AES256', { ...plain, encryption: { algorithm: 'AES256', key: null } }],
   ['s3://logs?encryption=aws:kms&kms-key=k', { ...plain, encryption: { algorithm: 'aws:kms', key: 'k' } }],
-  ['s3://logs?ca=/etc/ca.pem&timeout-ms=2000', { ...plain, ca: '/etc/ca.pem', silenceMsMax: 2_000 }],
+  ['s3://logs?ca=/etc/ca.pem&timeout-ms=2000', { ...plain, ca: '/etc/ca.pem', idleTimeoutMs: 2_000 }],
 ]
 
 for (const [text, place] of PLACES) {

@@ -60,7 +60,7 @@ export function objectStorePlace(text: string): ObjectStorePlace {
     pathStyle: pathStyleOf(options.get('path-style')) ?? endpoint !== null,
     encryption: encryptionOf(options),
     ca: options.get('ca') ?? null,
-    silenceMsMax: timeoutOf(options.get('timeout-ms')),
+    idleTimeoutMs: timeoutOf(options.get('timeout-ms')),
   }
 }
 

@@ -45,7 +45,7 @@ async function open(): Promise<S3ObjectStore> {
     pathStyle: true,
     encryption: null,
     authorities: null,
-    silenceMsMax: 10_000,
+    idleTimeoutMs: 10_000,
   })
 }
 

@@ -30,7 +30,7 @@ export class CrashableBytes {
   readonly #random: Random
   #generations: Generation[] = [{ sizeBefore: 0, sectorsBefore: new Map() }]
   /** The on-disk content of sectors whose fsync failed and that have not been rewritten since. */
-  readonly #givenUp = new Map<number, Buffer>()
+  readonly #failedSectors = new Map<number, Buffer>()
 
   constructor(random: Random) {
     this.#random = random
@@ -48,14 +48,15 @@ export class CrashableBytes {
     if (this.#random.below(WRITES_PER_WRITE_BACK) === 0) this.#beginGeneration()
     this.#keepSectors(position, position + bytes.length)
     const end = position + bytes.length
-    for (let at = Math.floor(position / SECTOR_BYTES); at * SECTOR_BYTES < end; at++) this.#givenUp.delete(at)
+    for (let at = Math.floor(position / SECTOR_BYTES); at * SECTOR_BYTES < end; at++) this.#failedSectors.delete(at)
     this.#store.write(bytes, position)
   }
 
   truncate(size: number): void {
     this.#beginGeneration()
     this.#keepSectors(size, this.size)
-    for (const sector of this.#givenUp.keys()) if (sector * SECTOR_BYTES >= size) this.#givenUp.delete(sector)
+    for (const sector of this.#failedSectors.keys())
+      if (sector * SECTOR_BYTES >= size) this.#failedSectors.delete(sector)
     this.#store.truncate(size)
   }
 
@@ -78,7 +79,7 @@ export class CrashableBytes {
    */
   syncFailed(): void {
     for (const sector of this.#unsyncedSectors()) {
-      if (!this.#givenUp.has(sector)) this.#givenUp.set(sector, this.#version(sector, 0))
+      if (!this.#failedSectors.has(sector)) this.#failedSectors.set(sector, this.#version(sector, 0))
     }
   }
 
@@ -88,7 +89,7 @@ export class CrashableBytes {
     if (fate === 0) this.#goBackTo(0)
     else if (fate === 1) this.#tearAt(this.#random.below(this.#sectorsMax() + 1))
     else if (fate === 2) this.#scatter()
-    this.#loseGivenUp()
+    this.#loseFailedSectors()
     this.#generations = [{ sizeBefore: this.size, sectorsBefore: new Map() }]
   }
 
@@ -104,13 +105,13 @@ export class CrashableBytes {
     }
   }
 
-  #loseGivenUp(): void {
+  #loseFailedSectors(): void {
     const { size } = this
-    for (const [sector, content] of this.#givenUp) {
+    for (const [sector, content] of this.#failedSectors) {
       const bytes = Math.min(SECTOR_BYTES, size - sector * SECTOR_BYTES)
       if (bytes > 0) this.#store.write(content.subarray(0, bytes), sector * SECTOR_BYTES)
     }
-    this.#givenUp.clear()
+    this.#failedSectors.clear()
   }
 
   #currentSector(sector: number): Buffer {

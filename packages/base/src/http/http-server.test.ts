@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { aborted, deferred } from '../deferred.ts'
 import { selfSigned, testServerTls } from '../testing/certificates.ts'
 import { FakeTime } from '../testing/fake-time.ts'
-import { type HttpAnswer, type HttpHandler, HttpServer, STANDSTILL_MS, WAITING_REQUESTS_MAX } from './http-server.ts'
+import { type HttpAnswer, type HttpHandler, HttpServer, STALL_TIMEOUT_MS, WAITING_REQUESTS_MAX } from './http-server.ts'
 import { isTooSlow } from './http-server-body.ts'
 
 const text = (body: HttpAnswer['body'], status = 200): HttpAnswer => ({ status, contentType: 'text/plain', body })
@@ -211,12 +211,12 @@ test('disconnects a client that stalls during a response, but not one that reads
   // More than the buffers of both sides hold.
   for (let looks = 0; looks < 4; looks++) {
     await read(15_000_000)
-    time.advance(STANDSTILL_MS)
+    time.advance(STALL_TIMEOUT_MS)
   }
   assert.equal(gone.aborted, false)
   // The kernels still move what is in their buffers.
   while (!gone.aborted) {
-    time.advance(STANDSTILL_MS)
+    time.advance(STALL_TIMEOUT_MS)
     await new Promise((resolve) => setImmediate(resolve))
   }
   client.destroy()

@@ -21,7 +21,7 @@ import { type BodyTime, bodyOf, REAL_TIME, watchBody } from './http-server-body.
 export const WAITING_REQUESTS_MAX = 100
 
 /** Within this time a client must read TAKEN_BYTES_MIN, or the rest of the response. */
-export const STANDSTILL_MS = 60_000
+export const STALL_TIMEOUT_MS = 60_000
 const TAKEN_BYTES_MIN = 16 * 1024
 /** No Content and Not Modified. A Content-Length would refer to the client's cached content, or be rejected by a proxy. */
 const WITHOUT_CONTENT: readonly number[] = [204, 304]
@@ -71,7 +71,7 @@ export interface HttpServerOptions {
 
 const HEADERS_TIMEOUT_MS = 10_000
 /** Interval at which Node checks for header timeouts. */
-const LOOK_INTERVAL_MS = 5_000
+const HEADERS_CHECK_MS = 5_000
 const HEADER_BYTES_MAX = 65_536
 /** Capped at an eighth of the open file limit, so that monitoring cannot lock out Kafka clients. */
 const CONNECTIONS_MAX = 1_000
@@ -83,7 +83,7 @@ export class HttpServer implements AsyncDisposable {
   readonly #listener: NetServer
   readonly #options: HttpServerOptions
   readonly #descriptors: FreeDescriptors
-  readonly #handshakes = new HandshakeQueue({ silenceMsMax: HEADERS_TIMEOUT_MS })
+  readonly #handshakes = new HandshakeQueue({ idleTimeoutMs: HEADERS_TIMEOUT_MS })
   #http: Promise<Server> | null = null
   readonly #clients = new HttpClients()
 
@@ -161,7 +161,7 @@ async function newNodeServer(options: NodeHttpOptions): Promise<Server> {
   const { tls, headersMsMax = HEADERS_TIMEOUT_MS } = options
   const limits = {
     headersTimeout: headersMsMax,
-    connectionsCheckingInterval: Math.min(headersMsMax, LOOK_INTERVAL_MS),
+    connectionsCheckingInterval: Math.min(headersMsMax, HEADERS_CHECK_MS),
     // The timeout for a body depends on its size.
     requestTimeout: 0,
     maxHeaderSize: HEADER_BYTES_MAX,
@@ -294,9 +294,9 @@ function closeAtStandstill(response: ServerResponse, { timers }: BodyTime): void
     const taken = socket.writableLength === 0 ? null : takenBytes(socket)
     if (taken !== null && before !== null && taken - before < TAKEN_BYTES_MIN) return void socket.destroy()
     before = taken
-    timer = timers.after(STANDSTILL_MS, look)
+    timer = timers.after(STALL_TIMEOUT_MS, look)
   }
-  let timer = timers.after(STANDSTILL_MS, look)
+  let timer = timers.after(STALL_TIMEOUT_MS, look)
   response.once('close', () => timer.cancel())
 }
 

@@ -11,7 +11,7 @@ import type { Timer, Timers } from '../time/timers.ts'
 
 const INTERVAL_MS = 10
 /** The maximum number of ticks recorded for one stall. Otherwise a laptop that wakes from sleep would record every missed tick. */
-const HELD_UP_MAX = 1000
+const DELAYED_TICKS_MAX = 1000
 
 export class EventLoopDelay implements Disposable {
   /** In milliseconds. */
@@ -40,7 +40,7 @@ export class EventLoopDelay implements Disposable {
   #tick(): void {
     let lateMs = this.#clock.monotonicMs() - this.#dueMs
     this.delayMs.record(lateMs)
-    for (let count = 1; lateMs > INTERVAL_MS && count < HELD_UP_MAX; count++) {
+    for (let count = 1; lateMs > INTERVAL_MS && count < DELAYED_TICKS_MAX; count++) {
       lateMs -= INTERVAL_MS
       this.delayMs.record(lateMs)
     }

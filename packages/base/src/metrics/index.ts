@@ -1,7 +1,7 @@
 /** Prometheus's text format, and the metrics of the process. */
 export { EventLoopDelay } from './event-loop-delay.ts'
 export { LongestTurn } from './longest-loop-turn.ts'
-export { type ProcessFigures, processFigures } from './process-metrics.ts'
+export { type ProcessStats, processStats } from './process-metrics.ts'
 export {
   escaped,
   family,

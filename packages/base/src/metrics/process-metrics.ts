@@ -3,7 +3,7 @@ import fs from 'node:fs'
 import { openFilesMax } from '../process/process-limits.ts'
 import { systemClock } from '../time/clock.ts'
 
-export interface ProcessFigures {
+export interface ProcessStats {
   readonly cpuSeconds: number
   /** Seconds since the Unix epoch. */
   readonly startSeconds: number
@@ -12,7 +12,7 @@ export interface ProcessFigures {
   readonly openFilesMax: number
 }
 
-export function processFigures(): ProcessFigures {
+export function processStats(): ProcessStats {
   const { user, system } = process.cpuUsage()
   return {
     cpuSeconds: (user + system) / 1e6,

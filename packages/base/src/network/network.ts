@@ -113,6 +113,6 @@ export function networkError(message: string, cause: Error): NetworkError {
   const { code = 'EUNKNOWN' } = cause as NodeJS.ErrnoException
   // Node's message ends with the address, which `message` usually contains already: "connect ECONNREFUSED 127.0.0.1:9092".
   const [, reason, address] = /^(.*) (\S+)$/s.exec(cause.message) ?? []
-  const isTold = address !== undefined && message.includes(` ${address}`)
-  return new NetworkError(`${message}: ${(isTold ? reason : cause.message) || code}`, code, { cause })
+  const isInMessage = address !== undefined && message.includes(` ${address}`)
+  return new NetworkError(`${message}: ${(isInMessage ? reason : cause.message) || code}`, code, { cause })
 }

@@ -7,7 +7,7 @@
 import type { Timers } from '../time/timers.ts'
 
 /** A second signal within this time is treated as a duplicate of the first. */
-const SAME_WISH_MS = 1000
+const DUPLICATE_SIGNAL_MS = 1000
 
 /** The exit codes that a shell reports for processes killed by a signal. */
 export const SIGNAL_EXIT_CODES = { SIGINT: 130, SIGTERM: 143 } as const
@@ -30,7 +30,7 @@ export function onTerminationSignal(
     const heed = (): void => {
       if (isAsked) return
       isAsked = true
-      timers.after(SAME_WISH_MS, () => process.off(signal, heed))
+      timers.after(DUPLICATE_SIGNAL_MS, () => process.off(signal, heed))
       end(signal)
     }
     process.on(signal, heed)

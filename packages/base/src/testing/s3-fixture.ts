@@ -31,7 +31,7 @@ export function placeOf({ endpoint }: S3Server, options: Partial<S3Place> = {}):
     pathStyle: true,
     encryption: null,
     authorities: null,
-    silenceMsMax: 10_000,
+    idleTimeoutMs: 10_000,
     ...options,
   }
 }

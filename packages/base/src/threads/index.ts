@@ -8,7 +8,7 @@ export type {
 export { EventLoopThreads } from './event-loop-threads.ts'
 export { nodeBackgroundThreads, serveBackgroundThread } from './node-background-thread.ts'
 export { NodeThreads } from './node-threads.ts'
-export { stepBack } from './thread-priority.ts'
+export { lowerThreadPriority } from './thread-priority.ts'
 export {
   JobError,
   type JobPorts,

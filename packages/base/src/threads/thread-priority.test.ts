@@ -13,8 +13,8 @@ test('only the calling thread gets a lower priority', {
     import { readlinkSync } from 'node:fs'
     import os from 'node:os'
     import { parentPort } from 'node:worker_threads'
-    import { stepBack } from '${module}'
-    stepBack()
+    import { lowerThreadPriority } from '${module}'
+    lowerThreadPriority()
     parentPort.postMessage(os.getPriority(Number(readlinkSync('/proc/thread-self').split('/').at(-1))))`
   const worker = new Worker(new URL(`data:text/javascript,${encodeURIComponent(code)}`))
   const [priority] = await once(worker, 'message')

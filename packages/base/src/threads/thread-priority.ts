@@ -7,7 +7,7 @@ const LOWER = 10
 /**
  * Lowers the priority of the calling thread. Only Linux has per-thread priorities and exposes the thread ID; elsewhere this does nothing.
  */
-export function stepBack(): void {
+export function lowerThreadPriority(): void {
   try {
     const threadId = Number(fs.readlinkSync('/proc/thread-self').split('/').at(-1))
     if (threadId !== process.pid) os.setPriority(threadId, LOWER)

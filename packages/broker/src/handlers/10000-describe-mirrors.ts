@@ -18,7 +18,7 @@ export function describeMirrors(parts: Pick<BrokerParts, 'mirrors'>): ServedApi<
     const all = Array.from(parts.mirrors())
     const mirrors = all
       .filter(({ link }) => asked === null || link === asked)
-      .map(({ link, mirror: { partition, toldState: state, sourceOffset, behindMs, error } }) => ({
+      .map(({ link, mirror: { partition, reportedState: state, sourceOffset, behindMs, error } }) => ({
         link,
         topic: partition.topicName,
         partition: partition.index,

@@ -36,7 +36,7 @@ function aclText({ permission, principal, host, operation, resourceType, pattern
   return `${permission} ${principal} from ${host} to ${operation} ${resourceType} "${resourceName}" (${patternType})`
 }
 
-export async function bringAcls({ source, own, bounds }: Clusters): Promise<void> {
+export async function copyAcls({ source, own, bounds }: Clusters): Promise<void> {
   const missing = without((await aclsOf(source, bounds)) ?? [], (await aclsOf(own, bounds)) ?? [])
   if (missing.length === 0) return
   const rejected = (await createAcls(own, missing, bounds)).find(({ error }) => error !== null)
@@ -68,7 +68,7 @@ async function pairedQuotas({ source, own, bounds }: Clusters) {
   return theirs.map((quotas) => ({ ...quotas, text: textOf(quotas.entity), here: ours.get(textOf(quotas.entity)) }))
 }
 
-export async function bringQuotas(clusters: Clusters): Promise<void> {
+export async function copyQuotas(clusters: Clusters): Promise<void> {
   const missing = (await pairedQuotas(clusters)).filter(({ here }) => here === undefined)
   if (missing.length === 0) return
   const changes = missing.map(({ entity, values }) => ({ entity, values: Object.fromEntries(values) }))

@@ -41,7 +41,7 @@ export interface LinkReaderOptions {
 }
 
 /** Interval between checks of the partitions' progress. */
-const LOOK_MS = 500
+const CHECK_INTERVAL_MS = 500
 /** Timeout of a request for the source end offsets of a topic being promoted. The request is then retried. */
 const ENDS_TIMEOUT_MS = 5000
 /** Backoff after a retriable error. */
@@ -304,7 +304,7 @@ export class LinkReader implements AsyncDisposable {
   }
 
   #lookLater(): void {
-    this.#timer = this.#options.client.ports.timers.after(LOOK_MS, () => {
+    this.#timer = this.#options.client.ports.timers.after(CHECK_INTERVAL_MS, () => {
       for (const { partition, promotion } of this.#wanted) {
         const mirror = this.#mirrors.get(partition)
         if (mirror !== undefined) this.#look(mirror, promotion)
@@ -317,7 +317,7 @@ export class LinkReader implements AsyncDisposable {
 
   /** One report for all partitions: an unavailable source stops thousands. */
   #report(): void {
-    const failed = this.mirrors.find(({ toldState }) => toldState === 'failed')
+    const failed = this.mirrors.find(({ reportedState }) => reportedState === 'failed')
     if (failed === undefined) return this.#failures.recovered('records')
     const { topicName, index } = failed.partition
     this.#failures.failed('records', `Cannot copy the records of "${topicName}-${index}"`, failed.error)

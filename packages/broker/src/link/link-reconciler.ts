@@ -20,13 +20,13 @@ import {
   type TopicDescription,
 } from '@ottla/client/admin'
 import { dynamicConfig, type MetadataImage, type TopicImage } from '@ottla/metadata'
-import { bringAcls, bringQuotas } from './acl-sync.ts'
+import { copyAcls, copyQuotas } from './acl-sync.ts'
 import { LinkFailures } from './link-failures.ts'
 import { type LinkSettings, OwnGroups } from './link-settings.ts'
 import { isSameTopic, mirrorSettings, newMirror, settingChanges } from './mirror-settings.ts'
 import { MirroredOffsets } from './mirrored-offsets.ts'
 
-export interface LinkUpkeepOptions {
+export interface LinkReconcilerOptions {
   readonly link: string
   readonly settings: LinkSettings
   readonly source: Client
@@ -42,8 +42,8 @@ const COMPARE_MS = 30_000
 const PROMOTING_MS = 200
 const TIMEOUT_MS = 30_000
 
-export class LinkUpkeep implements AsyncDisposable {
-  readonly #options: LinkUpkeepOptions
+export class LinkReconciler implements AsyncDisposable {
+  readonly #options: LinkReconcilerOptions
   readonly #stop = new AbortController()
   readonly #running: Promise<unknown>
   readonly #offsets: MirroredOffsets
@@ -54,7 +54,7 @@ export class LinkUpkeep implements AsyncDisposable {
   #isWoken = false
   #known: { readonly topicsById: MetadataImage['topicsById']; readonly asked: readonly TopicImage[] } | null = null
 
-  constructor(options: LinkUpkeepOptions) {
+  constructor(options: LinkReconcilerOptions) {
     this.#options = options
     const { settings, image, link } = options
     this.#failures = new LinkFailures(options)
@@ -137,9 +137,8 @@ export class LinkUpkeep implements AsyncDisposable {
     await forEachAtOnce(wanted, follow, { signal })
     await this.#attempt('groups', 'Cannot copy the offsets of groups', async () => await this.#followGroups())
     const clusters = { source, own, bounds: { timeoutMs: TIMEOUT_MS, signal } }
-    if (settings.acls) await this.#attempt('acls', 'Cannot copy the ACLs', async () => await bringAcls(clusters))
-    if (settings.quotas)
-      await this.#attempt('quotas', 'Cannot copy the quotas', async () => await bringQuotas(clusters))
+    if (settings.acls) await this.#attempt('acls', 'Cannot copy the ACLs', async () => await copyAcls(clusters))
+    if (settings.quotas) await this.#attempt('quotas', 'Cannot copy the quotas', async () => await copyQuotas(clusters))
   }
 
   async #followGroups(): Promise<void> {

@@ -23,7 +23,7 @@ import type { Partition } from '../partition/partition.ts'
 import { Comparison, type Verification, type VerifyRequest } from './comparison.ts'
 import { LinkFailures, textOf } from './link-failures.ts'
 import { LinkReader, type MirroredPartition } from './link-reader.ts'
-import { LinkUpkeep } from './link-reconciler.ts'
+import { LinkReconciler } from './link-reconciler.ts'
 import { isChanged, linkLogin, linkSettings } from './link-settings.ts'
 import type { Mirror, Promotion } from './mirror.ts'
 
@@ -54,11 +54,11 @@ type Values = ReadonlyMap<string, string>
 interface Open {
   readonly values: Values
   readonly reader: LinkReader
-  upkeep: { readonly work: LinkUpkeep; readonly source: Client; readonly own: Client } | null
+  reconciler: { readonly work: LinkReconciler; readonly source: Client; readonly own: Client } | null
 }
 
 /** Interval between checks for a controller change, for opened logs, and for a source that is reachable again. */
-const LOOK_MS = 1000
+const CHECK_INTERVAL_MS = 1000
 /** Limit on concurrent comparisons. Each has its own connections to all brokers of both clusters. */
 const COMPARISONS_MAX = 8
 
@@ -105,7 +105,7 @@ export class Links implements AsyncDisposable {
       const verification = await comparing
       const pending = verification.differences.filter(({ status, lag }) => status === 'pending' && lag === 0)
       const topics = pending.flatMap(({ name }) => /^settings:(.*)/.exec(name)?.[1] ?? [])
-      if (pending.length > 0) this.#open.get(request.link)?.upkeep?.work.wake(topics)
+      if (pending.length > 0) this.#open.get(request.link)?.reconciler?.work.wake(topics)
       return verification
     } catch (error) {
       throw new ProtocolError('BROKER_NOT_AVAILABLE', textOf(error))
@@ -133,7 +133,7 @@ export class Links implements AsyncDisposable {
   #look(): void {
     this.#changing = this.#changing.then(async () => await this.#follow())
     void this.#changing.then(() => {
-      if (!this.#isOver) this.#timer = this.#options.timers.after(LOOK_MS, () => this.#look())
+      if (!this.#isOver) this.#timer = this.#options.timers.after(CHECK_INTERVAL_MS, () => this.#look())
     })
   }
 
@@ -169,7 +169,7 @@ export class Links implements AsyncDisposable {
     const client = this.#sourceClient(name, values)
     const deleteRecords = async (partition: Partition, offset: number) =>
       await partitions.deleteRecords(partition, offset)
-    const open = { values, reader: new LinkReader({ client, link: name, logger, deleteRecords }), upkeep: null }
+    const open = { values, reader: new LinkReader({ client, link: name, logger, deleteRecords }), reconciler: null }
     this.#open.set(name, open)
     return open
   }
@@ -191,28 +191,28 @@ export class Links implements AsyncDisposable {
 
   async #followController(name: string, open: Open): Promise<void> {
     const { isController, logger } = this.#options
-    if (isController() === (open.upkeep !== null)) return
-    if (open.upkeep !== null) return await this.#endUpkeep(open)
+    if (isController() === (open.reconciler !== null)) return
+    if (open.reconciler !== null) return await this.#stopReconciler(open)
     const source = this.#sourceClient(name, open.values)
     const own = await this.#ownClient(name)
     const settings = linkSettings(open.values)
     const image = () => this.#image
-    const work = new LinkUpkeep({ link: name, settings, source, own, image, isController, logger })
-    open.upkeep = { work, source, own }
+    const work = new LinkReconciler({ link: name, settings, source, own, image, isController, logger })
+    open.reconciler = { work, source, own }
   }
 
-  async #endUpkeep(open: Open): Promise<void> {
-    const { upkeep } = open
-    open.upkeep = null
-    await upkeep?.work[Symbol.asyncDispose]()
-    await upkeep?.source[Symbol.asyncDispose]()
-    await upkeep?.own[Symbol.asyncDispose]()
+  async #stopReconciler(open: Open): Promise<void> {
+    const { reconciler } = open
+    open.reconciler = null
+    await reconciler?.work[Symbol.asyncDispose]()
+    await reconciler?.source[Symbol.asyncDispose]()
+    await reconciler?.own[Symbol.asyncDispose]()
   }
 
   async #close(name: string): Promise<void> {
     const open = this.#open.get(name)!
     this.#open.delete(name)
-    await this.#endUpkeep(open)
+    await this.#stopReconciler(open)
     await open.reader[Symbol.asyncDispose]()
   }
 

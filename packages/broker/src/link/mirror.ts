@@ -23,7 +23,7 @@ export type Promotion = 'caught-up' | 'now' | null
 
 const LAST_BATCH_BYTES_MAX = 1
 /** The source is considered unresponsive after this time. Even without new records, it responds every half second. */
-const SILENT_MS = 15_000
+const UNRESPONSIVE_MS = 15_000
 
 export class Mirror {
   readonly partition: Partition
@@ -118,13 +118,13 @@ export class Mirror {
     this.#sourceOffset = Math.max(this.position.highWatermark, this.#sourceOffset)
     const isBehind = this.#sourceOffset > this.partition.highWatermark
     // A lagging mirror may be blocked on the local disk, in which case it sends no fetches.
-    if (!isBehind && nowMs - this.#answeredMs > SILENT_MS) this.error ??= 'The source is not responding'
+    if (!isBehind && nowMs - this.#answeredMs > UNRESPONSIVE_MS) this.error ??= 'The source is not responding'
     if (!isBehind) this.#behindSinceMs = null
     else this.#behindSinceMs ??= nowMs
   }
 
   /** The state reported to operators. A mirror that is being retried is still reported as failed. */
-  get toldState(): MirrorState {
+  get reportedState(): MirrorState {
     const isTried = this.state === 'starting' || this.state === 'copying'
     return isTried && this.error !== null ? 'failed' : this.state
   }

@@ -23,7 +23,7 @@ import { mirrorMetrics } from './metrics.ts'
 const SAMPLE =
   /^([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{((?:[a-zA-Z_][a-zA-Z0-9_]*="(?:[^"\\\n]|\\["\\n])*",?)*)\})? (-?[0-9.e+-]+|NaN|[+-]Inf)$/
 
-/** Every sample by its name and labels; fails on a line that Prometheus could not read. */
+/** Parses all samples by name and labels. Fails on a line that Prometheus would reject. */
 function parse(text: string): Map<string, number> {
   assert.ok(text.endsWith('\n'))
   const types = new Map<string, string>()
@@ -44,7 +44,7 @@ function parse(text: string): Map<string, number> {
     const family = name!.replace(/_(sum|count|bucket)$/, '')
     assert.ok(types.has(name!) || ['summary', 'histogram'].includes(types.get(family)!), `${name} has a type`)
     const key = labels ? `${name}{${labels}}` : name!
-    assert.equal(samples.has(key), false, `${key} is there once`)
+    assert.equal(samples.has(key), false, `${key} occurs once`)
     samples.set(key, Number(value))
   }
   return samples
@@ -56,7 +56,7 @@ async function open(settings: Readonly<Record<string, string>> = {}) {
   return { broker, get, [Symbol.asyncDispose]: () => broker[Symbol.asyncDispose]() }
 }
 
-test('the metrics are Prometheus text, and count what clients did', async () => {
+test('the metrics are valid Prometheus text, and reflect client activity', async () => {
   await using opened = await open()
   using client = await RawClient.connect(opened.broker.port)
   await client.ask(ApiVersions, 3, { clientSoftwareName: 'test', clientSoftwareVersion: '1' })
@@ -78,7 +78,7 @@ test('the metrics are Prometheus text, and count what clients did', async () => 
   assert.ok(samples.get('process_resident_memory_bytes')! > 1_000_000)
 })
 
-test('logins, refused connections and clients that wait for their quotas are counted', async () => {
+test('counts authentications, refused connections and throttled requests', async () => {
   await using opened = await open({
     'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
     'sasl.enabled.mechanisms': 'PLAIN',
@@ -100,7 +100,7 @@ test('logins, refused connections and clients that wait for their quotas are cou
   using fourth = await connect()
   assert.equal(await fourth.frame(), null)
   assert.equal(await logIn(stranger, 'guess'), 'SASL_AUTHENTICATION_FAILED')
-  assert.equal(await silent.call(Metadata, 4, { topics: [] }), null, 'It does not even try to log in')
+  assert.equal(await silent.call(Metadata, 4, { topics: [] }), null, 'The client does not attempt to authenticate')
   const entity = [{ entityType: 'user', entityName: 'alice' }]
   const ops = [{ key: 'producer_byte_rate', value: 1, remove: false }]
   await client.ask(AlterClientQuotas, 1, { entries: [{ entity, ops }], validateOnly: false })
@@ -113,7 +113,7 @@ test('logins, refused connections and clients that wait for their quotas are cou
   assert.equal(samples.get('ottla_throttled_requests_total{api="Produce"}'), 1)
 })
 
-test('clients with and without a certificate count as logins', async () => {
+test('counts TLS clients with and without a certificate as authentications', async () => {
   const own = selfSigned('client')
   await using opened = await open({
     'listener.security.protocol.map': 'PLAINTEXT:SSL',
@@ -137,7 +137,7 @@ test('clients with and without a certificate count as logins', async () => {
   assert.equal(samples.get('ottla_authentications_total{outcome="refused"}'), 1)
 })
 
-test('topics and groups have the series that dashboards for Kafka ask for, with names as they are', async () => {
+test('topics and groups have the series that Kafka dashboards expect, with their names unchanged', async () => {
   await using opened = await open()
   await using client = await RawClient.connect(opened.broker.port)
   const created = { name: 't', numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }
@@ -185,11 +185,11 @@ test('the delay of the event loop is a histogram whose buckets add up', async ()
   assert.ok(samples.has('ottla_event_loop_delay_since_start_milliseconds{quantile="0.99"}'))
 })
 
-test('the longest turn of the event loop is the one since the last reading', async () => {
+test('the longest event loop turn is measured since the last scrape', async () => {
   await using opened = await open()
   const name = 'ottla_event_loop_turn_max_milliseconds'
   for (let reading = 0; reading < 2; reading++) {
-    assert.ok(parse((await opened.get('/metrics')).body).get(name)! > 0, 'The turns of the request itself are there')
+    assert.ok(parse((await opened.get('/metrics')).body).get(name)! > 0, 'The turns of the scrape itself are included')
   }
 })
 
@@ -201,12 +201,12 @@ test('the HTTP endpoint serves /live, /ready and /metrics', async () => {
 })
 
 function mirror(topic: string, fields: { end: number; source: number; behindMs?: number; state?: string }) {
-  const { end: highWatermark, source: sourceOffset, behindMs = 0, state: toldState = 'copying' } = fields
-  const described = { partition: { topicName: topic, highWatermark }, sourceOffset, behindMs, toldState }
+  const { end: highWatermark, source: sourceOffset, behindMs = 0, state: reportedState = 'copying' } = fields
+  const described = { partition: { topicName: topic, highWatermark }, sourceOffset, behindMs, reportedState }
   return { link: 'old', mirror: described } as unknown as DescribedMirror
 }
 
-test('a topic that is copied has its lag in records and time, over all partitions here', () => {
+test('a mirror topic reports its lag in records and time, across all local partitions', () => {
   const text = mirrorMetrics([
     mirror('orders', { end: 10, source: 15, behindMs: 2500 }),
     mirror('orders', { end: 3, source: 4, behindMs: 500, state: 'failed' }),

@@ -5,7 +5,7 @@
 import type { ByteBudget, Counter, Histogram } from '@ottla/base'
 import type { SyncQueue } from '@ottla/base/disk'
 import { TASK_NAMES, type TaskHealth } from '@ottla/base/logging'
-import { histogramLines, type Labels, line, type ProcessFigures, type Sample } from '@ottla/base/metrics'
+import { histogramLines, type Labels, line, type ProcessStats, type Sample } from '@ottla/base/metrics'
 import { NO_LEADER, requiredInSync } from '@ottla/metadata'
 import { RETENTION_REASONS, type TailBudget } from '@ottla/storage'
 import type { Journal } from '@ottla/storage/journal'
@@ -45,19 +45,16 @@ export interface MetricSources {
   /** The longest turn of the event loop since this was last called, in milliseconds. */
   readonly longestTurnMs: () => number
   readonly residentBytes: () => number
-  /** Whether the log directory takes no new partitions. */
+  /** Whether the log directory is cordoned, and so accepts no new partitions. */
   readonly isCordoned: (directory: string) => boolean
-  readonly process: () => ProcessFigures
+  readonly process: () => ProcessStats
   readonly controller: { readonly isActive: boolean; readonly changes: PartitionChangeCounters }
 }
 
 const QUANTILES = [0.5, 0.99, 0.999]
-/**
- * Buckets of the event loop's delay, as powers of two: from a quarter of a millisecond to four seconds, in the histogram's
- * own steps.
- */
+/** Buckets of the event loop delay, as powers of two: from 0.25 ms to 4 s, at the histogram's own resolution. */
 const DELAY_EXPONENTS = { first: -2, last: 12, step: 0.25 }
-/** Of the latency of requests: from a quarter of a millisecond to 16 seconds. */
+/** Buckets of the request latency: from 0.25 ms to 16 s. */
 const LATENCY_EXPONENTS = { first: -2, last: 14, step: 1 }
 const MS_IN_SECONDS = 1 / 1000
 
@@ -130,8 +127,8 @@ function clientMetrics({ count, outcomes }: MetricSources['connections']): strin
   ].join('')
 }
 
-/** The names that all of Prometheus' libraries use. */
-function processMetrics({ cpuSeconds, startSeconds, openFiles, openFilesMax }: ProcessFigures): string {
+/** The standard process metrics of Prometheus client libraries. */
+function processMetrics({ cpuSeconds, startSeconds, openFiles, openFilesMax }: ProcessStats): string {
   return [
     metric('process_cpu_seconds_total', cpuSeconds),
     metric('process_start_time_seconds', startSeconds),
@@ -204,7 +201,7 @@ function countHeld(partitions: Partitions) {
   return held
 }
 
-/** Compaction; Kafka's names are those of kafka.log:type=LogCleaner and LogCleanerManager. */
+/** Compaction metrics, which correspond to Kafka's kafka.log:type=LogCleaner and LogCleanerManager. */
 function cleanings(cleaner: LogCleaner): string {
   const { runs, failures, bytesRead, bytesWritten, recordsRead, recordsKept, dirtyRatioMax, uncleanableCount } = cleaner
   const { keepingDeletionsCount } = cleaner
@@ -255,7 +252,7 @@ function latencies(counters: readonly RequestCounters[]): string {
   return metric(name, quantiles) + sums.join('') + counts.join('') + durations(used)
 }
 
-/** The same as a histogram: for rates and alerts, which cannot use quantiles that count from the start. */
+/** Request latency as a histogram, for rates and alerts, which cannot use quantiles accumulated since startup. */
 function durations(used: readonly RequestCounters[]): string {
   const name = 'ottla_request_duration_seconds'
   const shape = { bounds: boundsMs(LATENCY_EXPONENTS), scale: MS_IN_SECONDS }
@@ -265,7 +262,7 @@ function durations(used: readonly RequestCounters[]): string {
   return metricHead(name) + lines.join('')
 }
 
-/** The delay of the event loop: a histogram for rates between two readings, and quantiles since the start. */
+/** The event loop delay: a histogram for rates between scrapes, and quantiles since startup. */
 function loopDelays(delay: Histogram): string {
   const name = 'ottla_event_loop_delay_milliseconds'
   const quantiles = QUANTILES.map((quantile): Sample => [{ quantile: String(quantile) }, delay.quantile(quantile)])
@@ -331,17 +328,17 @@ interface Behind {
   failed: number
 }
 
-/** The metrics of mirrors: how far the copies of topics in other clusters are behind. */
+/** The metrics of mirror topics: their lag relative to the source clusters. */
 export function mirrorMetrics(mirrors: Iterable<DescribedMirror>): string {
   const topics = new Map<string, Behind>()
   for (const { link, mirror } of mirrors) {
-    const { partition, sourceOffset, behindMs, toldState } = mirror
+    const { partition, sourceOffset, behindMs, reportedState } = mirror
     const topic = partition.topicName
     const known = topics.get(`${link} ${topic}`) ?? { labels: { link, topic }, records: 0, seconds: 0, failed: 0 }
     topics.set(`${link} ${topic}`, known)
     known.records += Math.max(0, sourceOffset - partition.highWatermark)
     known.seconds = Math.max(known.seconds, behindMs / 1000)
-    known.failed += Number(toldState === 'failed')
+    known.failed += Number(reportedState === 'failed')
   }
   const each = (value: (topic: Behind) => number): Sample[] =>
     Array.from(topics.values(), (topic) => [topic.labels, value(topic)])
@@ -362,9 +359,8 @@ export function mirrorMetrics(mirrors: Iterable<DescribedMirror>): string {
 }
 
 /**
- * How many clients push metrics, and what becomes of them. Kafka's names are those of the group client-metrics. What the clients push has
- * names of its own (telemetry/pushed-metrics.ts).
- * Null on a broker that no client has asked yet.
+ * Client telemetry metrics: the number of pushing clients and the outcomes of their pushes, as in Kafka's client-metrics group. The pushed
+ * metrics have their own names (telemetry/pushed-metrics.ts). `telemetry` is null until the broker receives its first telemetry request.
  */
 function telemetryMetrics(telemetry: ClientTelemetry | null): string {
   if (telemetry === null) return ''

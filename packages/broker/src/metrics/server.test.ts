@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { SlicedTexts } from './server.ts'
 
-test('many texts together get one slice in a turn of the event loop, and all become whole', async () => {
+test('concurrent scrapes share one slice per event loop turn, and all complete', async () => {
   const time = new FakeTime()
   let nowMs = 0
   let made = 0

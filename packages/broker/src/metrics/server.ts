@@ -1,11 +1,11 @@
 /**
- * The operator's HTTP endpoint: `/live` (the process answers), `/ready` (the broker serves clients: 200, else 503) and
- * `/metrics`. Its owner may answer other paths. Measures the event loop as long as it is open.
+ * The operator's HTTP endpoint: `/live` (the process responds), `/ready` (200 if the broker serves clients, otherwise 503) and `/metrics`.
+ * Its owner may serve other paths. Measures the event loop while it is open.
  */
 
 import { deferred } from '@ottla/base'
 import { type HttpAnswer, type HttpHandler, HttpServer } from '@ottla/base/http'
-import { EventLoopDelay, LongestTurn, processFigures } from '@ottla/base/metrics'
+import { EventLoopDelay, LongestTurn, processStats } from '@ottla/base/metrics'
 import { type Clock, PerTurnQueue, type Timers } from '@ottla/base/time'
 import type { ServerTls } from '@ottla/base/tls'
 import { type MetricSources, metricsText } from './metrics.ts'
@@ -22,7 +22,7 @@ export interface AdminOptions {
   readonly clock: Clock
   readonly timers: Timers
   readonly otherPaths?: HttpHandler
-  /** Is added to /metrics. */
+  /** Additional text for /metrics. */
   readonly otherMetrics?: () => Promise<string>
   readonly isReady: () => boolean
   readonly sources: Omit<MetricSources, 'loopDelay' | 'longestTurnMs' | 'process'>
@@ -70,7 +70,7 @@ export class AdminServer implements AsyncDisposable {
     const turns = stack.use(new LongestTurn())
     const { sources, clock, byPartition } = options
     const topics = new TopicMetrics({ ...sources, clock, byPartition })
-    const shown = { ...sources, loopDelay, longestTurnMs: () => turns.takeMs(), process: processFigures }
+    const shown = { ...sources, loopDelay, longestTurnMs: () => turns.takeMs(), process: processStats }
     const texts = new SlicedTexts(options)
     const metrics = async function* () {
       yield* texts.read(allMetrics(shown, topics, byPartition()))
@@ -95,11 +95,11 @@ export class AdminServer implements AsyncDisposable {
   }
 }
 
-const METHOD_NOT_ALLOWED = text(405, 'Only GET is served here\n')
+const METHOD_NOT_ALLOWED = text(405, 'Only GET and HEAD are supported\n')
 
 function onlyPages({ method }: { readonly method: string }): HttpAnswer {
   if (method !== 'GET' && method !== 'HEAD') return METHOD_NOT_ALLOWED
-  return text(404, 'There are /live, /ready and /metrics\n')
+  return text(404, 'Not found. The paths are /live, /ready and /metrics\n')
 }
 
 function text(status: number, body: string): HttpAnswer {
@@ -118,8 +118,8 @@ function* allMetrics(
 }
 
 /**
- * Makes long texts for several readers in short slices. All texts together get one slice in a turn of the event loop: anybody who reaches
- * the endpoint can ask for many at the same moment.
+ * Generates long responses for several clients in short slices. All responses together get one slice per event loop turn, because any
+ * client that can reach the endpoint can request many at once.
  */
 export class SlicedTexts {
   readonly #clock: Clock

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { ACCEPT, REJECT, RELEASE, ShareFixture } from '../testing/share-fixture.ts'
 import { shareMetrics } from './share-metrics.ts'
 
-test('a broker counts what consumers say, what they have, and what waits', async () => {
+test('a broker counts acknowledgements, acquired records and waiting records', async () => {
   const fixture = await ShareFixture.open({ group: { 'share.auto.offset.reset': 'earliest' } })
   await fixture.produce({ count: 10 })
   const a = fixture.consumer('a')
@@ -43,7 +43,7 @@ test('a broker counts what consumers say, what they have, and what waits', async
   assert.match(shareMetrics(fixture.shares, false), /records\{group="g",topic="t",state="waiting"\} 2\n/)
 })
 
-test('the lock limit is counted each time it is reached, and logged once in a while', async () => {
+test('the lock limit is counted each time it is reached, and logged at a limited rate', async () => {
   const group = { 'share.auto.offset.reset': 'earliest', 'share.partition.max.record.locks': '100' }
   const fixture = await ShareFixture.open({ group })
   await fixture.produce({ count: 300 })

@@ -1,4 +1,4 @@
-/** The metrics of share groups, of the partitions that this broker leads and that a consumer reads. */
+/** Share group metrics for the partitions that this broker leads and that have a consumer. */
 import type { Histogram } from '@ottla/base'
 import { histogramLines, type Sample } from '@ottla/base/metrics'
 import type { ShareDelivery } from '../share-partition/share-delivery.ts'
@@ -12,7 +12,7 @@ const BOUNDS_MS = Array.from({ length: 16 }, (_, exponent) => 2 ** exponent)
 const BOUNDS_RECORDS = Array.from({ length: 13 }, (_, exponent) => 2 ** exponent)
 const BOUNDS_SHARE = [1 / 8, 1 / 4, 1 / 2, 1]
 
-/** Null on a broker that no share consumer has asked yet. */
+/** `delivery` is null until the broker receives its first request from a share consumer. */
 export function shareMetrics(delivery: ShareDelivery | null, byPartition: boolean): string {
   if (delivery === null) return ''
   const { acknowledged, lockTimeouts, deadLetters, loadMs, readMs, acquireMs } = delivery.counters
@@ -73,7 +73,7 @@ function batchesOf(delivery: ShareDelivery, byPartition: boolean): Sample[] {
 type Labels = Sample[0]
 type Counts = Readonly<Record<string, number>>
 
-/** Adds the counts of the partitions of a topic up, unless each partition has its own line. */
+/** Sums the counts of a topic's partitions, unless each partition has its own series. */
 function sumsOf(
   { partitions }: ShareDelivery,
   byPartition: boolean,

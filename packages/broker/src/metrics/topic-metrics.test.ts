@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LagAges } from './topic-metrics.ts'
 
-test('a record waits since the reading before it came', () => {
+test('a record’s age is measured from the last scrape before it arrived', () => {
   const ages = new LagAges()
   const place = {}
   for (const [atMs, offset] of [
@@ -14,12 +14,12 @@ test('a record waits since the reading before it came', () => {
     ages.observe(place, { atMs, offset })
   assert.equal(ages.waitingSeconds(place, 10, 45_000), 30)
   assert.equal(ages.waitingSeconds(place, 25, 45_000), 15)
-  // Older than the first reading: at least as long as that is ago.
+  // For a record older than the first scrape, the age is at least the time since that scrape.
   assert.equal(ages.waitingSeconds(place, 3, 45_000), 30)
   assert.equal(ages.waitingSeconds({}, 3, 45_000), 0)
 })
 
-test('a partition that moves for days takes little memory, and a lag keeps its age', () => {
+test('a partition that grows for days uses little memory, and the age of its lag stays accurate', () => {
   const ages = new LagAges()
   const place = {}
   for (let i = 0; i < 20_000; i++) ages.observe(place, { atMs: i * 15_000, offset: i })

@@ -1,10 +1,9 @@
 /**
- * The metrics of topics and groups. Offsets and lag have the names that kafka_exporter gives them, so its dashboards and alerts work.
+ * The metrics of topics and groups. Offsets and lag use kafka_exporter's names, so its dashboards and alerts work.
  *
- * A group's lag is known where its coordinator has a replica of the partition. Elsewhere Prometheus can compute it from the two
- * offsets.
+ * A group's lag is reported if its coordinator has a replica of the partition. Otherwise Prometheus can compute it from the two offsets.
  *
- * There may be tens of thousands of series, so the text is made in short parts, between which requests of clients are served.
+ * There may be tens of thousands of series, so the text is generated in short chunks, and client requests are served in between.
  */
 import { escaped } from '@ottla/base/metrics'
 import type { Clock } from '@ottla/base/time'
@@ -13,7 +12,7 @@ import type { Partition } from '../partition/partition.ts'
 import type { Partitions } from '../partition/partitions.ts'
 import { type MetricName, metricHead } from './definitions.ts'
 
-/** Of each partition. The older they are, the further they lie apart. */
+/** End offset samples retained per partition. Older samples are spaced further apart. */
 const ENDS_MAX = 64
 
 export interface TopicMetricsOptions {
@@ -52,7 +51,7 @@ export class TopicMetrics {
     this.#options = options
   }
 
-  /** Each part takes a moment only. */
+  /** Each chunk is quick to generate. */
   *parts(): Generator<string, void, void> {
     const held = Map.groupBy(this.#options.partitions.all(), ({ topicName }) => topicName)
     yield ''
@@ -130,7 +129,7 @@ export class TopicMetrics {
   }
 }
 
-/** All samples of a metric stand together. */
+/** All samples of a metric must be contiguous. */
 function* series<T>(
   name: MetricName,
   rows: readonly T[],
@@ -148,15 +147,15 @@ function sum(partitions: readonly Partition[], figure: (partition: Partition) =>
 }
 
 interface End {
-  /** The last reading with this end. */
+  /** The time of the last scrape that saw this end offset. */
   atMs: number
   readonly offset: number
 }
 
 /**
- * Estimates how long the oldest record waits that a group has not committed, without reading it: from the ends that a partition had
- * when the metrics were read before. The estimate is as exact as the time between two readings. After a start it begins at zero.
- * `Place` is a partition; what is known of it goes with the object.
+ * Estimates the age of the oldest record that a group has not committed, without reading it, from the partition's end offsets at earlier
+ * scrapes. The precision is the scrape interval, and the estimate starts at zero after a restart. `Place` is a partition; its samples are
+ * garbage-collected with it.
  */
 export class LagAges<Place extends object> {
   readonly #ends = new WeakMap<Place, End[]>()
@@ -170,7 +169,7 @@ export class LagAges<Place extends object> {
     this.#ends.set(place, ends)
   }
 
-  /** In seconds. The record at the committed offset came after the last reading whose end was not beyond it. */
+  /** The record at the committed offset arrived after the last scrape whose end offset was not beyond it. */
   waitingSeconds(place: Place, committed: number, nowMs: number): number {
     const ends = this.#ends.get(place) ?? []
     const before = ends.findLast(({ offset }) => offset <= committed) ?? ends[0]
@@ -178,7 +177,7 @@ export class LagAges<Place extends object> {
   }
 }
 
-/** The end whose neighbours are the closest to each other, compared with its age. */
+/** Selects the sample to drop: the one whose adjacent samples are closest together, relative to its age. */
 function leastMissed(ends: readonly End[], nowMs: number): number {
   const gaps = ends.slice(1, -1).map(({ atMs }, i) => (ends[i + 2]!.atMs - ends[i]!.atMs) / (nowMs - atMs))
   return gaps.indexOf(Math.min(...gaps)) + 1

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ConnectionHandlers, Connection as Socket } from '@ottla/base/network'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
-import { Entrance } from './accept-queue.ts'
+import { AcceptQueue } from './accept-queue.ts'
 
 /** A fake socket that records the calls made on it. */
 function fakeSocket() {
@@ -20,7 +20,7 @@ function fakeSocket() {
 test('a queued connection is read once admitted, and never if it gets a delayed close', async () => {
   const time = new FakeTime()
   const [good, bad] = [fakeSocket(), fakeSocket()]
-  using entrance = new Entrance({
+  using entrance = new AcceptQueue({
     timers: time,
     waitingMax: () => 10,
     waitMs: () => 500,

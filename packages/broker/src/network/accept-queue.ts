@@ -8,7 +8,7 @@ import type { Timer, Timers } from '@ottla/base/time'
 /** Maximum number of connections whose close is delayed to slow down reconnects. Further connections are closed immediately. */
 const CLOSED_LATER_MAX = 1000
 
-export interface EntranceOptions {
+export interface AcceptQueueOptions {
   readonly timers: Timers
   /** Maximum number of connections queued after the head of the queue. */
   readonly waitingMax: () => number
@@ -20,14 +20,14 @@ export interface EntranceOptions {
   readonly refuse: (socket: Socket) => void
 }
 
-export class Entrance implements Disposable {
-  readonly #options: EntranceOptions
+export class AcceptQueue implements Disposable {
+  readonly #options: AcceptQueueOptions
   readonly #waiting: WaitingSocket[] = []
   /** Runs while the head of `#waiting` is throttled. */
   #turn: Timer | null = null
   readonly #closedLater = new Map<Socket, Timer>()
 
-  constructor(options: EntranceOptions) {
+  constructor(options: AcceptQueueOptions) {
     this.#options = options
   }
 

@@ -19,7 +19,7 @@ import { ConnectionCloseError } from '../handlers/request/connection-close.ts'
 import { apiKeyAt, FrameAssembler } from './frame-assembler.ts'
 import type { FramePool } from './frame-pool.ts'
 import type { FrameShare } from './request-memory.ts'
-import type { SaslLogin } from './sasl-authenticator.ts'
+import type { SaslAuthenticator } from './sasl-authenticator.ts'
 import type { TurnBudget } from './turn-budget.ts'
 
 /** Maximum number of requests whose response has not been written to the socket. librdkafka pipelines thousands of produce requests. */
@@ -32,7 +32,7 @@ export interface ClientConnectionOptions {
   readonly client: ClientIdentity
   readonly requests: Pick<RequestDispatcher, 'handle'>
   /** On a SASL listener: handles requests until the client has authenticated, and forwards later requests. */
-  readonly login?: (connection: ClientConnection) => SaslLogin
+  readonly login?: (connection: ClientConnection) => SaslAuthenticator
   readonly frameBytesMax: number
   /** On a TLS listener: returns the principal, or null if the client is rejected. */
   readonly principalOf?: (certificate: Buffer) => string | null
@@ -73,7 +73,7 @@ export class ClientConnection {
   readonly #options: ClientConnectionOptions
   readonly #socket: Socket
   readonly #assembler: FrameAssembler
-  readonly #login: SaslLogin | null
+  readonly #login: SaslAuthenticator | null
   /** The authenticator on a SASL listener, which forwards the requests of an authenticated client. Otherwise the dispatcher. */
   readonly #requests: Pick<RequestDispatcher, 'handle'>
   readonly #slots: Slot[] = []
@@ -101,7 +101,7 @@ export class ClientConnection {
   #isCutShort = false
   #lastActiveMs: number
   /** Response bytes that the client had read at the last check; −1 if there were no unread responses. */
-  #takenAtLook = -1
+  #takenAtLastCheck = -1
   #receivedBytes = 0
   /** Bytes transferred in both directions as of the last call of `idleSinceMs`, and when that number last changed. */
   #movedBytes = 0
@@ -177,9 +177,9 @@ export class ClientConnection {
 
   /** Whether the client has read almost none of its pending responses since the last call. */
   isUnread(): boolean {
-    const before = this.#takenAtLook
+    const before = this.#takenAtLastCheck
     const { bufferedBytes, takenBytes } = this.#socket
-    this.#takenAtLook = bufferedBytes === 0 ? -1 : takenBytes
+    this.#takenAtLastCheck = bufferedBytes === 0 ? -1 : takenBytes
     return before >= 0 && bufferedBytes > 0 && takenBytes - before < bufferedBytes * PROGRESS_MIN
   }
 

@@ -91,7 +91,7 @@ export class FrameAssembler {
   #bodyShare: FrameShare
   #bodyFilled = 0
   /** Bytes of the frame received at the last check; −1 if there was no check. */
-  #filledAtLook = -1
+  #filledAtLastCheck = -1
   /** Set while a frame waits for the budget. */
   #withdraw: (() => void) | null = null
   /** True at first, until the connection is ready for the first frame. */
@@ -125,9 +125,9 @@ export class FrameAssembler {
    * have sent more. This prevents a client from holding memory by sending one byte at a time.
    */
   isTooSlow(): boolean {
-    const before = this.#filledAtLook
-    this.#filledAtLook = this.#body === null || this.#isStalled() ? -1 : this.#bodyFilled
-    return before >= 0 && this.#filledAtLook >= 0 && this.#filledAtLook - before < this.#bodySize * GROWTH_MIN
+    const before = this.#filledAtLastCheck
+    this.#filledAtLastCheck = this.#body === null || this.#isStalled() ? -1 : this.#bodyFilled
+    return before >= 0 && this.#filledAtLastCheck >= 0 && this.#filledAtLastCheck - before < this.#bodySize * GROWTH_MIN
   }
 
   /** Changes the size limit and the budget for subsequent frames. Called while a frame is being delivered. */
@@ -272,7 +272,7 @@ export class FrameAssembler {
     this.#bodyFilled = this.#prefixFilled - SIZE_BYTES
     if (this.#bodyFilled > 0) this.#body[0] = this.#prefix[SIZE_BYTES]!
     this.#prefixFilled = 0
-    this.#filledAtLook = -1
+    this.#filledAtLastCheck = -1
   }
 
   #fillBody(bytes: Buffer, at: number): number {

@@ -56,7 +56,7 @@ export class ListenerTls implements Disposable {
   #files: FileTimes = new Map()
   /** The modification times at the last check, if the files had changed. */
   #changing: FileTimes | null = null
-  #isExpiryTold = false
+  #isExpiryLogged = false
   #timer: Timer | null = null
 
   /** Throws ConfigError. */
@@ -73,7 +73,7 @@ export class ListenerTls implements Disposable {
       const why = 'accepts client certificates from any public CA: set ssl.truststore.location'
       options.logger.warn(`Listener ${options.name} ${why}`, { event: 'tls.truststore-missing' })
     }
-    this.#tellExpiry()
+    this.#logExpiry()
     this.#checkLater(CERTIFICATE_CHECK_MS)
   }
 
@@ -138,7 +138,7 @@ export class ListenerTls implements Disposable {
   #checkLater(delayMs: number): void {
     this.#timer = this.#options.timers.after(delayMs, () => {
       this.#check()
-      this.#tellExpiry()
+      this.#logExpiry()
       this.#checkLater(this.#changing === null ? CERTIFICATE_CHECK_MS : CERTIFICATE_SETTLED_MS)
     })
   }
@@ -159,7 +159,7 @@ export class ListenerTls implements Disposable {
         throw new TlsSettingsError('the new certificate has expired')
       const isApart = this.#options.isBetweenBrokers && !isAccepted(this.#settings, settings)
       ;[this.#settings, this.#peer, this.#visitor] = [settings, peer, null]
-      this.#isExpiryTold = false
+      this.#isExpiryLogged = false
       logger.info(`Listener ${name} reloaded its certificates`, {
         event: 'tls.certificates-reloaded',
         ...taskFields('certificate-reload', name),
@@ -174,10 +174,10 @@ export class ListenerTls implements Disposable {
     }
   }
 
-  #tellExpiry(): void {
+  #logExpiry(): void {
     const { name, clock, logger } = this.#options
-    if (this.#isExpiryTold || endMsOf(this.#settings) > clock.wallMs()) return
-    this.#isExpiryTold = true
+    if (this.#isExpiryLogged || endMsOf(this.#settings) > clock.wallMs()) return
+    this.#isExpiryLogged = true
     logger.error(`The certificate of listener ${name} has expired, so clients reject it: replace the keystore`, {
       event: 'tls.certificate-expired',
       ...taskFields('certificate-reload', name),

@@ -12,7 +12,7 @@ import type { RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
 import { ANONYMOUS, ClientIdentity } from '../handlers/request/client-identity.ts'
 import type { Authorizer } from '../security/authorizer.ts'
 import type { SaslMechanism } from '../security/sasl/mechanism.ts'
-import { Entrance } from './accept-queue.ts'
+import { AcceptQueue } from './accept-queue.ts'
 import { BrowserConnections, NO_CONSOLE, ONLY_FOR_BROKERS } from './browser-connections.ts'
 import { ClientConnection, type ClientConnectionOptions } from './connection.ts'
 import type { ConnectionLimits } from './connection-limits.ts'
@@ -20,7 +20,7 @@ import type { Arrival } from './connection-rates.ts'
 import type { FramePool } from './frame-pool.ts'
 import type { ListenerTls } from './listener-tls.ts'
 import { RequestMemory } from './request-memory.ts'
-import { SaslLogin } from './sasl-authenticator.ts'
+import { SaslAuthenticator } from './sasl-authenticator.ts'
 import type { TurnBudget } from './turn-budget.ts'
 
 /** Grace period for clients to read their last responses during shutdown. */
@@ -76,7 +76,7 @@ export class BrokerListener implements AsyncDisposable {
   readonly #options: ListenerOptions
   readonly #connections = new Set<ClientConnection>()
   readonly #clientLog: ClientLog
-  readonly #entrance: Entrance
+  readonly #acceptQueue: AcceptQueue
   readonly #browsers: BrowserConnections
   readonly #loginFrames = new RequestMemory(new ByteBudget('requests before a login', LOGIN_FRAME_BYTES_MAX))
   #listening: Listening | null = null
@@ -96,7 +96,7 @@ export class BrokerListener implements AsyncDisposable {
     const isForPeople = !options.config().isOnlyForBrokers(options.name)
     const { http = NO_CONSOLE } = options
     this.#browsers = new BrowserConnections(isForPeople || http === NO_CONSOLE ? http : ONLY_FOR_BROKERS)
-    this.#entrance = new Entrance({
+    this.#acceptQueue = new AcceptQueue({
       timers: options.timers,
       waitingMax: () => options.config().listenBacklog,
       waitMs: () => options.limits.rates.waitMs(this.#arrival()),
@@ -137,7 +137,7 @@ export class BrokerListener implements AsyncDisposable {
   #accept(socket: Socket): void {
     // Many clients try the brokers one at a time and wait 30 seconds for each. Log recovery may take longer than that.
     if (!this.#isServing && this.#options.othersServe()) return refuseSocket(socket)
-    this.#entrance.arrive(socket)
+    this.#acceptQueue.arrive(socket)
   }
 
   #enter(socket: Socket): void {
@@ -151,7 +151,7 @@ export class BrokerListener implements AsyncDisposable {
         `Refused a connection from ${socket.remoteAddress}: connection_creation_rate quota exceeded`,
         { event: 'connection.quota-exceeded' },
       )
-      return this.#entrance.closeAfter(socket, tooFastMs)
+      return this.#acceptQueue.closeAfter(socket, tooFastMs)
     }
     const refusal = limits.admit(socket.remoteAddress, config(), this.name)
     if (refusal !== null) return this.#refuse(socket, refusal)
@@ -223,14 +223,14 @@ export class BrokerListener implements AsyncDisposable {
     refuseSocket(socket)
   }
 
-  /** On a SASL listener, only small requests are allowed before authentication. `SaslLogin` handles them. */
+  /** On a SASL listener, only small requests are allowed before authentication. `SaslAuthenticator` handles them. */
   #loginAndLimits(
     client: ClientIdentity,
   ): Pick<ClientConnectionOptions, 'frameBytesMax' | 'frames' | 'login' | 'waits'> {
     const { config, mechanisms, frames, limits } = this.#options
     if (mechanisms === undefined) return { frameBytesMax: config().requestBytesMax, frames: frames.of(client.address) }
-    const login = (connection: ClientConnection): SaslLogin =>
-      new SaslLogin({
+    const login = (connection: ClientConnection): SaslAuthenticator =>
+      new SaslAuthenticator({
         ...this.#options,
         logger: this.#clientLog,
         mechanisms,
@@ -355,7 +355,7 @@ export class BrokerListener implements AsyncDisposable {
     this.#halfLogins?.cancel()
     this.#notAcceptedTimer?.cancel()
     await this.#listening?.stop()
-    this.#entrance[Symbol.dispose]()
+    this.#acceptQueue[Symbol.dispose]()
     this.#browsers[Symbol.dispose]()
     if (this.#connections.size === 0) return
     this.#drained = deferred<void>()

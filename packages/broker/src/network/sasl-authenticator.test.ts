@@ -18,7 +18,7 @@ import { RawClient } from '../testing/raw-client.ts'
 import { ConnectionLimits } from './connection-limits.ts'
 import { BrokerListener, HALF_LOGIN_MS_MAX, type ListenerOptions } from './listener.ts'
 import { RequestMemory } from './request-memory.ts'
-import { LOGIN_MS_MAX, SaslLogin } from './sasl-authenticator.ts'
+import { LOGIN_MS_MAX, SaslAuthenticator } from './sasl-authenticator.ts'
 
 const PASSWORD = 'hush-hush'
 const SETTINGS = {
@@ -128,7 +128,7 @@ for (const [what, next] of [
   test(`a failed authentication is logged once if the client ${what}`, () => {
     const logger = new MemoryLogger()
     const time = new FakeTime()
-    const login = new SaslLogin({
+    const login = new SaslAuthenticator({
       requests: { handle: () => assert.fail(), refuse: () => ({ reply: null }) },
       mechanisms: new Map([[TWO_STEPS.name, TWO_STEPS]]),
       sessionMsMax: () => 0,

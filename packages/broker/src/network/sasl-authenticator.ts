@@ -34,7 +34,7 @@ const AGAIN_MS_MIN = 1_000
 /** Maximum length of a user name in the log. */
 const LOGGED_NAME_MAX = 100
 
-export interface SaslLoginOptions {
+export interface SaslAuthenticatorOptions {
   readonly requests: Pick<RequestDispatcher, 'handle' | 'refuse'>
   readonly mechanisms: ReadonlyMap<string, SaslMechanism>
   /** The maximum session lifetime for this mechanism. Unlimited if not positive. */
@@ -66,15 +66,15 @@ interface Session {
   readonly endMs: number
 }
 
-export class SaslLogin {
-  readonly #options: SaslLoginOptions
+export class SaslAuthenticator {
+  readonly #options: SaslAuthenticatorOptions
   #beganMs = Number.POSITIVE_INFINITY
   /** The SASL exchange in progress. */
   #exchange: Exchange | null = null
   #session: Session | null = null
   #beganAgainMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: SaslLoginOptions) {
+  constructor(options: SaslAuthenticatorOptions) {
     this.#options = options
   }
 

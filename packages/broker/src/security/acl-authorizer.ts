@@ -36,7 +36,7 @@ export class AclAuthorizer implements Authorizer {
   /** Returns whether the rules have changed. */
   publish(acls: ReadonlyMap<string, Acl>): boolean {
     if (acls === this.#acls) return false
-    if (this.#acls === null) this.#tellUseless(acls)
+    if (this.#acls === null) this.#logUnmatchable(acls)
     const before = this.#acls ?? new Map<string, Acl>()
     this.#acls = acls
     const changed = LayeredMap.changedKeys(before, acls)
@@ -46,7 +46,7 @@ export class AclAuthorizer implements Authorizer {
   }
 
   /** Earlier versions accepted any string as a host, and any principal type, as Kafka does. */
-  #tellUseless(acls: ReadonlyMap<string, Acl>): void {
+  #logUnmatchable(acls: ReadonlyMap<string, Acl>): void {
     const useless = [...acls.values()].filter((acl) => !canApply(acl))
     const [first] = useless
     if (first === undefined) return

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ByteBudget } from '@ottla/base'
-import { KnownRights } from './authorization-cache.ts'
+import { AuthorizationCache } from './authorization-cache.ts'
 import { type AccessRules, operationBit, type Requester } from './authorizer.ts'
 
 const CLIENT: Requester = { principal: 'User:a', address: '10.0.0.1' }
@@ -14,14 +14,14 @@ function rulesOf(allowed: number, asked: string[]): AccessRules {
   return { allowed: note, allowsSomewhere: () => false }
 }
 
-const ask = (rights: KnownRights, name: string, client = CLIENT) =>
+const ask = (rights: AuthorizationCache, name: string, client = CLIENT) =>
   rights.allows(client, { operation: 'read', type: 'topic', name })
 
 test('caches permissions per topic until the rules or the principal change', () => {
   const asked: string[] = []
   const read = operationBit('read')
   const authorizer = { rules: rulesOf(read, asked), remembered: new ByteBudget('test', 10_000) }
-  using rights = new KnownRights(authorizer)
+  using rights = new AuthorizationCache(authorizer)
   assert.deepEqual([ask(rights, 't'), ask(rights, 't'), asked.length], [true, true, 1])
   authorizer.rules = rulesOf(read, asked)
   assert.deepEqual([ask(rights, 't'), ask(rights, 't'), asked.length], [true, true, 2])
@@ -32,9 +32,9 @@ test('caches permissions per topic until the rules or the principal change', () 
 
 test('does not cache overlong names or topics without permissions', () => {
   const remembered = new ByteBudget('test', 10_000)
-  using rights = new KnownRights({ rules: rulesOf(0, []), remembered })
+  using rights = new AuthorizationCache({ rules: rulesOf(0, []), remembered })
   ask(rights, 'mine')
-  using others = new KnownRights({ rules: rulesOf(operationBit('read'), []), remembered })
+  using others = new AuthorizationCache({ rules: rulesOf(operationBit('read'), []), remembered })
   ask(others, 'x'.repeat(250))
   assert.equal(remembered.usedBytes, 0)
 })
@@ -42,7 +42,7 @@ test('does not cache overlong names or topics without permissions', () => {
 test('the caches of all connections share one budget, and release it on close', () => {
   const remembered = new ByteBudget('test', 100_000)
   const authorizer = { rules: rulesOf(operationBit('read'), []), remembered }
-  const all = Array.from({ length: 20 }, () => new KnownRights(authorizer))
+  const all = Array.from({ length: 20 }, () => new AuthorizationCache(authorizer))
   for (let i = 0; i < 2_000; i++) for (const rights of all) assert.ok(ask(rights, `topic-${i}`))
   assert.ok(remembered.usedBytes > 50_000 && remembered.usedBytes <= 100_000, `${remembered.usedBytes}`)
   for (const rights of all) {

@@ -18,7 +18,7 @@ const NAME_LENGTH_MAX = 249
 const ENTRY_BYTES = 100
 
 /** The owner disposes it with the connection. */
-export class KnownRights implements Disposable {
+export class AuthorizationCache implements Disposable {
   readonly #authorizer: Authorizer
   readonly #topics = new Map<string, number>()
   #bytes = 0

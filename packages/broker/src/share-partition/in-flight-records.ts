@@ -25,7 +25,7 @@ import {
 import { DueIndex, type DueSnapshot, UNREAD_MS } from './due-index.ts'
 import { FinishedRecords, isFinal, rangeOf } from './finished-records.ts'
 import { LogPass } from './log-pass.ts'
-import { type AcquiredRange, type Acquisition, Taking } from './record-acquirer.ts'
+import { type AcquiredRange, type Acquisition, RecordAcquirer } from './record-acquirer.ts'
 import { type Delivery, IDLE, type RecordSpan, RecordSpans } from './record-spans.ts'
 import { type SpanTotals, totalsOf } from './span-totals.ts'
 
@@ -217,12 +217,14 @@ export class InFlightRecords {
 
   /** Acquires records from these batches. Offsets that have no deliverable record, or are missing from the log, are finished. */
   acquire(read: BatchesRead, wanted: Acquisition, rules: DeliveryRules): readonly AcquiredRange[] {
-    const taking = new Taking(wanted, rules.deliveriesMax)
+    const acquirer = new RecordAcquirer(wanted, rules.deliveriesMax)
     const capacity = rules.recordsInFlightMax - this.#totals.inFlight
-    new LogPass({ spans: this.#spans, finished: this.#finished, index: this.#index, taking, rules, capacity }).run(read)
-    if (taking.ranges.length > 0) this.#firstLockEndMs = Math.min(this.#firstLockEndMs, wanted.lockEndMs)
+    new LogPass({ spans: this.#spans, finished: this.#finished, index: this.#index, acquirer, rules, capacity }).run(
+      read,
+    )
+    if (acquirer.ranges.length > 0) this.#firstLockEndMs = Math.min(this.#firstLockEndMs, wanted.lockEndMs)
     this.#dropFinished()
-    return taking.ranges
+    return acquirer.ranges
   }
 
   /**

@@ -11,14 +11,14 @@ import {
 } from './delivery-types.ts'
 import type { DelayedRange, DueIndex } from './due-index.ts'
 import type { FinishedRecords } from './finished-records.ts'
-import type { Taking } from './record-acquirer.ts'
+import type { RecordAcquirer } from './record-acquirer.ts'
 import { type Delivery, IDLE, type RecordSpan, type RecordSpans } from './record-spans.ts'
 
 export interface LogPassOptions {
   readonly spans: RecordSpans
   readonly finished: FinishedRecords
   readonly index: DueIndex
-  readonly taking: Taking
+  readonly acquirer: RecordAcquirer
   readonly rules: DeliveryRules
   /** How many more records may be in flight. */
   readonly capacity: number
@@ -82,20 +82,20 @@ export class LogPass {
   }
 
   #take(last: number): boolean {
-    const { taking, rules, spans } = this.#options
+    const { acquirer, rules, spans } = this.#options
     if (last < this.#at) return true
-    if (!taking.beginBatch()) return false
+    if (!acquirer.beginBatch()) return false
     return this.#eachUnfinished(last, ({ first, last, state, deliveryCount: before }) => {
       const isIdle = state === 'idle'
       if (isIdle && this.#capacity <= 0) return false
-      const sizeMax = !isIdle ? Infinity : taking.isExact ? this.#capacity : rules.recordsInFlightMax
+      const sizeMax = !isIdle ? Infinity : acquirer.isExact ? this.#capacity : rules.recordsInFlightMax
       const run = isIdle ? 0 : spans.at(first).last - first + 1
-      const count = taking.allow(before, { run, size: Math.min(last - first + 1, sizeMax) })
+      const count = acquirer.allow(before, { run, size: Math.min(last - first + 1, sizeMax) })
       if (count === 0) return false
       if (isIdle) this.#capacity -= count
-      const { memberId, lockEndMs } = taking.wanted
+      const { memberId, lockEndMs } = acquirer.wanted
       const deliveryCount = before + 1
-      taking.add({ first, last: first + count - 1, deliveryCount })
+      acquirer.add({ first, last: first + count - 1, deliveryCount })
       this.#set(first + count - 1, { ...IDLE, state: 'acquired', deliveryCount, memberId, lockEndMs })
       return true
     })

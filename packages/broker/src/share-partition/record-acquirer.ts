@@ -23,7 +23,7 @@ export interface AcquiredRange {
   readonly deliveryCount: number
 }
 
-export class Taking {
+export class RecordAcquirer {
   readonly ranges: AcquiredRange[] = []
   readonly wanted: Acquisition
   readonly #deliveriesMax: number

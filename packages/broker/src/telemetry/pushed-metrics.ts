@@ -6,7 +6,7 @@
  * `org_apache_kafka_producer_record_error_total`. Other names receive the prefix `client_`, so that no client can use the name of a broker
  * metric.
  */
-import { getOrInsert, keptText } from '@ottla/base'
+import { getOrInsert, truncatedText } from '@ottla/base'
 import { escaped } from '@ottla/base/metrics'
 import type { Point } from './otlp-metrics.ts'
 
@@ -185,7 +185,7 @@ function metricName(name: string): string | null {
 
 /** Sanitizes a metric or label name for Prometheus, which reserves names that begin with an underscore. */
 function plainName(name: string): string | null {
-  const plain = keptText(name, TEXT_LENGTH_MAX)
+  const plain = truncatedText(name, TEXT_LENGTH_MAX)
     .replaceAll(/[^A-Za-z0-9_]/g, '_')
     .replace(/^[^A-Za-z]+/, '')
   return plain === '' ? null : plain

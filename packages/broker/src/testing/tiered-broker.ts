@@ -12,7 +12,7 @@ export const TIERED_BROKER: Settings = {
   'remote.log.manager.task.interval.ms': '1000',
 }
 /** Disables the idle timeout, because tests advance time a lot between requests. */
-const PATIENT = { 'connections.max.idle.ms': '-1' }
+const NO_IDLE_TIMEOUT = { 'connections.max.idle.ms': '-1' }
 
 export interface TieredBroker extends AsyncDisposable {
   readonly fixture: BrokerFixture
@@ -30,7 +30,7 @@ export async function openTieredBroker({
   /** As in `BrokerFixture.connect`. */
   readonly isPatient?: boolean
 } = {}): Promise<TieredBroker> {
-  const fixture = await BrokerFixture.start({ settings: { ...TIERED_BROKER, ...PATIENT, ...settings } })
+  const fixture = await BrokerFixture.start({ settings: { ...TIERED_BROKER, ...NO_IDLE_TIMEOUT, ...settings } })
   await fixture.createTopic(await fixture.connect(), 't', { configs: { 'remote.storage.enable': 'true', ...configs } })
   const client = await fixture.connect({ isPatient })
   return { fixture, client, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }

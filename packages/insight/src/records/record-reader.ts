@@ -2,7 +2,7 @@
  * Shows the keys, values and headers of records as people read them: decoded, and without what is masked. A search compares the same
  * texts. So it finds what is shown, and cannot find what is hidden.
  */
-import { keptText } from '@ottla/base'
+import { truncatedText } from '@ottla/base'
 import { RecordCursor } from '@ottla/protocol/records'
 import { ByteReader, FormatError, readSchema, schemaHeader } from '@ottla/schemas'
 import { mayBeMessagePack, messagePackJson, plainText } from '@ottla/schemas/display'
@@ -284,7 +284,7 @@ function cutTo(content: Content, lengthMax: number): Content {
   const { text } = content
   if (text.length <= lengthMax) return content
   const isHalf = /[\ud800-\udbff]/.test(text[lengthMax - 1] ?? '')
-  return { ...content, text: keptText(text, isHalf ? lengthMax - 1 : lengthMax), cut: true }
+  return { ...content, text: truncatedText(text, isHalf ? lengthMax - 1 : lengthMax), cut: true }
 }
 
 /** Shows bytes as people read them. The text of a value is never parsed and written again, so each digit stays as it was sent. */

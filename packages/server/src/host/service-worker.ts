@@ -1,5 +1,5 @@
 /** The module of a service's thread. The service and its router are loaded only here. */
-import { serveBackgroundThread, stepBack } from '@ottla/base/threads'
+import { lowerThreadPriority, serveBackgroundThread } from '@ottla/base/threads'
 import type { ServiceConfig } from '@ottla/service/host'
 import { ServiceRuntime } from '@ottla/service/runtime'
 import { SERVICES } from '../services.ts'
@@ -7,7 +7,7 @@ import { serveRequests } from './serve-requests.ts'
 
 serveBackgroundThread((host) => {
   // The broker has the processor first.
-  stepBack()
+  lowerThreadPriority()
   const config = host.data as ServiceConfig
   // If the service cannot start, the rejection is unhandled. That ends the thread, and its owner gets the error.
   void serveRequests(host, async (ports) => {

@@ -26,11 +26,11 @@ export interface AwaitedHandshake {
 }
 
 export class HandshakeQueue {
-  readonly #silenceMsMax: number
+  readonly #idleTimeoutMs: number
   readonly #turns = new PerTurnQueue({ perTurnMax: HANDSHAKES_PER_TURN_MAX, timers: systemTimers })
 
-  constructor(options: { readonly silenceMsMax: number }) {
-    this.#silenceMsMax = options.silenceMsMax
+  constructor(options: { readonly idleTimeoutMs: number }) {
+    this.#idleTimeoutMs = options.idleTimeoutMs
   }
 
   /** `socket` is paused, and nothing was read from it. */
@@ -41,7 +41,7 @@ export class HandshakeQueue {
     const silence = realTime.setTimeout(() => {
       code = 'ERR_TLS_HANDSHAKE_TIMEOUT'
       socket.destroy()
-    }, this.#silenceMsMax)
+    }, this.#idleTimeoutMs)
     const left = (): void => {
       realTime.clearTimeout(silence)
       failed(Object.assign(new Error('The client did not start the TLS handshake'), { code }))

@@ -27,7 +27,7 @@ export class TlsAcceptor {
   constructor(settings: () => ServerTls, { handshakeMsMax }: { readonly handshakeMsMax: number }) {
     this.#settings = settings
     this.#handshakeMsMax = handshakeMsMax
-    this.#handshakes = new HandshakeQueue({ silenceMsMax: handshakeMsMax })
+    this.#handshakes = new HandshakeQueue({ idleTimeoutMs: handshakeMsMax })
     this.#server()
   }
 

@@ -22,7 +22,7 @@ export interface S3Place {
   /** Trusted certificates as a PEM text. Null for those that Node trusts. */
   readonly authorities: string | null
   /** A request fails and is retried after this much time without any data. */
-  readonly silenceMsMax: number
+  readonly idleTimeoutMs: number
 }
 
 /** The backoff grows from 50 ms, or from 500 ms after `503 Slow Down`, up to 20 s. */
@@ -33,7 +33,7 @@ const CONNECTIONS_MAX = 64
 const OTHER_REGION = 'us-east-1'
 
 export function makeClient(library: S3Library, place: S3Place): S3Client {
-  const { region, endpoint, pathStyle, authorities, silenceMsMax } = place
+  const { region, endpoint, pathStyle, authorities, idleTimeoutMs } = place
   const connections = { keepAlive: true, maxSockets: CONNECTIONS_MAX }
   const chosen = region ?? (endpoint === null ? null : process.env['AWS_REGION'] || OTHER_REGION)
   const client = new library.S3Client({
@@ -48,8 +48,8 @@ export function makeClient(library: S3Library, place: S3Place): S3Client {
     // `Expect: 100-continue` would need a new connection for each large request.
     expectContinueHeader: false,
     requestHandler: {
-      connectionTimeout: Math.min(CONNECT_MS_MAX, silenceMsMax),
-      socketTimeout: silenceMsMax,
+      connectionTimeout: Math.min(CONNECT_MS_MAX, idleTimeoutMs),
+      socketTimeout: idleTimeoutMs,
       httpAgent: connections,
       httpsAgent: { ...connections, rejectUnauthorized: true, ...(authorities === null ? {} : { ca: authorities }) },
     },

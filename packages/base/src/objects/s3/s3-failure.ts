@@ -30,7 +30,7 @@ export function failureOf(error: unknown): ObjectFailure {
 }
 
 /** Whether an earlier attempt may have been applied although its response was lost. */
-export function wasRepeated(error: unknown): boolean {
+export function wasRetried(error: unknown): boolean {
   return ((error as S3Error).$metadata?.attempts ?? 1) > 1
 }
 

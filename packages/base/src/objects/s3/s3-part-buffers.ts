@@ -25,12 +25,12 @@ export class PartBuffers {
   }
 
   /** The buffer is not reused if `send` has failed or retried: a request may still be reading it. */
-  async lend<T extends { readonly wasRepeated: boolean }>(send: (buffer: Buffer) => Promise<T>): Promise<T> {
+  async lend<T extends { readonly wasRetried: boolean }>(send: (buffer: Buffer) => Promise<T>): Promise<T> {
     await this.#permits.acquire()
     try {
       const buffer = this.#free.pop() ?? allocateForReads(PART_BYTES)
       const sent = await send(buffer)
-      if (!sent.wasRepeated) this.#free.push(buffer)
+      if (!sent.wasRetried) this.#free.push(buffer)
       return sent
     } finally {
       this.#permits.release()

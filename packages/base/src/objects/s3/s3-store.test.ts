@@ -190,7 +190,7 @@ describe('S3ObjectStore', () => {
   })
 
   test('an unresponsive store is unavailable', async (t) => {
-    const { server, store } = await unprobedFixture(t, { silenceMsMax: 30 })
+    const { server, store } = await unprobedFixture(t, { idleTimeoutMs: 30 })
     server.failNext(...Array.from({ length: 5 }, (): Fault => ({ request: /^GET/, kind: 'hang' })))
     await assert.rejects(store.get('a', WHOLE), { failure: 'unavailable', message: /after 30 ms/ })
   })

@@ -12,7 +12,7 @@ import { systemTimers } from '../../time/node-timers.ts'
 import { nextTurn } from '../../time/timers.ts'
 import { type ObjectSource, ObjectSourceError, ObjectStoreError, type PutOptions, readSource } from '../object-store.ts'
 import type { S3Library } from './s3-client.ts'
-import { failureOf, isNamed, wasRepeated } from './s3-failure.ts'
+import { failureOf, isNamed, wasRetried } from './s3-failure.ts'
 import { PART_BYTES, type PartBuffers } from './s3-part-buffers.ts'
 
 const PARTS_AT_ONCE_MAX = 3
@@ -49,7 +49,7 @@ export class Upload {
   readonly #place: Pick<Target, 'Bucket' | 'Key'>
   readonly #conditions: Pick<PutObjectCommandInput, 'IfNoneMatch' | 'IfMatch'>
   /** Whether an attempt may have succeeded without a response. */
-  #wasRepeated = false
+  #wasRetried = false
 
   constructor(options: UploadOptions) {
     this.#options = options
@@ -70,7 +70,7 @@ export class Upload {
         return await (isWhole ? this.#putWhole() : buffers.during(() => this.#putParts()))
       } catch (error) {
         if (this.#options.signal.aborted || error instanceof ObjectSourceError) throw error
-        this.#wasRepeated ||= wasRepeated(error)
+        this.#wasRetried ||= wasRetried(error)
         const version = await this.#storedVersion()
         if (version !== null) return version
         if (!isNamed(error, 'ConditionalRequestConflict') || conflicts === CONFLICTS_MAX) throw this.#meant(error)
@@ -139,7 +139,7 @@ export class Upload {
     const command = new library.UploadPartCommand({ ...place, Body: content })
     await signContent(command, content)
     const { ETag, $metadata } = await client.send(command, { abortSignal: signal })
-    return { part: { PartNumber: place.PartNumber, ETag }, wasRepeated: ($metadata.attempts ?? 1) > 1 }
+    return { part: { PartNumber: place.PartNumber, ETag }, wasRetried: ($metadata.attempts ?? 1) > 1 }
   }
 
   /**
@@ -166,7 +166,7 @@ export class Upload {
     const isUnfit = failure === 'precondition-failed' || (failure === 'absent' && IfMatch !== undefined)
     if (!isUnfit) return error
     const key = this.#options.target.Key
-    if (this.#wasRepeated) {
+    if (this.#wasRetried) {
       const reason = 'a response was lost, and the object has changed since'
       return new ObjectStoreError(`Cannot determine whether object "${key}" was stored: ${reason}`, 'unavailable')
     }

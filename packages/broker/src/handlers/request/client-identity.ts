@@ -1,6 +1,6 @@
 /** The identity of a connection's client, and the context of each of its requests. */
-import { keptText } from '@ottla/base'
-import { KnownRights } from '../../security/authorization-cache.ts'
+import { truncatedText } from '@ottla/base'
+import { AuthorizationCache } from '../../security/authorization-cache.ts'
 import type { AclOperation, Authorizer, ResourceType } from '../../security/authorizer.ts'
 import type { RequestBytes, RequestContext } from './context.ts'
 import type { ForwardedPrincipal } from './forwarded-principal.ts'
@@ -25,7 +25,7 @@ export class ClientIdentity {
   readonly port: number
   readonly connectionId: number
   readonly #authorizer: Authorizer
-  #rights: KnownRights
+  #rights: AuthorizationCache
   #clientId = ''
   softwareName = 'unknown'
   softwareVersion = 'unknown'
@@ -58,7 +58,7 @@ export class ClientIdentity {
     this.port = options.port ?? 0
     this.connectionId = options.connectionId
     this.#authorizer = options.authorizer
-    this.#rights = new KnownRights(options.authorizer)
+    this.#rights = new AuthorizationCache(options.authorizer)
   }
 
   /** Created lazily, because most connections never wait. */
@@ -74,7 +74,7 @@ export class ClientIdentity {
   }
 
   set clientId(clientId: string) {
-    this.#clientId = keptText(clientId, TEXT_LENGTH_MAX)
+    this.#clientId = truncatedText(clientId, TEXT_LENGTH_MAX)
   }
 
   get isBroker(): boolean {
@@ -91,7 +91,7 @@ export class ClientIdentity {
     this.address = address
     if (principal !== null) this.principal = principal
     this.#rights[Symbol.dispose]()
-    this.#rights = new KnownRights(this.#authorizer)
+    this.#rights = new AuthorizationCache(this.#authorizer)
   }
 
   authorize(operation: AclOperation, type: ResourceType, name: string): boolean {
@@ -183,7 +183,7 @@ export class ClientRequestContext implements RequestContext {
     this.#client.speakFor(caller)
   }
   identify(softwareName: string, softwareVersion: string): void {
-    this.#client.softwareName = keptText(softwareName, TEXT_LENGTH_MAX)
-    this.#client.softwareVersion = keptText(softwareVersion, TEXT_LENGTH_MAX)
+    this.#client.softwareName = truncatedText(softwareName, TEXT_LENGTH_MAX)
+    this.#client.softwareVersion = truncatedText(softwareVersion, TEXT_LENGTH_MAX)
   }
 }

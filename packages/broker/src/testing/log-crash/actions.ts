@@ -34,7 +34,7 @@ const WAITS_MS_MAX = [8, 8, 8, 8, 8, 120, 120, 2500]
 /** A batch with this value fits into the smallest segment. */
 const LARGE_BYTES_MAX = 550
 /** The free space of a full disk. */
-const ROOM_BYTES_MAX = 600
+const FREE_BYTES_MAX = 600
 
 interface HeldLease {
   readonly lease: ReadLease
@@ -76,7 +76,7 @@ export const ACTIONS: readonly Action[] = [
   { name: 'checkpoint', weight: 2, run: checkpoint },
   { name: 'elect', weight: 2, run: elect },
   { name: 'configure', weight: 1, run: configure },
-  { name: 'create anew', weight: 1, run: createAnew },
+  { name: 'create anew', weight: 1, run: recreateTopic },
   { name: 'hold syncs', weight: 2, run: holdSyncs },
   { name: 'fail a write', weight: 1, run: (scene) => fail(scene, 'write') },
   { name: 'fail a sync', weight: 1, run: (scene) => fail(scene, 'sync') },
@@ -338,7 +338,7 @@ function configure({ process, random }: Scene): string {
 }
 
 /** Deletes and recreates the topic. The disk may fail to create its first files. */
-async function createAnew(scene: Scene, model: LogModel): Promise<string> {
+async function recreateTopic(scene: Scene, model: LogModel): Promise<string> {
   const { process, random, faults, count } = scene
   // A pending fault could prevent the new logs from opening for a long time.
   if (faults.any) return 'not after a fault'
@@ -386,7 +386,7 @@ function fillDisk(scene: Scene): string {
     return 'there is space'
   }
   const { totalBytes, usableBytes } = disk.space('/')
-  disk.capacityBytes = totalBytes - usableBytes + random.below(ROOM_BYTES_MAX)
+  disk.capacityBytes = totalBytes - usableBytes + random.below(FREE_BYTES_MAX)
   faults.any = true
   count('disk filled')
   return 'it is full'

@@ -51,7 +51,7 @@ export class LogModel {
   durableEnd = 0
   writtenEnd = 0
   /** The highest log start offset that the log has reported, and the highest that a client has requested. */
-  startTold = 0
+  startReported = 0
   startAsked = 0
   /** The target of a truncation in progress. After a crash the log may end before or after it. */
   truncatingTo: number | null = null
@@ -68,7 +68,7 @@ export class LogModel {
   }
 
   get logEndOffset(): number {
-    return Math.max(this.startTold, (this.batches.at(-1)?.lastOffset ?? -1) + 1)
+    return Math.max(this.startReported, (this.batches.at(-1)?.lastOffset ?? -1) + 1)
   }
 
   producer(id: number): ModelProducer {
@@ -108,10 +108,10 @@ export class LogModel {
 
   /** Records a log start offset that the log has reported. */
   startSeen(offset: number): void {
-    assert.ok(offset >= this.startTold, `${this.name}: the start went back from ${this.startTold} to ${offset}`)
+    assert.ok(offset >= this.startReported, `${this.name}: the start went back from ${this.startReported} to ${offset}`)
     const asked = this.isRetained ? this.logEndOffset : this.startAsked
     assert.ok(offset <= asked, `${this.name}: starts at ${offset}, but the highest requested start offset is ${asked}`)
-    this.startTold = offset
+    this.startReported = offset
   }
 
   /** The batches that a reader gets from `offset` on, below `limit`. */
@@ -140,7 +140,7 @@ export class LogModel {
   /** Call after a recovery, a truncation or a clean shutdown: the log contains exactly the batches in this range, and they are durable. */
   settle(logEndOffset: number, logStartOffset: number): void {
     this.batches = this.batches.filter(({ lastOffset }) => lastOffset < logEndOffset)
-    this.startTold = logStartOffset
+    this.startReported = logStartOffset
     this.startAsked = Math.max(this.startAsked, logStartOffset)
     assert.equal(this.logEndOffset, logEndOffset, `${this.name}: the log ends at a batch boundary`)
     this.durableEnd = logEndOffset

@@ -25,7 +25,7 @@ const WEIGHTS = ACTIONS.reduce((sum, { weight }) => sum + weight, 0)
 /** A partition is moved after one in this many crashes. */
 const MOVES_PER_MODEL = 2
 /** The number of transcript lines in the error of a failed seed. */
-const LINES_TOLD = 40
+const TRANSCRIPT_LINES = 40
 
 export interface SeedRun {
   readonly transcript: readonly string[]
@@ -42,7 +42,7 @@ export async function runSeed(
     return await run.run()
   } catch (error) {
     const { stack, message } = error as Error
-    const told = run.transcript.slice(-LINES_TOLD).join('\n')
+    const told = run.transcript.slice(-TRANSCRIPT_LINES).join('\n')
     throw new Error(`Seed ${seed}: ${message}\n${told}\n${stack}`, { cause: error })
   }
 }
@@ -253,7 +253,7 @@ class Run {
     model.highWatermark = highWatermark
     model.writtenEnd = log.writtenOffset
     if (partition.isOffline) return
-    if (model.isRetained && log.logStartOffset > model.startTold) this.#count('retention deleted segments')
+    if (model.isRetained && log.logStartOffset > model.startReported) this.#count('retention deleted segments')
     model.startSeen(log.logStartOffset)
     const limit = model.writeCaching ? log.writtenOffset : model.firstUnsyncedAll(log.syncedOffset)
     assert.ok(highWatermark <= limit, `${model.name}: the high watermark has passed a batch that is not durable`)
