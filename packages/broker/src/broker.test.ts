@@ -12,7 +12,7 @@ import { httpGet } from './testing/http-get.ts'
 import { minimalRequest } from './testing/minimal-requests.ts'
 import { RawClient } from './testing/raw-client.ts'
 
-test('every advertised version of every API answers a request of nothing but defaults', async () => {
+test('every advertised version of every API responds to a request with only default values', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   using client = await RawClient.connect(broker.port)
   const advertised = await client.call(ApiVersions, 3, { clientSoftwareName: 'test', clientSoftwareVersion: '1' })
@@ -27,7 +27,7 @@ test('every advertised version of every API answers a request of nothing but def
   }
 })
 
-test('records produced in any version come back in every version of Fetch, by name and by id', async () => {
+test('records produced with any version are returned by every version of Fetch, by topic name and by id', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings: { 'num.partitions': '1' } })
   using client = await RawClient.connect(broker.port)
   const created = await client.call(Metadata, 12, { topics: [{ topicId: ZERO_UUID, name: 't' }] })
@@ -65,7 +65,7 @@ test('records produced in any version come back in every version of Fetch, by na
   }
 })
 
-test('an application can answer the other paths of the HTTP endpoint', async () => {
+test('an application can serve the other paths of the HTTP endpoint', async () => {
   const console = () => ({ status: 200, contentType: 'text/plain', body: 'own' })
   await using broker = await Broker.start({ storage: 'memory', port: 0, http: { host: '127.0.0.1', port: 0, console } })
   assert.equal((await httpGet(broker.httpPort!, '/other')).body, 'own')

@@ -17,14 +17,14 @@ const addressOf = (options: StartOptions) => {
   return `${advertisedHost}:${advertisedPort}`
 }
 
-test('each broker is told to clients at the next port of the address that one broker would have', () => {
+test('the brokers advertise consecutive ports, starting at the address of a single broker', () => {
   assert.equal(addressOf({}), '127.0.0.1:9094')
   assert.equal(addressOf({ host: '::1', port: 1000 }), '::1:1002')
   assert.equal(addressOf({ advertise: 'proxy:7000', port: 1000 }), 'proxy:7002')
   assert.equal(addressOf({ ...file('advertised.listeners=PLAINTEXT://name:8000'), host: '0.0.0.0' }), 'name:8002')
 })
 
-test('on etcd a given node id is that of the first broker, and without one each broker takes a free id', () => {
+test('on etcd a specified node id applies to the first broker, and without one each broker claims a free id', () => {
   const idOf = (options: StartOptions) => {
     const { config } = configFor(optionsOnEtcd(options, 3))
     return config.isNodeIdGiven ? config.nodeId : null
@@ -34,13 +34,13 @@ test('on etcd a given node id is that of the first broker, and without one each 
   assert.equal(idOf({}), null)
 })
 
-test('on etcd the brokers of a machine have the next ports too', () => {
+test('on etcd the brokers of a machine also use consecutive ports', () => {
   const secured = optionsOnEtcd(file('listeners=SSL://127.0.0.1:5\ninter.broker.listener.name=SSL'), 2)
   assert.equal(secured.settings?.['listeners'], 'SSL://127.0.0.1:6')
   assert.equal(optionsOnEtcd({}, 2).port, 9093)
 })
 
-test('there is a broker for each core, and for each that has data', () => {
+test('starts one broker for each core, and at least as many as already have data', () => {
   const disk = new MemoryDisk()
   assert.equal(brokersFor(2, { dataDirectory: '/data' }, disk), 2)
   for (const id of [1, 2, 3, 4]) disk.makeDirectory(`/data/broker-${id}`)
@@ -49,7 +49,7 @@ test('there is a broker for each core, and for each that has data', () => {
   assert.equal(brokersFor(1000, { dataDirectory: '/data' }, disk), 128)
 })
 
-test('listeners with TLS or a login are kept, each broker at the next ports, unless an address is given', () => {
+test('TLS and SASL listeners are kept, on consecutive ports, unless an address is specified', () => {
   const text = 'listeners=SASL_SSL://:9094,PLAINTEXT://[::1]:9095\nadvertised.listeners=SASL_SSL://name:9094'
   const listenersOf = (options: StartOptions, id: number) =>
     configFor(optionsOfBroker(options, id)).config.listeners.map(
@@ -69,14 +69,14 @@ test('listeners with TLS or a login are kept, each broker at the next ports, unl
   assert.deepEqual(listenersOf({ settings }, 2), ['PLAINTEXT://:6 name:8'])
 })
 
-test('the brokers of one machine soon lead the same number of partitions again, unless the settings say when', () => {
+test('the brokers of one machine rebalance leaders early, unless the interval is configured', () => {
   const secondsOf = (options: StartOptions) =>
     configFor(withEvenLeaders(options)).config.int('leader.imbalance.check.interval.seconds')
   assert.equal(secondsOf({}), 10)
   assert.equal(secondsOf(file('leader.imbalance.check.interval.seconds=300')), 300)
 })
 
-test('several brokers want no port twice, however far apart the listeners of one are', () => {
+test('no two brokers use the same port, however far apart their listeners are', () => {
   const portsOf = (first: number, second: number) => {
     const settings = {
       listeners: `A://:${first},B://:${second}`,
@@ -90,7 +90,7 @@ test('several brokers want no port twice, however far apart the listeners of one
     [9094, 9095],
     [9096, 9097],
   ])
-  // Kafka's controllers often have the port between.
+  // Kafka's controllers often use the port in between.
   assert.deepEqual(portsOf(9092, 9094), [
     [9092, 9094],
     [9095, 9097],
@@ -99,12 +99,12 @@ test('several brokers want no port twice, however far apart the listeners of one
   assert.deepEqual(portsOf(9092, 19_092)[2], [9094, 19_094])
 })
 
-test('several brokers share one data directory, because each makes its own in it', () => {
+test('several brokers share one data directory, in which each creates a subdirectory', () => {
   const message = /Cannot start several brokers in "one,two": a comma separates log directories/
   assert.throws(() => checkClusterOptions({ brokers: 2, dataDirectory: 'one,two' }), message)
 })
 
-test('brokers that could not log in to each other are not started', () => {
+test('brokers that could not authenticate to each other are not started', () => {
   const text = `
 listeners=SASL_PLAINTEXT://:9094
 inter.broker.listener.name=SASL_PLAINTEXT

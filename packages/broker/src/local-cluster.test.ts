@@ -19,7 +19,7 @@ import { encodeCall } from './cluster/commands/forwarded-call.ts'
 import { LocalCluster } from './local-cluster.ts'
 import { batchOf, fetchRequest } from './testing/broker-fixture.ts'
 
-test('brokers of one process are one cluster: a topic made at one is known, with its replicas, at each', async () => {
+test('brokers in one process form one cluster: each knows a topic that was created at another, and its replicas', async () => {
   await using cluster = await LocalCluster.start({ brokers: 3, storage: 'memory', port: 0 })
   const connections = await Promise.all(cluster.bootstrap.split(',').map(connect))
   const topic = { name: 't', numPartitions: 1, replicationFactor: 3, assignments: [], configs: [] }
@@ -33,7 +33,7 @@ test('brokers of one process are one cluster: a topic made at one is known, with
   for (const connection of connections) await connection[Symbol.asyncDispose]()
 })
 
-test('a client has one quota for changes in the whole cluster, and each broker tells it to pause', async () => {
+test('a client has one mutation quota for the whole cluster, and each broker throttles it', async () => {
   await using cluster = await LocalCluster.start({ brokers: 2, storage: 'memory', port: 0 })
   const connections = await Promise.all(cluster.bootstrap.split(',').map(connect))
   const entity = [{ entityType: 'user', entityName: null }]
@@ -49,7 +49,7 @@ test('a client has one quota for changes in the whole cluster, and each broker t
   for (const connection of connections) await connection[Symbol.asyncDispose]()
 })
 
-test('of a file for one broker each takes what all can share, and has an id, an address and a directory of its own', async () => {
+test('brokers inherit the shareable settings of a single-broker file, but have their own id, address and directory', async () => {
   const text = `
 node.id=7
 broker.id=7
@@ -76,7 +76,7 @@ num.partitions=5`
   }
 })
 
-test('what several brokers cannot share is refused before anything is started', async () => {
+test('settings that brokers cannot share are rejected before anything starts', async () => {
   const refused = (options: Parameters<typeof LocalCluster.start>[0]) =>
     assert.rejects(LocalCluster.start({ storage: 'memory', ...options }), ConfigError)
   await refused({ brokers: 0 })
@@ -86,7 +86,7 @@ test('what several brokers cannot share is refused before anything is started', 
   await refused({ brokers: 2, files: [{ name: 'a', text: 'metadata.store=etcd://127.0.0.1:1/x' }] })
 })
 
-test('a machine with one core can have its broker on etcd too', async () => {
+test('a single broker can also use etcd', async () => {
   const files = [{ name: 'a', text: 'metadata.store=etcd://127.0.0.1:1/x\nnode.id=7' }]
   const ports = { openStore: async () => new MemoryStore() }
   await using cluster = await LocalCluster.start({ brokers: 1, storage: 'memory', port: 0, files, ports })
@@ -98,7 +98,7 @@ test('a machine with one core can have its broker on etcd too', async () => {
   )
 })
 
-test('the data of several brokers are refused to one alone, and those of one to several: neither would find its records', async () => {
+test('a single broker rejects the data directory of several, and vice versa, because neither would find its records', async () => {
   const machine = () => {
     const [disk, content] = [new MemoryDisk(), memoryContent()]
     const ports = { disk, openStore: async () => new MemoryStore({ content }) }
@@ -118,7 +118,7 @@ test('the data of several brokers are refused to one alone, and those of one to 
   await run(Broker.start(one))
 })
 
-test('with an authorizer brokers replicate and forward as before, and a stranger cannot act as one of them', async () => {
+test('with an authorizer, brokers still replicate and forward, and a client cannot impersonate a broker', async () => {
   const settings = {
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'allow.everyone.if.no.acl.found': 'true',

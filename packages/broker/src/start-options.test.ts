@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { configFor, type StartOptions } from './start-options.ts'
 
-test('data lie where a file says, by either of the names that Kafka has for it, else in ./data', () => {
+test('the data directory comes from log.dirs or log.dir in a file, and defaults to ./data', () => {
   const directoriesOf = (text: string, dataDirectory?: string) =>
     configFor({ files: [{ name: 'server.properties', text }], ...(dataDirectory && { dataDirectory }) }).config.logDirs
   assert.deepEqual(directoriesOf(''), ['./data'])
@@ -11,7 +11,7 @@ test('data lie where a file says, by either of the names that Kafka has for it, 
   assert.deepEqual(directoriesOf('log.dir=/a', '/given'), ['/given'])
 })
 
-test('clients are told where the broker listens, not what a file says of another address; of every address the file tells', () => {
+test('advertises the listening address instead of a file’s address, except for a wildcard address', () => {
   const text = 'listeners=PLAINTEXT://:9092\nadvertised.listeners=PLAINTEXT://of.the.file:9092'
   const toldWith = (options: StartOptions) => {
     const [listener] = configFor({ files: [{ name: 'server.properties', text }], ...options }).config.listeners
@@ -27,7 +27,7 @@ test('clients are told where the broker listens, not what a file says of another
   assert.deepEqual(toldWith({ host: '10.0.0.1', port: 9192, settings }), ['set', 2])
 })
 
-test('an address that replaces a listener with TLS or a login is told', () => {
+test('warns when an address replaces a TLS or SASL listener', () => {
   const toldOf = (text: string, options: StartOptions = { port: 0 }) =>
     configFor({ files: [{ name: 'server.properties', text }], ...options }).ignored.map(({ key }) => key)
   const text = 'listeners=SASL_SSL://:9093\ninter.broker.listener.name=SASL_SSL'
@@ -37,7 +37,7 @@ test('an address that replaces a listener with TLS or a login is told', () => {
   assert.deepEqual(toldOf('listeners=PLAINTEXT://:9092'), [])
 })
 
-test('an address replaces listeners with names of their own, also the one between brokers', () => {
+test('an address replaces custom-named listeners, including the inter-broker listener', () => {
   const map = 'listener.security.protocol.map=OUT:PLAINTEXT,IN:PLAINTEXT\ninter.broker.listener.name=IN'
   const files = [{ name: 'server.properties', text: `listeners=OUT://:9092,IN://:9093\n${map}` }]
   const namesWith = (options: StartOptions) => configFor({ files, ...options }).config.listeners.map(({ name }) => name)
@@ -45,7 +45,7 @@ test('an address replaces listeners with names of their own, also the one betwee
   assert.deepEqual(namesWith({ port: 0 }), ['PLAINTEXT'])
 })
 
-test('a data directory that replaces those of a file is told', () => {
+test('warns when a data directory replaces those of a file', () => {
   const toldOf = (text: string, dataDirectory = '/data') =>
     configFor({ files: [{ name: 'server.properties', text }], dataDirectory }).ignored.map(
       ({ key, reason, isWarning }) => {
@@ -61,7 +61,7 @@ test('a data directory that replaces those of a file is told', () => {
   assert.deepEqual(toldOf('log.dirs=/data', '/data/broker-1'), [], 'one of several brokers')
 })
 
-test('a program without types may give numbers as settings, and is told of a storage that does not exist', () => {
+test('accepts numbers as settings from untyped callers, and rejects an unknown storage', () => {
   const settings = { 'num.partitions': 6, 'auto.create.topics.enable': false } as unknown as Record<string, string>
   const { config } = configFor({ settings })
   assert.deepEqual([config.int('num.partitions'), config.boolean('auto.create.topics.enable')], [6, false])

@@ -5,7 +5,7 @@ import { selfSigned } from '@ottla/base/testing/certificates.ts'
 import { PemFiles } from '@ottla/metadata/testing/internals.ts'
 import { accountOf } from './configured-etcd.ts'
 
-test('a password and a certificate are read as PowerShell and editors of Windows save them', () => {
+test('reads a password and a certificate in the encodings of PowerShell and Windows editors', () => {
   const { key, chain } = selfSigned('broker')
   for (const encoding of ['utf8', 'utf16le'] as const) {
     const disk = new MemoryDisk()
@@ -22,7 +22,7 @@ test('a password and a certificate are read as PowerShell and editors of Windows
   }
 })
 
-test('changed certificates for etcd are used once they can be', () => {
+test('reloads changed etcd certificates once they are valid', () => {
   const [first, second] = [selfSigned('first'), selfSigned('second')]
   const disk = new MemoryDisk()
   disk.makeDirectory('/etc')
@@ -31,7 +31,7 @@ test('changed certificates for etcd are used once they can be', () => {
   write('own.pem', first.chain)
   const files = new PemFiles({ ca: null, cert: '/etc/own.pem', key: '/etc/own.key' }, disk)
   write('own.pem', second.chain)
-  assert.equal(files.certificate.toString(), first.chain, 'it does not fit the key yet')
+  assert.equal(files.certificate.toString(), first.chain, 'the certificate does not match the key yet')
   write('own.key', second.key)
   assert.deepEqual([files.certificate, files.privateKey].map(String), [second.chain, second.key])
   disk.remove('/etc/own.pem')

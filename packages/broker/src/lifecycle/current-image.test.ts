@@ -11,7 +11,7 @@ function levelsAfter(before: MetadataImage, image: MetadataImage): string[] {
   return logger.lines.map(({ level }) => level)
 }
 
-test('a broker that has stopped in order is no reason for a warning, and one that was lost is', () => {
+test('logs a warning for a failed broker, but not for a clean shutdown', () => {
   const [before, after] = [clusterImage([{}]), clusterImage([{}], { fenced: [2] })]
   assert.deepEqual(levelsAfter(before, after), ['info'])
   assert.deepEqual(levelsAfter({ ...before, sessions: after.sessions }, after), ['warn'])
@@ -22,7 +22,7 @@ type Told = { readonly protection?: ReadonlyMap<string, string>; readonly contro
 
 const users = (text: string): Told => ({ protection: new Map([['super.users', text]]) })
 
-/** Broker 1 is this one. */
+/** Broker 1 is the local broker. */
 function imageOf(told: readonly Told[], options: { fenced?: number[] } = {}): MetadataImage {
   const image = clusterImage([{}], options)
   const supports = told.map((one, i) => {
@@ -40,7 +40,7 @@ function toldAfter(...images: readonly MetadataImage[]): unknown[] {
   return logger.lines.map(({ fields: { event: _, ...fields } }) => fields)
 }
 
-test('a broker with other settings is told once, also if it goes and comes back, and again when they change', () => {
+test('different security settings are logged once, even across a restart, and again when they change', () => {
   const [a, b] = [users('User:a'), users('User:b')]
   const settings = 'super.users: here User:a, there User:b'
   const unequal = imageOf([a, b])
@@ -52,7 +52,7 @@ test('a broker with other settings is told once, also if it goes and comes back,
   ])
 })
 
-test('of a broker of an earlier version only the authorizer is known', () => {
+test('only the authorizer is compared with a broker of an earlier version', () => {
   const own = { ...users('User:a'), controlsAccess: true }
   assert.deepEqual(toldAfter(imageOf([own, { controlsAccess: true }])), [])
   assert.deepEqual(toldAfter(imageOf([own, {}])), [

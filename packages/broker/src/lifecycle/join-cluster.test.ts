@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { brokerConfig } from '../testing/broker-fixture.ts'
 import { protectionOf } from './join-cluster.ts'
 
-test('a broker tells the others which of its listeners want certificates, as they are in force', () => {
+test('a broker publishes which of its listeners effectively request client certificates', () => {
   const config = brokerConfig({
     listeners: 'SECURE://127.0.0.1:1,LOGIN://127.0.0.1:2,BOTH://127.0.0.1:3,OPEN://127.0.0.1:4',
     'listener.security.protocol.map': 'SECURE:SSL,LOGIN:SASL_SSL,BOTH:SASL_SSL,OPEN:PLAINTEXT',
@@ -21,7 +21,7 @@ test('a broker tells the others which of its listeners want certificates, as the
   })
 })
 
-test('a broker tells the others by which rules clients get in, and get their names', () => {
+test('a broker publishes its authentication and principal mapping rules', () => {
   const rules = 'RULE:^CN=(.*?),.*$/$1/'
   const config = brokerConfig({
     listeners: 'SECURE://127.0.0.1:1,LOGIN://127.0.0.1:2,PLAIN://127.0.0.1:3',

@@ -5,7 +5,7 @@ import { memoryPools } from './memory-pools.ts'
 
 const MEBIBYTE = 1_048_576
 
-/** Requests, replies, newest records and compaction, in MiB. */
+/** The pools for requests, responses, log tails and compaction, in MiB. */
 function sharesOf(processMebibytes: number, settings: { readonly [name: string]: string } = {}): number[] {
   const shares = memoryPools(brokerConfig(settings), processMebibytes * MEBIBYTE)
   return [shares.requestBytes, shares.replyBytes, shares.newestRecordBytes, shares.compactionBytes].map(
@@ -13,13 +13,13 @@ function sharesOf(processMebibytes: number, settings: { readonly [name: string]:
   )
 }
 
-test('clients can use at most half of a small container, and no more than before in a large one', () => {
+test('clients can use at most half of a small container, and the defaults apply in a large one', () => {
   assert.deepEqual(sharesOf(512), [64, 64, 64, 64])
   assert.deepEqual(sharesOf(1024), [128, 96, 128, 128])
   assert.deepEqual(sharesOf(65_536), [128, 96, 128, 128])
 })
 
-test('settings keep their meaning in a small container', () => {
+test('explicit settings still apply in a small container', () => {
   const given = {
     'queued.max.request.bytes': String(200 * MEBIBYTE),
     'log.cleaner.dedupe.buffer.size': String(100 * MEBIBYTE),

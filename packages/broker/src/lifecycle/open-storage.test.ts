@@ -18,14 +18,14 @@ const claim = (store: MemoryStore, name: string): Promise<number> => {
   return claimNodeId({ store, random: seededRandom(name) })
 }
 
-test('new brokers get ids from 1 on, also where they claim them at the same moment', async () => {
+test('new brokers get ids from 1, even if they claim them concurrently', async () => {
   const store = new MemoryStore()
   assert.equal(await claim(store, 'first'), 1)
   const together = await Promise.all(['second', 'third', 'fourth'].map((name) => claim(store, name)))
   assert.deepEqual(together.toSorted(), [2, 3, 4])
 })
 
-test('an id that a broker has or had is not given again', async () => {
+test('a current or former broker id is not reused', async () => {
   const store = new MemoryStore()
   const partition = { index: 0, replicas: [7, 4], isr: [4], leader: 4, leaderEpoch: 0, partitionEpoch: 0 }
   await store.commit({
@@ -42,7 +42,7 @@ test('an id that a broker has or had is not given again', async () => {
 })
 
 for (const fault of ['unknown, applied', 'unknown, lost'] as const) {
-  test(`a claim whose outcome is not known (${fault}) takes one id`, async () => {
+  test(`a claim with an unknown outcome (${fault}) uses only one id`, async () => {
     const faults: MemoryFaults = { nextCommit: fault }
     const store = new MemoryStore({ faults })
     assert.equal(await claim(store, 'first'), 1)

@@ -32,7 +32,7 @@ async function start(faults: MemoryFaults = {}) {
 }
 
 for (const nextCommit of [undefined, 'unknown, applied', 'unknown, lost'] as const) {
-  test(`a user is there from the first start on, and stays as it is (first commit: ${nextCommit})`, async () => {
+  test(`an initial user exists from the first start, and is not changed later (first commit: ${nextCommit})`, async () => {
     await using cluster = await start(nextCommit === undefined ? {} : { nextCommit })
     for (const salt of ['first', 'second']) {
       await cluster.add(salt)
@@ -42,7 +42,7 @@ for (const nextCommit of [undefined, 'unknown, applied', 'unknown, lost'] as con
 }
 
 for (const isOlder of [false, true]) {
-  test(`a user that somebody has removed does not come back with the next start${isOlder ? ', also if it was there before the first' : ''}`, async () => {
+  test(`a removed user is not recreated by the next start${isOlder ? ', even if it existed before the first' : ''}`, async () => {
     await using cluster = await start()
     if (isOlder) await cluster.write(encodeScramUser(userWith('own')))
     await cluster.add('first')

@@ -1,4 +1,4 @@
-/** What the checkpoints say of logs, above all of a follower’s log that its leader makes it cut. */
+/** The checkpointed offsets of logs, especially of a follower’s log during a truncation. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assignOffset } from '@ottla/protocol/records'
@@ -8,7 +8,7 @@ import { PartitionsFixture } from '../testing/partitions-fixture.ts'
 import type { Partition } from './partition.ts'
 import { RETRY_MS_MIN } from './storage/offline-logs.ts'
 
-/** Not in sync, so that nobody has to be told where its log fails. */
+/** The replica is out of sync, so a failure of its log needs no report. */
 const FOLLOWED = { id: 'T', replicas: [2, 1], isr: [2] }
 
 function fetched(from: number, count: number, leaderEpoch: number): Buffer {
@@ -21,7 +21,7 @@ function offsetIn(one: PartitionsFixture, checkpoint: string): string | undefine
   return /^t 0 (\d+)$/m.exec(one.text(`/data/${checkpoint}-offset-checkpoint`))?.[1]
 }
 
-/** Ten records of two batches, the second from 4 on. */
+/** Ten records in two batches, the second starting at offset 4. */
 async function follower({ highWatermark }: { highWatermark: number }) {
   const one = new PartitionsFixture()
   await one.open([FOLLOWED])
@@ -54,7 +54,7 @@ test('a checkpoint during a truncation does not count removed records as durable
   }
 })
 
-test('records that recovery cuts off are not counted as durable or compacted when more is appended', async () => {
+test('records that recovery truncates are not counted as durable or compacted when more is appended', async () => {
   const { one } = await follower({ highWatermark: 10 })
   one.partitions.checkpointsOf(one.find('T')).cleanerOffsets.set('t', 0, 10)
   await one.until(one.partitions.health.checkpoint())
@@ -68,7 +68,7 @@ test('records that recovery cuts off are not counted as durable or compacted whe
   for (const checkpoint of ['recovery-point', 'cleaner', 'replication']) assert.equal(offsetIn(one, checkpoint), '4')
 })
 
-test('a log that was reset below its old start keeps everything synced since, whenever a crash comes', async () => {
+test('a log that was reset below its old start keeps everything fsynced since, after a crash at any point', async () => {
   const one = new PartitionsFixture()
   await one.open([FOLLOWED])
   const partition = one.find('T')
@@ -77,7 +77,7 @@ test('a log that was reset below its old start keeps everything synced since, wh
     partition.followerRole.appendFetched([fetched(100, 4, 0)], { highWatermark: 104, logStartOffset: 100 }),
   )
   await one.until(one.partitions.health.checkpoint())
-  // Elected uncleanly: it ends before this log starts.
+  // The leader was elected uncleanly, and its log ends before this one starts.
   const next = { ...FOLLOWED, leaderEpoch: 1 }
   one.publish([next])
   await one.until(partition.followerRole.resetTo({ startOffset: 0, endOffset: 20 }))
@@ -91,7 +91,7 @@ test('a log that was reset below its old start keeps everything synced since, wh
   )
 })
 
-test('a leader that is elected during its truncation moves the log start to no offset that it is about to remove', async () => {
+test('a leader that is elected during its truncation does not advance the log start to an offset that it is about to remove', async () => {
   const { one, partition } = await follower({ highWatermark: 10 })
   const cutting = partition.followerRole.truncateToShared({ epoch: 0, endOffset: 4 })
   // The committed records are saved first. The truncation begins with the checkpoints.
@@ -125,16 +125,16 @@ test('a replica that is elected during a truncation does not commit the records 
   assert.deepEqual([partition.highWatermark, partition.logEndOffset], [4, 4])
 })
 
-test('after a truncation inside a batch, nothing counts as durable behind the new end', async () => {
+test('after a truncation inside a batch, nothing beyond the new end is counted as durable', async () => {
   const { one, partition } = await follower({ highWatermark: 10 })
   await one.until(one.partitions.health.checkpoint())
-  // Elected uncleanly: its batches are others.
+  // The leader was elected uncleanly, and has different batches.
   await one.until(partition.followerRole.resetTo({ startOffset: 0, endOffset: 7 }))
   assert.equal(partition.logEndOffset, 4)
   assert.equal(offsetIn(one, 'recovery-point'), '4')
 })
 
-test('a log is truncated only after its recovery point was lowered, also if the disk refused that once', async () => {
+test('a log is truncated only after its recovery point was lowered, even if that write failed once', async () => {
   const { one, partition } = await follower({ highWatermark: 4 })
   await one.until(one.partitions.health.checkpoint())
   one.disk.failNext({ operation: 'write', path: '/data/recovery-point-offset-checkpoint.tmp', code: 'ENOSPC' })
@@ -161,7 +161,7 @@ test('a topic may be deleted during a truncation', async () => {
   assert.ok(error === undefined || error instanceof LogOfflineError, `${error}`)
 })
 
-test('a copy of a compacted log knows after a restart that it may lack deletions', async () => {
+test('a copy of a compacted log remembers after a restart that it may lack tombstones', async () => {
   const one = new PartitionsFixture()
   const topic = { ...FOLLOWED, configs: { 'cleanup.policy': 'compact' } }
   const append = (from: number) => {
@@ -175,11 +175,7 @@ test('a copy of a compacted log knows after a restart that it may lack deletions
   await one.open([topic])
   await append(0)
   await restart()
-  assert.equal(
-    one.find('T').removedDeletions.endOffset,
-    4,
-    'no checkpoint was written: it may lack all, and knows none beyond',
-  )
+  assert.equal(one.find('T').removedDeletions.endOffset, 4, 'without a checkpoint, the log may lack any tombstone')
   assert.equal(one.find('T').followerRole.fetchPosition.cleanOffset, 0)
   await one.until(one.find('T').followerRole.resetTo({ startOffset: 0, endOffset: 20 }))
   await append(0)
@@ -188,10 +184,10 @@ test('a copy of a compacted log knows after a restart that it may lack deletions
   assert.equal(one.find('T').removedDeletions.endOffset, 9)
   assert.equal(one.find('T').followerRole.fetchPosition.cleanOffset, 9)
   one.publish([{ ...topic, replicas: [1, 2], isr: [1], leaderEpoch: 1 }])
-  assert.equal(one.find('T').removedDeletions.endOffset, 4, 'it leads before it has all')
+  assert.equal(one.find('T').removedDeletions.endOffset, 4, 'it leads before the copy is complete')
 })
 
-test('a log that is cut knows no deletions beyond its end', async () => {
+test('truncation lowers the tombstone bounds to the log end', async () => {
   const { one } = await follower({ highWatermark: 10 })
   one.find('T').removedDeletions.removedBelow(10)
   await one.until(one.find('T').followerRole.truncateToShared({ epoch: 0, endOffset: 4 }))
@@ -202,7 +198,7 @@ test('a log that is cut knows no deletions beyond its end', async () => {
   assert.equal(one.find('T').removedDeletions.endOffset, 4)
 })
 
-test('a log that an earlier version has compacted may lack all deletions below', async () => {
+test('a log that an earlier version has compacted may lack all tombstones below the cleaner offset', async () => {
   const { one } = await follower({ highWatermark: 10 })
   one.partitions.checkpointsOf(one.find('T')).cleanerOffsets.set('t', 0, 7)
   await one.until(one.partitions.health.checkpoint())
@@ -211,7 +207,7 @@ test('a log that an earlier version has compacted may lack all deletions below',
   assert.equal(one.find('T').removedDeletions.endOffset, 7)
 })
 
-test('the truncations of a turn share the writes of the checkpoints', async () => {
+test('the truncations of one turn share the checkpoint writes', async () => {
   const partitions = 50
   const one = new PartitionsFixture()
   await one.open([{ ...FOLLOWED, partitions }])

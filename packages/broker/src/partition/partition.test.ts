@@ -10,7 +10,7 @@ import { LEADER, PartitionFixture, type Produced } from '../testing/partition-fi
 import { NEVER_FAILED } from './storage/leading-epochs.ts'
 import { partitionRules } from './topic-rules.ts'
 
-test('acks=1 is answered and visible when it is written, acks=all only when it is synced', async () => {
+test('acks=1 is acknowledged and visible when it is written, acks=all only when it is fsynced', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.holdSyncs()
   const quick = one.produce(1, { count: 2 })
@@ -48,7 +48,7 @@ test('acks=0 waits for nothing and is visible when it is written', async () => {
   assert.deepEqual([one.partition.highWatermark, one.parts.disk.waitingSyncs], [1, 0])
 })
 
-test('acks=1 behind an unsynced acks=all is answered when written, and visible when what precedes it is synced', async () => {
+test('acks=1 after an unsynced acks=all is acknowledged when written, and visible when the earlier batch is fsynced', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.holdSyncs()
   const [before, safe, behind] = [one.produce(1), one.produce(-1), one.produce(1)]
@@ -57,14 +57,14 @@ test('acks=1 behind an unsynced acks=all is answered when written, and visible w
   assert.equal(
     one.partition.highWatermark,
     1,
-    'what lies before the unsynced batch is visible, what lies behind is not',
+    'records before the unsynced batch are visible, and records after it are not',
   )
   one.parts.disk.releaseSyncs()
   await one.settle()
   assert.deepEqual([safe.outcome, one.partition.highWatermark], ['done', 3])
 })
 
-test('with write.caching acks=all is answered and visible when it is written, and nothing is synced', async () => {
+test('with write.caching acks=all is acknowledged and visible when it is written, without an fsync', async () => {
   const one = await PartitionFixture.open({ settings: { writeCaching: true } })
   const syncsBefore = one.parts.syncs.syncs.value
   const cached = one.produce(-1)
@@ -73,9 +73,9 @@ test('with write.caching acks=all is answered and visible when it is written, an
   assert.equal(one.parts.syncs.syncs.value, syncsBefore)
 })
 
-test('one sync serves all batches before it, and the next one all that came meanwhile', async () => {
+test('one fsync serves all earlier batches, and the next serves all that arrived meanwhile', async () => {
   const one = await PartitionFixture.open()
-  // The first sync of a log makes its leader epoch durable, too.
+  // The first fsync of a log also makes its leader epoch durable.
   one.produce(-1)
   await one.settle()
   const syncsBefore = one.parts.syncs.syncs.value
@@ -95,7 +95,7 @@ test('one sync serves all batches before it, and the next one all that came mean
   assert.equal(one.parts.syncs.syncs.value - syncsBefore, 2, '20 batches in 6 turns')
 })
 
-test('a sync commits only what it covers', async () => {
+test('an fsync commits only the records that it covers', async () => {
   const one = await PartitionFixture.open()
   const file = `${DIRECTORY}/${'0'.repeat(20)}.log`
   one.parts.disk.holdSyncs(file)
@@ -109,7 +109,7 @@ test('a sync commits only what it covers', async () => {
   assert.deepEqual([first.outcome, second.outcome, one.partition.highWatermark], ['done', 'waiting', 1])
 })
 
-test('a producer whose sync takes too long gets REQUEST_TIMED_OUT, and its batch is still committed', async () => {
+test('a producer whose fsync takes too long gets REQUEST_TIMED_OUT, and its batch is still committed', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.holdSyncs()
   const [impatient, patient] = [one.produce(-1, {}, 100), one.produce(-1, {}, 200)]
@@ -124,7 +124,7 @@ test('a producer whose sync takes too long gets REQUEST_TIMED_OUT, and its batch
   assert.deepEqual([patient.outcome, one.partition.highWatermark], ['done', 2])
 })
 
-test('a failed sync fails all waiting and later producers, and keeps what was committed', async () => {
+test('a failed fsync fails all waiting and later producers, and keeps the committed records', async () => {
   const one = await PartitionFixture.open()
   const before = one.produce(-1)
   await one.settle()
@@ -138,7 +138,7 @@ test('a failed sync fails all waiting and later producers, and keeps what was co
     ['done', 'KAFKA_STORAGE_ERROR', 'KAFKA_STORAGE_ERROR'],
   )
   assert.deepEqual([one.partition.isOffline, one.partition.highWatermark], [true, 1])
-  assert.ok(wakes > 0, 'parked fetches are told')
+  assert.ok(wakes > 0, 'waiting fetches are woken')
   assert.deepEqual([one.refusal(-1), one.refusal(1), one.refusal(0)], Array(3).fill('KAFKA_STORAGE_ERROR'))
   assert.throws(() => one.partition.logStart.deletionTarget(0), { error: 'KAFKA_STORAGE_ERROR' })
   assert.throws(() => one.partition.reads.read({ offset: 0, maxBytes: 100, minOneBatch: true }), LogOfflineError)
@@ -150,16 +150,16 @@ test('a failed write fails producers with acks=1 and acks=all', async () => {
   one.parts.disk.failNext({ operation: 'write', path: `${DIRECTORY}/00000000000000000000.log`, code: 'ENOSPC' })
   const [quick, safe] = [one.produce(1), one.produce(-1)]
   await one.settle()
-  // Of acks=1 the handler makes the same error.
+  // For acks=1 the handler returns the same error.
   assert.deepEqual([quick.outcome, safe.outcome], ['LogOfflineError', 'KAFKA_STORAGE_ERROR'])
   assert.deepEqual([one.partition.highWatermark, one.refusal(1)], [0, 'KAFKA_STORAGE_ERROR'])
 })
 
 for (const [operation, what] of [
-  ['create', 'begin its next segment'],
-  ['write', 'write what the turn had before'],
+  ['create', 'roll its next segment'],
+  ['write', 'write the earlier batches of the turn'],
 ] as const) {
-  test(`a batch is refused at once if its log cannot ${what}`, async () => {
+  test(`a batch is rejected immediately if its log cannot ${what}`, async () => {
     const one = await PartitionFixture.open({ settings: { segmentBytes: 200 } })
     const first = one.produce(-1)
     if (operation === 'create') await one.settle()
@@ -171,7 +171,7 @@ for (const [operation, what] of [
   })
 }
 
-test('a batch that is written at once is refused if the write fails', async () => {
+test('a batch that is written immediately is rejected if the write fails', async () => {
   const one = await PartitionFixture.open()
   const rules = partitionRules(brokerConfig({ 'message.max.bytes': '10000000' }), { configs: new Map() })
   one.partition.configure(rules, one.parts.settings)
@@ -180,7 +180,7 @@ test('a batch that is written at once is refused if the write fails', async () =
   assert.deepEqual([one.partition.isOffline, one.partition.leaderRole?.producersWaiting], [true, 0])
 })
 
-test('the retry of a batch waits for the commit of the first copy, and is answered at once behind it', async () => {
+test('a duplicate batch waits until the original is committed, and is acknowledged immediately after that', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.holdSyncs()
   const batch = { producerId: 7, producerEpoch: 0, baseSequence: 0, count: 2 }
@@ -207,7 +207,7 @@ test('the retry of a batch waits for the commit of the first copy, and is answer
   assert.deepEqual([one.produce(-1, batch).outcome, one.produce(1, batch).outcome], ['done', 'done'])
 })
 
-test('a retry with acks=all of a batch that came with acks=1 waits for a sync although the batch is visible', async () => {
+test('an acks=all retry of an acks=1 batch waits for an fsync although the batch is visible', async () => {
   const one = await PartitionFixture.open()
   const batch = { producerId: 7, producerEpoch: 0, baseSequence: 0, count: 2 }
   one.parts.disk.holdSyncs()
@@ -229,7 +229,7 @@ test('a retry with acks=all of a batch that came with acks=1 waits for a sync al
   assert.equal(later.outcome, 'done')
 })
 
-test('a retry of a batch that followers have not synced yet does not delay later batches', async () => {
+test('a retry of a batch that followers have not fsynced yet does not delay later batches', async () => {
   const one = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2], isr: [1, 2] } })
   const batch = { producerId: 7, producerEpoch: 0, baseSequence: 0, count: 2 }
   one.produce(1, batch)
@@ -246,7 +246,7 @@ test('a retry of a batch that followers have not synced yet does not delay later
   one.parts.disk.releaseSyncs()
 })
 
-test('the high watermark never lies inside a batch, also while retries wait', async () => {
+test('the high watermark is never inside a batch, even while retries wait', async () => {
   const one = await PartitionFixture.open()
   const batch = { producerId: 7, producerEpoch: 0, baseSequence: 0, count: 2 }
   one.parts.disk.holdSyncs()
@@ -279,14 +279,14 @@ test('producers that wait when the partition is removed get NOT_LEADER_OR_FOLLOW
   assert.equal(one.parts.time.pendingTimers, 0)
 })
 
-test('acks=all is refused below min.insync.replicas, acks=1 is not', async () => {
+test('acks=all is rejected below min.insync.replicas, and acks=1 is not', async () => {
   const one = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2, 3] } })
   const rules = partitionRules(brokerConfig(), { configs: new Map([['min.insync.replicas', '2']]) })
   one.partition.configure(rules, one.parts.settings)
   assert.deepEqual([one.refusal(-1), one.refusal(1), one.refusal(0)], ['NOT_ENOUGH_REPLICAS', 'appended', 'appended'])
 })
 
-test('a coordinator’s records are accepted below min.insync.replicas, and count once they are synced', async () => {
+test('a coordinator’s records are accepted below min.insync.replicas, and need an fsync to be committed', async () => {
   const one = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2] } })
   const rulesWith = (min: string) =>
     partitionRules(brokerConfig(), { configs: new Map([['min.insync.replicas', min]]) })
@@ -301,12 +301,12 @@ test('a coordinator’s records are accepted below min.insync.replicas, and coun
   assert.equal(one.partition.highWatermark, 1)
 })
 
-test('a new leader epoch wakes parked fetches, is written into batches and checked against clients', async () => {
+test('a new leader epoch wakes waiting fetches, is written into batches, and is checked against that of clients', async () => {
   const one = await PartitionFixture.open()
   let wakes = 0
   one.partition.waiters.add({ wake: () => void wakes++ })
   one.partition.update({ ...LEADER, partitionEpoch: 1 })
-  assert.equal(wakes, 0, 'the same epoch is no news')
+  assert.equal(wakes, 0, 'the same epoch wakes no fetch')
   one.partition.update({ ...LEADER, leaderEpoch: 3, partitionEpoch: 2 })
   assert.equal(wakes, 1)
   const [older, same, newer, none] = [2, 3, 4, -1].map((epoch) => one.partition.checkLeaderEpoch(epoch))
@@ -317,7 +317,7 @@ test('a new leader epoch wakes parked fetches, is written into batches and check
   assert.equal(one.refusal(1), 'NOT_LEADER_OR_FOLLOWER')
 })
 
-test('fetched records that are not synced are not committed by an election, only by their sync', async () => {
+test('an election does not commit fetched records before they are fsynced', async () => {
   const replicas = { ...LEADER, replicas: [1, 2] }
   const one = await PartitionFixture.open({ image: { ...replicas, leader: 2, isr: [1, 2] } })
   one.parts.disk.holdSyncs()
@@ -343,7 +343,7 @@ test('a leader that is elected again commits its own earlier records', async () 
   assert.equal(one.partition.highWatermark, 0)
   one.parts.disk.releaseSyncs()
   await one.settle()
-  assert.equal(one.partition.highWatermark, 2, 'without anybody who asks for a sync')
+  assert.equal(one.partition.highWatermark, 2, 'without a request for an fsync')
 })
 
 test('records are deleted up to the high watermark, not beyond', async () => {
@@ -362,7 +362,7 @@ test('records are deleted up to the high watermark, not beyond', async () => {
   }
 })
 
-test('everything that a recovery finds is committed on a single replica', async () => {
+test('all recovered records of a sole replica are committed', async () => {
   const one = await PartitionFixture.open()
   one.produce(-1, { count: 2 })
   await one.settle()
@@ -379,7 +379,7 @@ test('a replica whose log failed leads only in a later epoch, unless it is the o
     [partition.isLeader, partition.awaitsNewEpoch, fixture.refusal(1)],
     [false, true, 'NOT_LEADER_OR_FOLLOWER'],
   )
-  // A change of the in-sync set is no new epoch.
+  // An ISR change does not start a new leader epoch.
   partition.update({ ...image, isr: [1, 2], partitionEpoch: 5 })
   assert.equal(fixture.refusal(1), 'NOT_LEADER_OR_FOLLOWER')
   partition.update({ ...image, leaderEpoch: 5, partitionEpoch: 6 })
@@ -391,7 +391,7 @@ test('a replica whose log failed leads only in a later epoch, unless it is the o
   assert.equal(alone.partition.isLeader, true)
 })
 
-test('a log that was copied with later epochs is led in a later one; the only replica leads meanwhile', async () => {
+test('a log that was copied with higher epochs needs a higher leader epoch, but a sole replica leads meanwhile', async () => {
   const copied = async (image: PartitionImage) => {
     const before = await PartitionFixture.open({ image: { ...LEADER, leaderEpoch: 9 } })
     before.produce(1)
@@ -407,7 +407,7 @@ test('a log that was copied with later epochs is led in a later one; the only re
   assert.deepEqual([partition.isLeader, partition.isBehindCopy], [true, false])
   const alone = await copied({ ...LEADER, leaderEpoch: 4 })
   assert.deepEqual([alone.partition.isLeader, alone.partition.isBehindCopy], [true, true])
-  // A controller of an earlier version has not raised the epoch.
+  // A controller of an earlier version has not bumped the epoch.
   alone.partition.update({ ...image, partitionEpoch: 1 })
   assert.equal(alone.partition.isLeader, true)
 })
@@ -423,7 +423,7 @@ test('the epoch in which a log failed is remembered through role changes', async
   assert.equal(fixture.partition.epochs.failed, 4)
 })
 
-test('a follower begins anew if it is out of sync and may miss deletions that are removed here', async () => {
+test('an out-of-sync follower restarts its log if it may have missed removed tombstones', async () => {
   const image = { ...LEADER, replicas: [1, 2, 3, 4], isr: [1, 2], elr: [4] }
   const { partition } = await PartitionFixture.open({ image })
   partition.removedDeletions.removedBelow(50)
@@ -432,10 +432,10 @@ test('a follower begins anew if it is out of sync and may miss deletions that ar
   assert.ok(!partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 2, brokerEpoch: 1 }, old), 'it is in sync')
   assert.ok(!partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 4, brokerEpoch: 1 }, old), 'it may be elected')
   for (const [why, position] of [
-    ['it has them', { fetchOffset: 50 }],
+    ['it has the tombstones', { fetchOffset: 50 }],
     ['it is empty', { logStartOffset: 40 }],
     ['it is a copy of a log without the deleted records', { cleanOffset: 50 }],
-    ['its version cannot say that it is a copy, and would begin anew for ever', { cleanOffset: -1 }],
+    ['its version cannot report that it is a copy, and would restart indefinitely', { cleanOffset: -1 }],
   ] as const) {
     assert.ok(
       !partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 3, brokerEpoch: 1 }, { ...old, ...position }),
@@ -451,14 +451,14 @@ test('a replica in doubt that has all committed records does not copy the log ag
   assert.ok(!partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 2, brokerEpoch: 1 }, position))
 })
 
-test('a partition is offline if its new log has failed before the partition was there', async () => {
+test('a partition is offline if its new log failed before the partition was constructed', async () => {
   const parts = new LogFixture({ syncMs: () => 1 })
   parts.disk.failNext({ operation: 'syncDirectory', path: DIRECTORY, code: 'EIO' })
   const { partition } = await PartitionFixture.open({ parts })
   assert.deepEqual([partition.log.isUsable, partition.isOffline], [false, true])
 })
 
-test('the high watermark of a follower that begins anew is not below the start of its log', async () => {
+test('the high watermark of a follower that restarts its log is not below its log start offset', async () => {
   const image = { ...LEADER, replicas: [1, 2], isr: [2], leader: 2 }
   const { parts, partition } = await PartitionFixture.open({ image, cluster: { lowerCheckpoints: async () => {} } })
   await parts.finished(partition.followerRole.resetTo({ startOffset: 100, endOffset: 120 }))

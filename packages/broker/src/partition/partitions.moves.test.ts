@@ -1,4 +1,4 @@
-/** Replicas that come to a broker that runs, and leave it. */
+/** Replicas that are added to and removed from a running broker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
@@ -9,7 +9,7 @@ const DELETE_DELAY_MS = 60_000
 const HERE = { id: 'T', partitions: 2 }
 const ELSEWHERE = { ...HERE, replicas: [2] }
 
-test('a removed replica is closed at once, its directory is deleted soon, and waiting producers get an error', async () => {
+test('a removed replica is closed immediately, its directory is deleted soon, and waiting producers get an error', async () => {
   const one = new PartitionsFixture()
   await one.open([HERE])
   const partition = one.find('T')
@@ -22,7 +22,7 @@ test('a removed replica is closed at once, its directory is deleted soon, and wa
   woken = 0
   one.publish([ELSEWHERE])
   assert.deepEqual([one.partitions.find(idOf('T'), 0), one.partitions.find(idOf('T'), 1)], [undefined, undefined])
-  assert.equal(woken, 1, 'a parked fetch looks again')
+  assert.equal(woken, 1, 'a waiting fetch is woken')
   await assert.rejects(result.kind === 'appended' ? result.whenSafe! : Promise.resolve(), {
     error: 'NOT_LEADER_OR_FOLLOWER',
   })
@@ -48,7 +48,7 @@ test('a replica that is added again starts with an empty log', async () => {
   assert.deepEqual(one.names(), ['t-0', 't-1'])
 })
 
-test('a replica that is removed while its log is opened, and added again while that log is discarded, is opened again', async () => {
+test('a replica that is removed while its log is opening, and added again while that log is discarded, is reopened', async () => {
   for (let rounds = 0; rounds < 6; rounds++) {
     const one = new PartitionsFixture()
     await one.open([])
@@ -64,7 +64,7 @@ test('a replica that is removed while its log is opened, and added again while t
     one.publish([HERE])
     one.disk.releaseSyncs()
     await one.until(one.partitions.opened())
-    assert.equal(one.find('T').logEndOffset, 0, `after ${rounds} rounds of syncs`)
+    assert.equal(one.find('T').logEndOffset, 0, `after ${rounds} rounds of fsyncs`)
   }
 })
 
@@ -81,7 +81,7 @@ test('a replica that is removed before its log is open leaves no files', async (
   }
 })
 
-test('a failed log that is removed no longer counts as offline, and is not opened again', async () => {
+test('a failed log that is removed is no longer counted as offline, and is not reopened', async () => {
   for (const delayMs of [0, 5]) {
     const syncDelaysMs: number[] = []
     const one = new PartitionsFixture({ syncDelaysMs })
@@ -90,7 +90,7 @@ test('a failed log that is removed no longer counts as offline, and is not opene
     one.disk.failNext({ operation: 'write', code: 'ENOSPC' })
     await one.refused(one.find('T'))
     assert.equal(one.partitions.isOffline(idOf('T'), 0), true)
-    // With a delay its recovery is under way when it leaves.
+    // With a delay, its recovery is in progress when it is removed.
     syncDelaysMs.push(0, delayMs, delayMs, delayMs)
     if (delayMs > 0) await one.time.run(RETRY_MS_MIN)
     one.publish([ELSEWHERE])
@@ -103,7 +103,7 @@ test('a failed log that is removed no longer counts as offline, and is not opene
   }
 })
 
-test('a partition that was moved away while the broker was down is renamed at its start', async () => {
+test('the directory of a partition that was reassigned while the broker was down is renamed at startup', async () => {
   const one = new PartitionsFixture()
   await one.open([HERE])
   await one.append(one.find('T'), { count: 5 })

@@ -1,4 +1,4 @@
-/** Logs and directories that fail below a broker that runs, and come back. */
+/** Logs and directories that fail and recover while the broker is running. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DiskError } from '@ottla/base/disk'
@@ -7,10 +7,10 @@ import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { idOf, PartitionsFixture } from '../testing/partitions-fixture.ts'
 import { RETRY_MS_MAX, RETRY_MS_MIN } from './storage/offline-logs.ts'
 
-/** Until the directory of a deleted topic goes. */
+/** The delay before a deleted topic's directory is removed. */
 const DELETE_DELAY_MS = 60_000
 
-test('a failed log is opened again when the disk works, with all acknowledged records', async () => {
+test('a failed log is reopened when the disk works, with all acknowledged records', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', partitions: 2 }])
   await one.append(one.find('T'), { count: 3 })
@@ -27,7 +27,7 @@ test('a failed log is opened again when the disk works, with all acknowledged re
   assert.equal(one.partitions.isOffline(idOf('T'), 0), false)
   assert.ok(again !== failed && again.logEndOffset >= 3 && again.highWatermark === again.logEndOffset)
   await one.append(again)
-  assert.deepEqual(one.failures, [], 'a full disk passes')
+  assert.deepEqual(one.failures, [], 'a full disk is a transient error')
   await one.stop()
   assert.equal(one.partitions.closedWhole, true)
   assert.equal(one.time.pendingTimers, 0)
@@ -41,12 +41,12 @@ test('a log that failed as the only replica leads again after more replicas were
   await one.refused(one.find('T'))
   await one.time.run(2 * RETRY_MS_MIN)
   await one.append(one.find('T'))
-  // A replica that comes is no new leader epoch.
+  // Adding a replica does not start a new leader epoch.
   one.publish([{ id: 'T', replicas: [1, 2] }])
   assert.equal(one.find('T').isLeader, true)
 })
 
-test('a log that the start could not open does not lead in the epoch in which the broker stopped', async () => {
+test('a log that could not be opened at startup does not lead in the epoch in which the broker stopped', async () => {
   const one = new PartitionsFixture()
   const { controller } = one.cluster
   one.cluster = { ...one.cluster, controller: { ...controller, reportFailedLogs: async () => null } }
@@ -62,7 +62,7 @@ test('a log that the start could not open does not lead in the epoch in which th
   assert.equal(one.find('T').isLeader, true)
 })
 
-test('committed records can be read when a failed log is back, also while too few replicas are in sync', async () => {
+test('committed records are readable when a failed log is reopened, even below min.insync.replicas', async () => {
   const one = new PartitionsFixture()
   const configs = { 'min.insync.replicas': '2' }
   await one.open([{ id: 'T', replicas: [2, 1], isr: [2], configs }])
@@ -79,7 +79,7 @@ test('committed records can be read when a failed log is back, also while too fe
 })
 
 test('a follower whose disk fails at any step of a truncation leaves no gap', async () => {
-  // The leader was elected uncleanly: the follower's log has to end at 6, or to begin anew at 2, below its start.
+  // The leader was elected uncleanly, so the follower's log must end at 6, or restart at 2, below its start.
   for (const endOffset of [6, 2]) {
     let hasFailed = true
     for (let step = 1; hasFailed; step++) {
@@ -99,7 +99,8 @@ test('a follower whose disk fails at any step of a truncation leaves no gap', as
       await one.time.run(2 * RETRY_MS_MIN)
       const { logStartOffset, logEndOffset } = one.find('T')
       const range = `${logStartOffset} to ${logEndOffset}`
-      // With all its records it is truncated again. Otherwise it must not go on behind the end that it shares with the leader.
+      // If it kept all its records, it is truncated again. Otherwise it must not continue after the last offset that it shares with the
+      // leader.
       assert.ok(logEndOffset === 8 || logStartOffset <= endOffset, `${range} after a failure in step ${step}`)
       if (!hasFailed) assert.equal(range, endOffset === 6 ? '4 to 6' : '2 to 2')
     }
@@ -119,7 +120,7 @@ test('deleting a topic on a full disk frees its space', async () => {
   )
 })
 
-test('a new partition is placed in a working directory, and an existing one does not start anew there', async () => {
+test('a new partition is placed in a working directory, and an existing one is not recreated there', async () => {
   const one = new PartitionsFixture({ paths: ['/data', '/more'] })
   await one.open([{ id: 'T' }, { id: 'U', name: 'u' }])
   const exists = one.disk.exists.bind(one.disk)
@@ -150,7 +151,7 @@ test('a full disk is probed with one small file, not by recovering every log', a
   assert.equal(one.directories[0]!.isOffline, true)
 })
 
-test('bytes whose sync failed are written again before they count as durable', async () => {
+test('bytes whose fsync failed are rewritten before they are considered durable', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 2 })
@@ -160,16 +161,16 @@ test('bytes whose sync failed are written again before they count as durable', a
   const writes = one.countWrites(path)
   await one.time.run(2 * RETRY_MS_MIN)
   assert.equal(one.find('T').logEndOffset, 4)
-  assert.ok(writes() >= 1, 'what the kernel may have dropped was written once more')
+  assert.ok(writes() >= 1, 'pages that the kernel may have dropped were rewritten')
 })
 
-test('records that a later process acknowledges behind a failed sync survive a power failure', async () => {
+test('records that a later process acknowledges after a failed fsync survive a power failure', async () => {
   for (const ends of ['stopped', 'killed']) {
     const one = new PartitionsFixture()
     await one.open([{ id: 'T' }])
     await one.append(one.find('T'), { count: 2 })
     one.disk.failNext({ operation: 'sync', code: 'EIO' })
-    // More than the sector that the next batch begins in.
+    // More than the sector in which the next batch begins.
     await one.refused(one.find('T'), { count: 200 })
     if (ends === 'stopped') await one.stop()
     await one.open([{ id: 'T' }])
@@ -184,7 +185,7 @@ test('records that a later process acknowledges behind a failed sync survive a p
   }
 })
 
-test('records that a killed process left survive a power failure once a later process counts them as durable, also if their first sync failed', async () => {
+test('records of a killed process survive a power failure once a later process considers them durable, even if their first fsync failed', async () => {
   for (const hasJournal of [false, true]) {
     const one = new PartitionsFixture()
     const open = async (): Promise<void> => {
@@ -209,7 +210,7 @@ test('records that a killed process left survive a power failure once a later pr
   }
 })
 
-test('a partition whose log could not be created at once survives a power failure, also after a clean stop', async () => {
+test('a partition whose log could not be created at first survives a power failure, even after a clean shutdown', async () => {
   const path = '/data/t-0/00000000000000000000.log'
   for (let seed = 0; seed < 10; seed++) {
     const one = new PartitionsFixture({ seed: `${seed}` })
@@ -231,10 +232,10 @@ test('a partition whose log could not be created at once survives a power failur
   }
 })
 
-test('a log that keeps failing is tried at growing intervals, and soon again after it has worked for a while', async () => {
+test('a log that keeps failing is retried with increasing backoff, which is reset after it has worked for a while', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
-  // Its file is open from now on: what counts below are the attempts to open the log anew.
+  // Its file is open from now on, so only the attempts to reopen the log are counted below.
   await one.append(one.find('T'))
   const attempts: number[] = []
   const open = one.disk.open.bind(one.disk)
@@ -279,7 +280,7 @@ test('a log that is reopened by a change of its topic, while its directory is pr
   await one.append(opened)
 })
 
-test('a stop is not clean if a log was never opened, is being probed, or fails to open', async () => {
+test('a shutdown is not clean if a log was never opened, is being probed, or fails to open', async () => {
   for (const meets of ['the probe', 'the opening']) {
     const syncDelaysMs: number[] = []
     const one = new PartitionsFixture({ syncDelaysMs })
@@ -290,7 +291,7 @@ test('a stop is not clean if a log was never opened, is being probed, or fails t
     one.partitions.renameStrays()
     await one.append(one.find('U'))
     if (meets === 'the probe') {
-      // It is under way when the broker stops, and ends before all is closed.
+      // The attempt is in progress when the broker stops, and completes before everything is closed.
       syncDelaysMs.push(20, 200)
       await one.time.run(RETRY_MS_MIN + 10)
     } else {
@@ -303,7 +304,7 @@ test('a stop is not clean if a log was never opened, is being probed, or fails t
   }
 })
 
-test('a topic may be deleted while its failed log is opened again', async () => {
+test('a topic may be deleted while its failed log is being reopened', async () => {
   for (const delayMs of [0, 5]) {
     const syncDelaysMs: number[] = []
     const one = new PartitionsFixture({ syncDelaysMs })
@@ -311,7 +312,7 @@ test('a topic may be deleted while its failed log is opened again', async () => 
     await one.append(one.find('T'), { count: 2 })
     one.disk.failNext({ operation: 'write', code: 'ENOSPC' })
     await one.refused(one.find('T'))
-    // The probe is quick, the recovery's sync is under way when the topic goes.
+    // The probe is quick, and the recovery's fsync is in flight when the topic is deleted.
     syncDelaysMs.push(0, delayMs, delayMs, delayMs)
     await one.time.run(RETRY_MS_MIN)
     one.publish([{ id: 'U', name: 'u' }])

@@ -18,7 +18,7 @@ test('a published partition is opened in a directory that holds its topic id', a
   assert.equal(one.find('T', 2).logEndOffset, 0)
 })
 
-test('a large topic is opened a few logs in a turn, so that other requests are served meanwhile', async () => {
+test('a large topic is opened a few logs per turn, so that other requests are served meanwhile', async () => {
   const one = new PartitionsFixture()
   const openAtTurn: number[] = []
   const endOfTurn = one.time.endOfTurn.bind(one.time)
@@ -59,7 +59,7 @@ test('a change of the broker’s own settings reaches every partition, also one 
   assert.equal(one.find('T').rules.maxMessageBytes, 44)
 })
 
-test('a change of producer.id.expiration.ms reaches logs that are open, with producers in memory or stored', async () => {
+test('a change of producer.id.expiration.ms reaches open logs, with producer state in memory or on disk', async () => {
   const one = new PartitionsFixture()
   const batch = { producerId: 5, producerEpoch: 0, baseSequence: 0 }
   const isKnown = (afterMs: number): boolean =>
@@ -77,7 +77,7 @@ test('a change of producer.id.expiration.ms reaches logs that are open, with pro
   assert.deepEqual([isKnown(6000), isKnown(10_000)], [true, false])
 })
 
-test('all logs open even if their directories become durable in another order', async () => {
+test('all logs open even if their directories become durable in a different order', async () => {
   const syncDelaysMs: number[] = []
   const one = new PartitionsFixture({ syncDelaysMs })
   await one.open([{ id: 'T', partitions: 3 }])
@@ -93,7 +93,7 @@ test('all logs open even if their directories become durable in another order', 
   assert.deepEqual(syncDelaysMs, [])
 })
 
-test('a deleted topic is closed at once, its directory is deleted soon, and waiting producers get an error', async () => {
+test('a deleted topic is closed immediately, its directory is deleted soon, and waiting producers get an error', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }, { id: 'U', name: 'u' }])
   const partition = one.find('T')
@@ -110,12 +110,16 @@ test('a deleted topic is closed at once, its directory is deleted soon, and wait
   await one.time.settle()
   assert.deepEqual(one.names(), ['t-0.#-delete', 'u-0'])
   await one.time.run(59_999)
-  assert.deepEqual(one.names(), ['t-0.#-delete', 'u-0'], 'whoever copies it has log.segment.delete.delay.ms')
+  assert.deepEqual(
+    one.names(),
+    ['t-0.#-delete', 'u-0'],
+    'a backup in progress has log.segment.delete.delay.ms to finish',
+  )
   await one.time.run(1)
   assert.deepEqual(one.names(), ['u-0'])
 })
 
-test('a topic that is created again under its name starts empty', async () => {
+test('a topic that is recreated with the same name starts empty', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 5 })
@@ -134,13 +138,13 @@ test('a topic that is created again under its name starts empty', async () => {
   assert.deepEqual(one.names(), ['t-0'])
 })
 
-test('a replica that copies a log lacks the same deletions, also if the log was killed before its first checkpoint', async () => {
+test('a replica that copies a log lacks the same tombstones, even after a crash before its first checkpoint', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 5 })
   const configs = { 'cleanup.policy': 'compact' }
   await one.open([{ id: 'T', configs, replicas: [1, 2], isr: [1], leaderEpoch: 1 }])
-  // A log that was opened again leads in a later epoch only.
+  // A reopened log leads only in a later epoch.
   one.publish([{ id: 'T', configs, replicas: [1, 2], isr: [1], leaderEpoch: 2 }])
   const leader = one.find('T')
   assert.equal(leader.removedDeletions.endOffset, 5)
@@ -155,7 +159,7 @@ test('a replica that copies a log lacks the same deletions, also if the log was 
   assert.equal(leader.leaderRole!.hasRemovedDeletionsOf(replica, copy), true, 'a tombstone was removed during the copy')
 })
 
-test('a topic may be deleted and created again while its log is being opened', async () => {
+test('a topic may be deleted and recreated while its log is being opened', async () => {
   const one = new PartitionsFixture()
   one.start()
   one.publish([{ id: 'T' }])
@@ -188,7 +192,7 @@ test('after a crash at any point of a deletion, a new topic of the same name has
   }
 })
 
-test('records that a start has found belong to their topic also after a power failure: no other one of the same name gets them', async () => {
+test('records found at startup stay with their topic after a power failure, and never pass to another of the same name', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const one = new PartitionsFixture({ seed: `${seed}` })
     await one.open([{ id: 'T' }])
@@ -204,7 +208,7 @@ test('records that a start has found belong to their topic also after a power fa
   }
 })
 
-test('a directory that could not be renamed at the deletion is renamed when its name is used again', async () => {
+test('a directory that could not be renamed on deletion is renamed when its name is reused', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 5 })
@@ -218,7 +222,7 @@ test('a directory that could not be renamed at the deletion is renamed when its 
   assert.deepEqual(one.names(), ['t-0', 't-0.#-stray'])
 })
 
-test('partitions of another topic id, or of no topic, are renamed at the start with all their files', async () => {
+test('directories with another topic id, or of no topic, are renamed at startup with all their files', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }, { id: 'U', name: 'u' }])
   await one.append(one.find('T'), { count: 5 })
@@ -253,7 +257,7 @@ test('the directory with the right topic id is used if two have the same name', 
   assert.deepEqual([one.names('/one'), one.names('/two')], [['t-0'], ['t-0.#-stray']])
 })
 
-test('without one of its log directories a broker begins only those partitions empty that have records elsewhere', async () => {
+test('with a missing log directory, a broker restarts empty only the partitions that have records elsewhere', async () => {
   const one = new PartitionsFixture()
   const answers = { ...one.cluster.controller, reportFailedLogs: async () => null }
   one.cluster = { ...one.cluster, controller: answers }
@@ -301,7 +305,7 @@ async function twoCopies(generations: { one: number; two: number }): Promise<Par
   return one
 }
 
-test('of two directories of a partition the one counts that was in use last, and the other one is kept', async () => {
+test('of two directories of a partition, the most recently used is opened, and the other is preserved', async () => {
   const older = await twoCopies({ one: 7, two: 9 })
   assert.deepEqual([older.names('/one'), older.names('/two')], [['t-0.#-stray'], ['t-0']])
   assert.equal(older.find('T').logEndOffset, 2)
@@ -310,7 +314,7 @@ test('of two directories of a partition the one counts that was in use last, and
   assert.equal(newer.find('T').logEndOffset, 5)
 })
 
-test('a partition in two log directories is offline while it is not known which one is newer', async () => {
+test('a partition in two log directories is offline while it is unknown which one is newer', async () => {
   const one = await twoCopies({ one: 7, two: 7 })
   assert.equal(one.partitions.isOffline(idOf('T'), 0), true)
   assert.deepEqual([one.names('/one'), one.names('/two')], [['t-0'], ['t-0']])
@@ -321,7 +325,7 @@ test('a partition in two log directories is offline while it is not known which 
   assert.equal(one.find('T').logEndOffset, 5)
 })
 
-test('a copy that a start has begun while a log directory was away yields to the one that comes back', async () => {
+test('a copy that was started while a log directory was missing yields to the one that returns', async () => {
   const one = new PartitionsFixture({ paths: ['/one', '/two'] })
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 5 })
@@ -329,7 +333,7 @@ test('a copy that a start has begun while a log directory was away yields to the
   await one.stop()
   const [held, other] = one.names('/one').includes('t-0') ? ['/one', '/two'] : ['/two', '/one']
   one.disk.rename(`${held}/t-0`, '/away')
-  // This start ends before it has noted its generation.
+  // This start ends before it has recorded its generation.
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 2 })
   await one.stop()
@@ -362,7 +366,7 @@ test('deleted partitions of an earlier process are removed with the first image,
   one.disk.makeDirectory('/data/old-3.0123456789abcdef0123456789abcdef-delete/sub')
   one.start()
   await one.time.settle()
-  assert.equal(one.names().length, 1, 'the directory may yet turn out to be another broker’s')
+  assert.equal(one.names().length, 1, 'the directory may still turn out to be another broker’s')
   one.publish([])
   await one.time.settle()
   assert.deepEqual(one.names(), [])
@@ -383,7 +387,7 @@ test('the checkpoints hold each partition’s recovery point, log start and high
   assert.equal(one.text('/data/replication-offset-checkpoint'), '0\n2\nt 0 0\nt 1 9\n')
 })
 
-test('checkpoints are written regularly, and once more at the stop', async () => {
+test('checkpoints are written periodically, and at shutdown', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   one.partitions.health.keepCheckpoints(100)
@@ -394,7 +398,7 @@ test('checkpoints are written regularly, and once more at the stop', async () =>
   await one.append(one.find('T'))
   one.disk.failNext({ operation: 'create', path: '/data/recovery-point-offset-checkpoint.tmp', code: 'ENOSPC' })
   await one.time.run(100)
-  assert.equal(recoveryPoint(), 't 0 1', 'a disk that is full is no reason to stop')
+  assert.equal(recoveryPoint(), 't 0 1', 'a full disk does not stop the broker')
   await one.time.run(100)
   assert.equal(recoveryPoint(), 't 0 2')
   await one.append(one.find('T'))
@@ -411,10 +415,10 @@ test('records are not deleted if the log start cannot be made durable', async ()
   await assert.rejects(one.until(one.partitions.deleteRecords(one.find('T'), 3)), { error: 'KAFKA_STORAGE_ERROR' })
   assert.equal(one.find('T').logStartOffset, 0)
   assert.equal(await one.until(one.partitions.deleteRecords(one.find('T'), 3)), 3)
-  assert.equal(await one.until(one.partitions.deleteRecords(one.find('T'), 2)), 3, 'it never goes back')
+  assert.equal(await one.until(one.partitions.deleteRecords(one.find('T'), 2)), 3, 'the log start never decreases')
 })
 
-test('a log that cannot be opened at the start is offline, the others serve, and the stop is not clean', async () => {
+test('a log that cannot be opened at startup is offline, the others serve, and the shutdown is not clean', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', partitions: 2 }])
   await one.append(one.find('T'))
@@ -429,7 +433,7 @@ test('a log that cannot be opened at the start is offline, the others serve, and
   assert.equal(one.partitions.closedWhole, false)
 })
 
-test('a stop before all logs are open is not clean', async () => {
+test('a shutdown before all logs are open is not clean', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', partitions: 20 }])
   one.start()
@@ -451,7 +455,7 @@ test('a broker that stops while it opens its logs starts no fetcher afterwards',
   assert.equal(one.time.pendingTimers, 0)
 })
 
-test('after an unclean stop a replica leads only in a new epoch, unless it is the only replica', async () => {
+test('after an unclean shutdown a replica leads only in a new epoch, unless it is the only replica', async () => {
   const one = new PartitionsFixture()
   const isLeader = () => [one.find('T').isLeader, one.find('A').isLeader]
   const topics = [
@@ -459,7 +463,7 @@ test('after an unclean stop a replica leads only in a new epoch, unless it is th
     { id: 'A', name: 'a' },
   ] as const
   await one.open(topics)
-  assert.deepEqual(isLeader(), [false, true], 'others may have had more of that epoch')
+  assert.deepEqual(isLeader(), [false, true], 'other replicas may have more records of that epoch')
   one.publish([{ ...topics[0], leaderEpoch: 1 }, topics[1]])
   assert.deepEqual(isLeader(), [true, true])
   one.publish([{ ...topics[0], leaderEpoch: 1 }, topics[1], { id: 'N', name: 'n', replicas: [1, 2] }])
@@ -467,7 +471,7 @@ test('after an unclean stop a replica leads only in a new epoch, unless it is th
   assert.equal(one.find('N').isLeader, true, 'a new one')
 })
 
-test('a new log that cannot be opened affects no other, and is tried again', async () => {
+test('a new log that cannot be opened affects no other, and is retried', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   one.disk.failNext({ operation: 'write', path: '/data/u-0/partition.metadata', code: 'ENOSPC' })
@@ -483,7 +487,7 @@ test('a new log that cannot be opened affects no other, and is tried again', asy
   assert.equal(one.partitions.closedWhole, true)
 })
 
-test('the stop is not clean if a log fails while it is closed', async () => {
+test('the shutdown is not clean if a log fails while it is being closed', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'))

@@ -6,7 +6,7 @@ import { logSettings, partitionRules } from './topic-rules.ts'
 const config = brokerConfig({ 'message.max.bytes': '5000', 'log.segment.bytes': '2000000' })
 const topic = (configs: Record<string, string> = {}) => ({ configs: new Map(Object.entries(configs)) })
 
-test('a topic’s own settings win over the broker’s, which win over the defaults', () => {
+test('topic settings override broker settings, which override the defaults', () => {
   const plain = partitionRules(config, topic())
   assert.deepEqual(
     [plain.maxMessageBytes, plain.segmentBytes, plain.compacted, plain.timestampType, plain.compression],
@@ -58,7 +58,7 @@ test('every compression type is accepted, with its level', () => {
   assert.deepEqual(['gzip', 'zstd', 'lz4', 'snappy', 'producer'].map(levelOf), [9, 5, undefined, undefined, undefined])
 })
 
-test('a log gets the settings that concern it, with a jitter below the maximum', () => {
+test('a log gets its settings, with a jitter below the maximum', () => {
   const settings = logSettings(
     config,
     topic({ 'segment.ms': '1000', 'segment.jitter.ms': '100', 'flush.messages': '3', 'write.caching': 'true' }),

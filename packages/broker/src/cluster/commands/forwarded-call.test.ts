@@ -24,12 +24,12 @@ const RESULTS: readonly (readonly [method: ControllerMethod, result: Parameters<
 ]
 
 for (const [method, result] of RESULTS) {
-  test(`what ${method} comes to is the same at the broker that asked: ${JSON.stringify(result)}`, () => {
+  test(`the result of ${method} survives encoding and decoding: ${JSON.stringify(result)}`, () => {
     assert.deepEqual(decodeResult(method, encodeResult(method, result)), result)
   })
 }
 
-test('a call that fails as a whole fails in the form of its method', () => {
+test('a call that fails as a whole returns errors in the result shape of its method', () => {
   const error = new ProtocolError('NOT_CONTROLLER')
   assert.deepEqual(failAll({ method: 'deleteTopics', args: [['a', 'b']] }, error), [error, error])
   assert.equal(failAll({ method: 'electLeaders', args: [{ election: 'preferred', partitions: [] }] }, error), error)

@@ -24,8 +24,8 @@ const CALL_TIMEOUT_MS = 30_000
 type Answer = (method: string, args: readonly unknown[]) => Outcome<unknown> | Outcome<unknown>[] | null | 'hang-up'
 
 /**
- * Broker 3 asks; broker 2 (at `host-2`) is the controller by the store's word, and answers in turn, the last answer again
- * and again. The real controller of the fixture has lost its document.
+ * Broker 3 is the caller. According to the store, broker 2 (at `host-2`) is the controller; it returns the given responses in order, and
+ * then repeats the last one. The fixture's real controller has lost its document.
  */
 async function fixture(...answers: Answer[]) {
   const second = plaintext(2)
@@ -74,7 +74,7 @@ async function fixture(...answers: Answer[]) {
     await one.timers.settle()
   }
   await setController(2)
-  /** What a call comes to, with time going on. */
+  /** Runs the clock, and returns the outcome of a call. */
   const outcomeOf = async (ids: readonly string[], forMs = CALL_TIMEOUT_MS + 1000): Promise<unknown[]> => {
     const calling = client.client.deleteTopics(ids)
     await one.timers.run(forMs)
@@ -98,13 +98,13 @@ async function fixture(...answers: Answer[]) {
 
 const done: Answer = (_, [ids]) => (ids as unknown[]).map(() => null)
 
-test('a call goes to the controller, once, and its outcomes come back in order', async () => {
+test('a call is sent to the controller once, and its outcomes are returned in order', async () => {
   await using w = await fixture(() => [null, new ProtocolError('UNKNOWN_TOPIC_ID')])
   assert.deepEqual(await w.outcomeOf(['a', 'b'], 100), [null, 'UNKNOWN_TOPIC_ID'])
   assert.deepEqual([w.asked, w.local], [['deleteTopics'], []])
 })
 
-test('a controller is asked on the listener that it names, whichever this broker uses for others', async () => {
+test('connects to the listener that the controller has published, regardless of the local inter-broker listener', async () => {
   await using w = await fixture(() => [new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')])
   const inside = await FakeBroker.start(w.network.join('inside-2'), PORT)
   inside.on(Envelope, () => ({ errorCode: 0, responseData: encodeResult('deleteTopics', [null]) }))
@@ -112,7 +112,7 @@ test('a controller is asked on the listener that it names, whichever this broker
   assert.deepEqual([await w.outcomeOf(['a'], 100), w.asked], [[null], []])
 })
 
-test('a controller that takes this broker for a client is asked again when this broker knows more', async () => {
+test('retries at a controller that treats this broker as a client, once the local image is newer', async () => {
   await using w = await fixture(done)
   const inside = await FakeBroker.start(w.network.join('inside-2'), PORT)
   const puts = [{ key: PRODUCER_IDS_KEY, value: encodeProducerIds(7) }]
@@ -129,21 +129,21 @@ test('a controller that takes this broker for a client is asked again when this 
   assert.equal(inside.count(ApiVersions), 2, 'the first request of each connection')
 })
 
-test('where this broker is the controller nothing is sent', async () => {
+test('sends no request if this broker is the controller', async () => {
   await using w = await fixture(done)
   w.state.isController = true
   assert.deepEqual(await w.outcomeOf(['a'], 100), [null])
   assert.deepEqual([w.asked, w.local], [[], ['deleteTopics']])
 })
 
-test('a call that a deposed controller refuses is repeated until a controller takes it', async () => {
+test('retries a call that a deposed controller rejects, until a controller accepts it', async () => {
   const refused: Answer = () => [new ProtocolError('NOT_CONTROLLER')]
   await using w = await fixture(refused, refused, done)
   assert.deepEqual(await w.outcomeOf(['a'], 1000), [null])
   assert.equal(w.asked.length, 3)
 })
 
-test('what a controller that was replaced on its way has left undone is done by the next, and nothing twice', async () => {
+test('the next controller executes the commands that a replaced controller did not, and none runs twice', async () => {
   const notController = new ProtocolError('NOT_CONTROLLER')
   const sent: unknown[] = []
   const remembering = (answer: Answer): Answer => {
@@ -162,16 +162,16 @@ test('what a controller that was replaced on its way has left undone is done by 
   assert.deepEqual(sent, [['a', 'b', 'c', 'd'], ['b', 'd'], ['b']])
 })
 
-test('a call whose answer is lost has timed out and is never sent twice', async () => {
+test('a call whose response is lost times out and is never sent twice', async () => {
   for (const answer of ['hang-up', null] as const) {
     await using w = await fixture(() => answer, done)
     assert.deepEqual(await w.outcomeOf(['a', 'b']), ['REQUEST_TIMED_OUT', 'REQUEST_TIMED_OUT'], String(answer))
     assert.equal(w.asked.length, 1)
-    assert.deepEqual(await w.outcomeOf(['a'], 100), [null], 'the next call has a connection of its own')
+    assert.deepEqual(await w.outcomeOf(['a'], 100), [null], 'the next call uses a new connection')
   }
 })
 
-test('a question whose answer is lost is asked again, of the next controller where the first fell silent', async () => {
+test('retries a read-only call whose response is lost, at the next controller if the first is unresponsive', async () => {
   await using w = await fixture(
     () => 'hang-up',
     () => null,
@@ -186,7 +186,7 @@ test('a question whose answer is lost is asked again, of the next controller whe
   assert.deepEqual(await asking, [])
 })
 
-test('a call to a silent controller ends when another is elected, and ends no other call', async () => {
+test('a call to an unresponsive controller ends when another is elected, without affecting other calls', async () => {
   await using w = await fixture(() => null)
   const successor = await FakeBroker.start(w.network.join('host-1'), PORT)
   successor.on(Envelope, () => ({ errorCode: 0, responseData: encodeResult('deleteTopics', [null]) }))
@@ -199,7 +199,7 @@ test('a call to a silent controller ends when another is elected, and ends no ot
   assert.ok(outcome instanceof ProtocolError && outcome.error === 'REQUEST_TIMED_OUT')
 })
 
-test('a controller that cannot be connected to is given up for the one that is elected in its place', async () => {
+test('abandons the connection attempt to a controller when another is elected', async () => {
   await using w = await fixture(done)
   w.network.cut('host-3', 'host-2')
   const calling = w.outcomeOf(['a'], 1000)
@@ -210,7 +210,7 @@ test('a controller that cannot be connected to is given up for the one that is e
   assert.deepEqual([w.asked, w.local], [[], ['deleteTopics']])
 })
 
-test('a controller that cannot be reached has been told nothing: the search goes on', async () => {
+test('keeps searching for the controller if it is unreachable, because nothing was sent', async () => {
   await using w = await fixture(done)
   w.network.cut('host-3', 'host-2')
   const calling = w.outcomeOf(['a'], CALL_TIMEOUT_MS)
@@ -220,7 +220,7 @@ test('a controller that cannot be reached has been told nothing: the search goes
   assert.deepEqual([w.asked, w.local], [[], ['deleteTopics']])
 })
 
-test('an error of the envelope is the error of every command', async () => {
+test('an error of the envelope fails every command', async () => {
   await using w = await fixture(done)
   const controller = await FakeBroker.start(w.network.join('host-1'), PORT)
   controller.on(Envelope, () => ({ errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), responseData: null }))
@@ -229,13 +229,13 @@ test('an error of the envelope is the error of every command', async () => {
   assert.deepEqual(await w.outcomeOf(['a', 'b'], 1000), expected)
 })
 
-test('an answer that is known is told though the store is away', async () => {
+test('returns a known outcome even if the store is unavailable', async () => {
   await using w = await fixture(done)
   w.state.readFails = true
   assert.deepEqual(await w.outcomeOf(['a'], 100), [null])
 })
 
-test('caughtUp waits for everything that was committed before, but not for a store that is away', async () => {
+test('caughtUp waits for all earlier commits, but not for an unavailable store', async () => {
   await using w = await fixture(done)
   const { revision } = w.one.image()
   await w.one.store.commit({ ifRevision: [], puts: [{ key: 'names/a', value: 'id' }], deletes: [] })
@@ -245,7 +245,7 @@ test('caughtUp waits for everything that was committed before, but not for a sto
   await w.client.caughtUp()
 })
 
-test('however many call while there is no controller, this broker can still wait for an image', async () => {
+test('calls that wait for a controller never exhaust the waiters for an image', async () => {
   await using w = await fixture(done)
   await w.one.controller[Symbol.asyncDispose]()
   await w.one.store.commit({ ifRevision: [], puts: [], deletes: [CONTROLLER_KEY] })
@@ -258,5 +258,5 @@ test('however many call while there is no controller, this broker can still wait
   await w.setController(2)
   await elected
   assert.deepEqual(new Set((await Promise.all(calls)).flat()), new Set([null]))
-  assert.deepEqual(await w.client.client.deleteTopics(['a']), [null], 'there is room again')
+  assert.deepEqual(await w.client.client.deleteTopics(['a']), [null], 'calls are accepted again')
 })

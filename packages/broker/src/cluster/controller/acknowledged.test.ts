@@ -1,6 +1,6 @@
 /**
- * Random lives of one partition's replicas, with the controller's real plans and logs that are lists of numbers: whoever is
- * elected has everything that was acknowledged, and once all brokers are back somebody leads.
+ * Random histories of one partition's replicas, with the controller's real plans, and logs modelled as lists of numbers. Every elected
+ * leader must have all acknowledged records, and the partition must have a leader once all brokers are back.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -41,13 +41,13 @@ const config = loadConfig({ overrides: {} }).config
 
 interface Machine {
   log: number[]
-  /** How much of the log a power failure leaves. */
+  /** How much of the log survives a power failure. */
   synced: number
   stoppedEpoch: number | null
   /** See `membership/data-generations.ts`. */
   generation: number
   copy: { readonly log: readonly number[]; readonly generation: number } | null
-  /** Registered first, and fenced, while it opens its logs. */
+  /** The broker is registered, but fenced, while it opens its logs. */
   state: 'off' | 'starting' | 'running'
 }
 
@@ -78,7 +78,7 @@ class Life {
     return this.image.topicsById.get(TOPIC)!.partitions[0]!
   }
 
-  /** Null where nobody leads at this moment. */
+  /** Null if there is currently no leader. */
   get leader(): number | null {
     const { leader } = this.partition
     return leader !== NO_LEADER && this.image.brokers.get(leader)?.fenced === false && this.#isRunning(leader)
@@ -113,7 +113,7 @@ class Life {
 
   endWell(): void {
     this.end()
-    assert.notEqual(this.leader, null, `Nobody leads in the end\n${this.history.slice(-20).join('\n')}`)
+    assert.notEqual(this.leader, null, `No leader at the end\n${this.history.slice(-20).join('\n')}`)
   }
 
   #do(event: string, id: number): void {
@@ -139,13 +139,13 @@ class Life {
     while (!this.#isRunning(id)) this.#start(id)
   }
 
-  /** The next of the two steps. */
+  /** Performs the next of the two steps. */
   #start(id: number): void {
     const machine = this.#machine(id)
     if (machine.state === 'starting') {
       const isTold = this.#random.below(8) > 0
       this.#raiseGeneration(id, isTold)
-      // Without a session the broker is in no set: it dies before the store knows the generation, or goes on.
+      // Without a session the broker is in no set. It either dies before the store has the generation, or continues.
       machine.state = isTold ? 'running' : 'off'
       if (!isTold) return
       const { incarnation } = this.image.brokers.get(id)!
@@ -156,7 +156,7 @@ class Life {
     const generations = new Map([[directoryOf(id), machine.generation]])
     const broker = { ...plaintext(id), incarnation, stoppedEpoch: machine.stoppedEpoch, generations }
     this.#write([planRegisterBroker(this.image, broker, { newClusterId: () => 'cluster' })])
-    // Recovery ends with a sync.
+    // Recovery ends with an fsync.
     Object.assign(machine, { stoppedEpoch: null, synced: machine.log.length, state: 'starting' })
     this.#keepHouse()
   }
@@ -202,7 +202,7 @@ class Life {
     this.#keepHouse()
   }
 
-  /** With acks=all, or where too few are in sync with acks=1. */
+  /** Produces with acks=all, or with acks=1 if the ISR is too small. */
   #produce(): void {
     if (this.leader === null) return
     const { isr } = this.partition
@@ -250,13 +250,13 @@ class Life {
     this.#machines.set(id, newMachine())
   }
 
-  /** Now and then the controller dies in the middle: the next one goes on. */
+  /** Occasionally the controller fails midway, and the next one continues. */
   #keepHouse(): void {
     const options = { config, isGraceOver: this.#random.below(4) > 0, seenSessions: new Map() }
     for (let plans = 0; ; plans++) {
       const sets = planLiveness(this.image, options)
       if (sets.length === 0) return this.#compareLogs()
-      assert.ok(plans < 100, 'It never ends')
+      assert.ok(plans < 100, 'The plans do not converge')
       this.#write(sets.slice(0, this.#random.below(4) === 0 ? 1 : sets.length))
     }
   }
@@ -275,7 +275,7 @@ class Life {
     }
   }
 
-  /** A crash that loses synced records unnoticed, while another candidate has all that were acknowledged. */
+  /** A crash that silently loses fsynced records, while another candidate has all acknowledged records. */
   #damage(id: number): void {
     if (!this.#isRunning(id)) return
     const isComplete = (other: number): boolean => this.#acknowledged.isSubsetOf(new Set(this.#machine(other).log))
@@ -332,7 +332,7 @@ const ADMINS = ['balance', 'configure', 'reassign', 'take back', 'unregister']
 interface LiveOptions {
   readonly isCaching: boolean
   readonly events: readonly string[]
-  /** Whether all copies of a record may be gone in the end. */
+  /** Whether all copies of a record may be lost in the end. */
   readonly mayEndWithoutLeader?: boolean
 }
 
@@ -345,20 +345,20 @@ async function live(options: LiveOptions): Promise<void> {
   })
 }
 
-test('every leader has all acknowledged records, however brokers end, and whatever is reassigned or configured', async () => {
+test('every leader has all acknowledged records under any broker failures, reassignments and configuration changes', async () => {
   await live({ isCaching: false, events: [...ADMINS, 'power failure'] })
 })
 
-test('every leader has all acknowledged records, also if brokers come back with old copies of their data', async () => {
-  // Without reassignments: the only replica of a partition leads with an old copy too.
+test('every leader has all acknowledged records, even if brokers return with stale copies of their data', async () => {
+  // No reassignments here, because a sole replica leads even with a stale copy.
   const events = ['balance', 'configure', 'power failure', 'copy', 'restore', 'restore']
   await live({ isCaching: false, events, mayEndWithoutLeader: true })
 })
 
-test('with write.caching whoever leads has all that was acknowledged while no machine fails', async () => {
+test('with write.caching every leader has all acknowledged records as long as no machine fails', async () => {
   await live({ isCaching: true, events: [...ADMINS, 'switch caching'] })
 })
 
-test('every leader has all acknowledged records, also if crashes lose synced records of all candidates but one', async () => {
+test('every leader has all acknowledged records, even if crashes lose fsynced records of all candidates but one', async () => {
   await live({ isCaching: false, events: ['balance', 'configure', 'power failure', 'damage', 'damage', 'outage'] })
 })

@@ -1,4 +1,4 @@
-/** The controller on a store that answers questions and refuses changes, as an etcd that is full does. */
+/** The controller on a store that serves reads and rejects writes, as a full etcd does. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { brokerKey, CONTROLLER_KEY, type CommitOutcome, type CommitRequest, encodeBroker } from '@ottla/metadata'
@@ -9,7 +9,7 @@ import type { CreateTopic } from '../commands/controller-client.ts'
 
 const NOW = { validateOnly: false }
 
-/** While it has a pause, what a controller commits is refused after it: the outcome is not known. */
+/** While a delay is set, a controller's commit fails after that delay with an unknown outcome. */
 class FullStore extends MemoryStore {
   pause: (() => Promise<void>) | null = null
 
@@ -25,7 +25,7 @@ const topic = (name: string): CreateTopic => {
   return { name, partitionCount: 1, replicationFactor: 1, assignments: [], configs: [] }
 }
 
-test('while the store refuses to fence a dead broker, whoever asks for something is told in time', async () => {
+test('requests complete in time while the store rejects the fencing of a dead broker', async () => {
   const store = new FullStore()
   await using broker = await controllerFixture({ store, others: [plaintext(2)] })
   await broker.client.createTopics([topic('a')], NOW)

@@ -39,7 +39,7 @@ const assigned = (...replicas: readonly (readonly number[])[]): Partial<CreateTo
 })
 const errorOf = (outcome: unknown): ErrorName | null => (outcome instanceof ProtocolError ? outcome.error : null)
 
-test('a created topic is in the image when its creation is answered', async () => {
+test('a created topic is in the image when the call returns', async () => {
   await using broker = await controllerFixture({ others: [plaintext(2), plaintext(3)] })
   const [created] = await broker.client.createTopics(
     [topic('a', { partitionCount: 3, replicationFactor: 2, configs: [{ name: 'retention.ms', value: '5' }] })],
@@ -90,7 +90,7 @@ const REFUSED: readonly (readonly [ErrorName, CreateTopic])[] = [
   ['INVALID_PARTITIONS', topic('a', { partitionCount: -2 })],
   ['POLICY_VIOLATION', topic('a', { partitionCount: 10_001 })],
 ]
-test('what must not be created is refused, one by one', async () => {
+test('rejects invalid topics individually', async () => {
   await using broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('there.it.is')], NOW)
   const { revision } = broker.image()
@@ -101,7 +101,7 @@ test('what must not be created is refused, one by one', async () => {
   assert.equal(broker.image().revision, revision)
 })
 
-test("defaults are the broker's, manual assignments are taken as they are", async () => {
+test("uses the broker's defaults, and accepts manual assignments unchanged", async () => {
   const settings = { 'num.partitions': '4', 'default.replication.factor': '1' }
   await using broker = await controllerFixture({ settings, others: [plaintext(2)] })
   const commands = [topic('a', { partitionCount: -1, replicationFactor: -1 }), topic('b', assigned([2, 1], [1, 2]))]
@@ -125,20 +125,20 @@ test("defaults are the broker's, manual assignments are taken as they are", asyn
   )
 })
 
-test('of topics of one request that collide, the first is created', async () => {
+test('creates only the first of several colliding topics in one request', async () => {
   await using broker = await controllerFixture()
   const outcomes = await broker.client.createTopics([topic('a.b'), topic('a_b')], NOW)
   assert.deepEqual(outcomes.map(errorOf), [null, 'INVALID_TOPIC_EXCEPTION'])
 })
 
-test('validation changes nothing', async () => {
+test('validateOnly changes nothing', async () => {
   await using broker = await controllerFixture()
   const { revision } = broker.image()
   assert.deepEqual((await broker.client.createTopics([topic('a')], CHECK)).map(errorOf), [null])
   assert.equal(broker.image().revision, revision)
 })
 
-test('the largest topic of one request is created, grown and deleted, over several commits', async () => {
+test('creates, grows and deletes the largest allowed topic, over several commits', async () => {
   await using broker = await controllerFixture()
   await broker.client.createTopics([topic('big', { partitionCount: 10_000 }), topic('small')].slice(0, 1), NOW)
   const { id, partitions } = broker.image().topicsByName.get('big')!
@@ -162,7 +162,7 @@ test('the largest topic of one request is created, grown and deleted, over sever
   assert.deepEqual([image.topicsById.size, image.topicsByName.size, image.partitionsDocuments.size], [0, 0, 0])
 })
 
-test('many topics of one request are all there', async () => {
+test('creates all topics of a large request', async () => {
   await using broker = await controllerFixture()
   const outcomes = await broker.client.createTopics(
     Array.from({ length: 300 }, (_, i) => topic(`t-${i}`)),
@@ -172,7 +172,7 @@ test('many topics of one request are all there', async () => {
   assert.equal(broker.image().topicsByName.size, 300)
 })
 
-test('growth fills the last partitions document, keeps what was there, and is refused like Kafka refuses it', async () => {
+test('adding partitions fills the last partitions document, keeps existing ones, and returns the errors of Kafka', async () => {
   await using broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('a', { partitionCount: 2 })], NOW)
   const before = broker.image().topicsByName.get('a')!.partitions
@@ -191,7 +191,7 @@ test('growth fills the last partitions document, keeps what was there, and is re
   assert.deepEqual(unknown.map(errorOf), ['UNKNOWN_TOPIC_OR_PARTITION'])
 })
 
-test('a deleted topic is gone, its name is free, its id is unknown', async () => {
+test('deleting a topic frees its name and makes its id unknown', async () => {
   await using broker = await controllerFixture()
   await broker.client.createTopics([topic('a')], NOW)
   const { id } = broker.image().topicsByName.get('a')!
@@ -201,7 +201,7 @@ test('a deleted topic is gone, its name is free, its id is unknown', async () =>
   assert.notEqual(broker.image().topicsByName.get('a')!.id, id)
 })
 
-test('producer ids are given once, also over a restart, and behind all that an older revision can have given', async () => {
+test('producer ids are unique across a restart, and above all that an older revision can have allocated', async () => {
   const content = memoryContent()
   let end = 0
   for (let start = 0; start < 2; start++) {
@@ -216,7 +216,7 @@ test('producer ids are given once, also over a restart, and behind all that an o
   }
 })
 
-test('producer ids differ from those of a cluster with the same past, and from those given before a backup was restored', () => {
+test('producer ids differ from those of a cluster with the same history, and from those allocated before a restore', () => {
   const firstIds = [1_700_000_000_000, 1_700_000_001_000].map((nowMs) => {
     const plan = planProducerIds({ ...emptyImage, revision: 13 }, nowMs)
     assert.ok('success' in plan)
@@ -225,7 +225,7 @@ test('producer ids differ from those of a cluster with the same past, and from t
   assert.ok(firstIds[1]! >= firstIds[0]! + PRODUCER_ID_BLOCK, firstIds.join())
 })
 
-test('a new incarnation has a larger epoch, keeps the cluster id and leads in a new epoch', async () => {
+test('a new incarnation has a higher broker epoch, keeps the cluster id and leads in a new leader epoch', async () => {
   const content = memoryContent()
   const first = await controllerFixture({ store: new MemoryStore({ content }) })
   await first.client.createTopics([topic('a')], NOW)
@@ -240,7 +240,7 @@ test('a new incarnation has a larger epoch, keeps the cluster id and leads in a 
   assert.deepEqual([partition!.leader, partition!.leaderEpoch, partition!.partitionEpoch], [1, 1, 1])
 })
 
-/** A topic of brokers 1 and 2 that is led by 2, who prefers 1. */
+/** A topic on brokers 1 and 2 that broker 2 leads, and whose preferred leader is broker 1. */
 async function ledByTheSecond(settings: { [key: string]: string }): Promise<ControllerFixture> {
   const broker = await controllerFixture({ others: [plaintext(2)], settings })
   await broker.client.createTopics([topic('a', assigned([1, 2]))], NOW)
@@ -251,7 +251,7 @@ async function ledByTheSecond(settings: { [key: string]: string }): Promise<Cont
   return broker
 }
 
-test('preferred leaders get their place back after the interval, unless that is switched off', async () => {
+test('preferred leaders are elected after the interval, unless rebalancing is disabled', async () => {
   for (const [enabled, expected] of [
     ['true', 1],
     ['false', 2],
@@ -275,7 +275,7 @@ const alter = (name: string, changes: AlterConfig['changes'], options: Partial<A
 })
 const set = (key: string, value: string) => ({ operation: 'set', key, value }) as const
 
-test('settings of a topic are set, removed, and changed as lists', async () => {
+test('topic settings can be set, deleted, appended to and subtracted from', async () => {
   await using broker = await controllerFixture()
   await broker.client.createTopics([topic('a')], NOW)
   const configs = () => Object.fromEntries(broker.image().topicsByName.get('a')!.configs)
@@ -300,7 +300,7 @@ test('settings of a topic are set, removed, and changed as lists', async () => {
   assert.equal(errorOf((await broker.client.alterConfigs([both], NOW))[0]), 'INVALID_CONFIG')
 })
 
-test('a misspelt setting is not removed in silence, a known one that is not set is', async () => {
+test('deleting a misspelled setting fails, and deleting a known but unset one succeeds', async () => {
   await using broker = await controllerFixture()
   await broker.client.createTopics([topic('a')], NOW)
   const unset = async (key: string) => {
@@ -321,7 +321,7 @@ test('an internal topic keeps its number of partitions and its policy, so that g
   assert.equal(errorOf((await create([{ name: 'cleanup.policy', value: 'delete' }]))[0]), 'INVALID_CONFIG')
   assert.equal(errorOf((await create())[0]), null)
   const policy = () => broker.image().topicsByName.get(offsets)!.configs.get('cleanup.policy')
-  assert.equal(policy(), 'compact', 'also where somebody has created it by hand')
+  assert.equal(policy(), 'compact', 'even if it was created manually')
   const growth = { name: offsets, count: 2, assignments: null }
   const [grown] = await broker.client.createPartitions([growth], NOW)
   assert.match(String(grown), /must keep its 1 partitions: .* most of the groups and offsets/)
@@ -329,12 +329,12 @@ test('an internal topic keeps its number of partitions and its policy, so that g
     errorOf((await broker.client.alterConfigs([alter(offsets, changes, { complete })], NOW))[0])
   assert.equal(await change([set('cleanup.policy', 'compact,delete')]), 'INVALID_CONFIG')
   assert.equal(await change([{ operation: 'delete', key: 'cleanup.policy', value: null }]), 'INVALID_CONFIG')
-  assert.equal(await change([set('retention.ms', '1000')], true), 'INVALID_CONFIG', 'the policy is missing in the list')
+  assert.equal(await change([set('retention.ms', '1000')], true), 'INVALID_CONFIG', 'the request omits the policy')
   assert.equal(await change([set('retention.ms', '1000'), set('segment.ms', '9000')]), null)
   assert.equal(policy(), 'compact')
 })
 
-test('dynamic settings of brokers take effect on what topics inherit', async () => {
+test('dynamic broker settings change the defaults that topics inherit', async () => {
   await using broker = await controllerFixture()
   const change = async (name: string, key: string, value: string) =>
     errorOf((await broker.client.alterConfigs([alter(name, [set(key, value)], { type: 'broker' })], NOW))[0])
@@ -346,7 +346,7 @@ test('dynamic settings of brokers take effect on what topics inherit', async () 
   assert.equal(await change('', 'log.retention.ms', 'x'), 'INVALID_REQUEST')
 })
 
-/** A topic of brokers 1 and 2 of which 2 alone had everything, and died. */
+/** A topic on brokers 1 and 2, whose only in-sync replica, broker 2, has died. */
 async function withoutLeader(): Promise<ControllerFixture> {
   const broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('a', assigned([2, 1]))], NOW)
@@ -354,13 +354,13 @@ async function withoutLeader(): Promise<ControllerFixture> {
   const value = encodePartitions([{ ...partitions[0]!, isr: [2] }])
   await broker.store.commit({ ifRevision: [], puts: [{ key: partitionsKey(id, 0), value }], deletes: [] })
   await broker.registrations[1]![Symbol.asyncDispose]()
-  // A controller just elected waits for one session: who is not there yet may come back.
+  // A newly elected controller waits for one session timeout, because missing brokers may return.
   await broker.timers.run(10_000)
   assert.equal(broker.image().topicsByName.get('a')!.partitions[0]!.leader, NO_LEADER)
   return broker
 }
 
-test('a partition without a leader has one as soon as its topic, or the cluster, allows an unclean election', async () => {
+test('a leaderless partition gets a leader as soon as its topic or the cluster allows unclean elections', async () => {
   const changes = [set('unclean.leader.election.enable', 'true')]
   for (const command of [alter('a', changes), alter('', changes, { type: 'broker' })]) {
     await using broker = await withoutLeader()
@@ -371,7 +371,7 @@ test('a partition without a leader has one as soon as its topic, or the cluster,
   }
 })
 
-test('groups and client metrics need not exist to be given settings', async () => {
+test('groups and client metrics can be configured before they exist', async () => {
   await using broker = await controllerFixture()
   const change = async (type: AlterConfig['type'], name: string, key: string, value: string) =>
     errorOf((await broker.client.alterConfigs([alter(name, [set(key, value)], { type })], NOW))[0])
@@ -383,7 +383,7 @@ test('groups and client metrics need not exist to be given settings', async () =
   assert.equal(await change('client-metrics', 's', 'match', 'x=y'), 'INVALID_CONFIG')
 })
 
-test('an unknown outcome is told as a time-out, is not sent again, and does not spoil what follows', async () => {
+test('an unknown outcome is reported as a timeout, is not retried, and does not affect later operations', async () => {
   await using broker = await controllerFixture()
   for (const fault of ['unknown, lost', 'unknown, applied'] as const) {
     broker.faults.nextCommit = fault
@@ -394,7 +394,7 @@ test('an unknown outcome is told as a time-out, is not sent again, and does not 
   assert.deepEqual(outcomes.map(errorOf), [null, 'TOPIC_ALREADY_EXISTS'])
 })
 
-test('an unfinished growth or creation is removed by the next controller and shows nowhere', async () => {
+test('the next controller removes an unfinished topic creation or growth, which is never visible', async () => {
   const content = memoryContent()
   const first = await controllerFixture({ store: new MemoryStore({ content }) })
   await first.client.createTopics([topic('a', { partitionCount: 2 })], NOW)
@@ -414,18 +414,18 @@ test('an unfinished growth or creation is removed by the next controller and sho
   )
 })
 
-test('a dead leader is replaced before what was asked of the controller earlier is done', async () => {
+test('a dead leader is replaced ahead of queued operations', async () => {
   await using broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('led', assigned([2, 1]))], NOW)
   const creating = Array.from({ length: 100 }, (_, i) => broker.client.createTopics([topic(`t${i}`)], NOW))
   await broker.registrations[1]![Symbol.asyncDispose]()
   const isReplaced = ({ topicsByName }: MetadataImage) => topicsByName.get('led')!.partitions[0]!.leader === 1
   const image = await broker.watcher.until(isReplaced)
-  assert.ok(image.topicsByName.size < 20, `${image.topicsByName.size} topics were made before`)
+  assert.ok(image.topicsByName.size < 20, `${image.topicsByName.size} topics were created first`)
   assert.deepEqual(new Set((await Promise.all(creating)).flat().map(errorOf)), new Set([null]))
 })
 
-test('a controller that lost its lease refuses, and is elected again', async () => {
+test('a controller that lost its lease rejects commands, and is elected again', async () => {
   await using broker = await controllerFixture()
   const epoch = broker.image().controllerEpoch
   broker.store.loseLease(1)
@@ -436,7 +436,7 @@ test('a controller that lost its lease refuses, and is elected again', async () 
   assert.deepEqual((await broker.client.createTopics([topic('a')], NOW)).map(errorOf), [null])
 })
 
-/** Once told to, it keeps back the answer to the next commit, which has happened. */
+/** On request, this store delays the response to the next commit, which has already succeeded. */
 class SlowStore extends MemoryStore {
   readonly answer = deferred<void>()
   isSlow = false
@@ -451,7 +451,7 @@ class SlowStore extends MemoryStore {
   }
 }
 
-test('an operation that was begun in an earlier term writes nothing in the next', async () => {
+test('an operation that began in an earlier term writes nothing in the next', async () => {
   const store = new SlowStore()
   await using broker = await controllerFixture({ store })
   const epoch = broker.image().controllerEpoch
@@ -462,13 +462,13 @@ test('an operation that was begun in an earlier term writes nothing in the next'
   store.loseLease(1)
   await broker.watcher.until(({ controllerEpoch }) => controllerEpoch > epoch)
   await broker.controller.elected()
-  assert.equal(broker.image().partitionsDocuments.size, 0, 'what was written of the topic is gone')
+  assert.equal(broker.image().partitionsDocuments.size, 0, 'the partial topic was removed')
   store.answer.resolve()
   assert.deepEqual((await creating).map(errorOf), ['NOT_CONTROLLER'])
   assert.deepEqual((await broker.client.createTopics([topic('big')], NOW)).map(errorOf), [null])
 })
 
-/** The commit that it is told to keep back has an unknown outcome, and comes through when `arrive` is called. */
+/** A delayed commit has an unknown outcome, and is applied when `arrive` is called. */
 class LateStore extends MemoryStore {
   isLate: (request: CommitRequest) => boolean = () => false
   #late: CommitRequest | null = null
@@ -484,7 +484,7 @@ class LateStore extends MemoryStore {
   }
 }
 
-test('what a controller removes as garbage, and that arrives late, takes nothing that came to its place', async () => {
+test('a delayed garbage removal does not delete documents that were written since', async () => {
   const store = new LateStore()
   await using broker = await controllerFixture({ store })
   await broker.client.createTopics([topic('a', { partitionCount: DOCUMENT_PARTITIONS_MAX })], NOW)
@@ -501,7 +501,7 @@ test('what a controller removes as garbage, and that arrives late, takes nothing
   assert.deepEqual(await store.arrive(), { type: 'conflict' })
 })
 
-test('a part of a growth that arrives late does not write over partitions that were added since', async () => {
+test('a delayed commit that adds partitions does not overwrite partitions that were added since', async () => {
   const store = new LateStore()
   await using broker = await controllerFixture({ store })
   await broker.client.createTopics([topic('a')], NOW)
@@ -514,7 +514,7 @@ test('a part of a growth that arrives late does not write over partitions that w
   assert.deepEqual(await store.arrive(), { type: 'conflict' })
 })
 
-test('of two controllers one acts, and the other takes over when it goes', async () => {
+test('only one of two controllers is active, and the other takes over when it stops', async () => {
   await using first = await controllerFixture()
   const second = await secondController(first)
   await first.client.createTopics([topic('a')], NOW)
@@ -529,7 +529,7 @@ test('of two controllers one acts, and the other takes over when it goes', async
   await second.watcher[Symbol.asyncDispose]()
 })
 
-test('a broker that waits to be elected can stop', async () => {
+test('a broker can stop while it waits to be elected', async () => {
   await using first = await controllerFixture()
   const second = await secondController(first)
   await first.client.createTopics([topic('a')], NOW)

@@ -12,32 +12,32 @@ type Cluster = Parameters<typeof clusterImage>[1]
 
 const log = (fields: Partial<FailedLog> = {}): FailedLog => ({ topicId: TOPIC_ID, index: 0, failedEpoch: 4, ...fields })
 
-/** What becomes of a partition of which broker 1 says that its log failed. */
+/** The state of a partition after broker 1 reports that its log has failed. */
 function after(partition: Partial<PartitionImage>, { one = log(), options = {} as Cluster, brokerId = 1 } = {}) {
   const image = clusterImage([partition], options)
   const failed = { brokerId, brokerEpoch: 10 + brokerId, logs: [one] }
   const next = written(image, planFailedLogs(image, failed, CONFIG).sets)
   const { leader, isr, leaderEpoch, partitionEpoch, elr = [] } = partitionIn(next)
-  // The same report once more. Each loss of files makes earlier requests of the leader out of date.
+  // Repeat the report. Each loss of files fences earlier requests of the leader.
   const repeated = partitionIn(written(next, planFailedLogs(next, failed, CONFIG).sets))
   const isNewEpoch = one.isLost === true && repeated.partitionEpoch > partitionEpoch
   const expected = isNewEpoch ? { ...partitionIn(next), partitionEpoch: partitionEpoch + 1 } : partitionIn(next)
-  assert.deepEqual(repeated, expected, 'what is told twice changes nothing else')
+  assert.deepEqual(repeated, expected, 'a duplicate report changes nothing else')
   return { leader, isr, elr, leaderEpoch, partitionEpoch }
 }
 
-test('a leader whose log has failed is followed by the next replica in sync, and is in sync no more', () => {
+test('a leader whose log has failed leaves the ISR, and the next in-sync replica is elected', () => {
   const expected = { leader: 2, isr: [2, 3], elr: [], leaderEpoch: 5, partitionEpoch: 8 }
   assert.deepEqual(after({}), expected)
   assert.deepEqual(after({}, { options: { fenced: [2] } }).leader, 3)
 })
 
-test('a follower whose log has failed leaves the in-sync set: the leader and its epoch stay', () => {
+test('a follower whose log has failed leaves the ISR, and the leader and its epoch are unchanged', () => {
   const expected = { leader: 1, isr: [1, 2], elr: [], leaderEpoch: 4, partitionEpoch: 8 }
   assert.deepEqual(after({}, { brokerId: 3 }), expected)
 })
 
-test('a leader that no other replica can replace stays, and its epoch rises once', () => {
+test('a leader that no other replica can replace stays, and its epoch is bumped once', () => {
   const alone = { isr: [1], replicas: [1, 2, 3] }
   assert.deepEqual(after(alone), { leader: 1, isr: [1], elr: [], leaderEpoch: 5, partitionEpoch: 8 })
   assert.equal(after(alone, { options: { fenced: [2, 3] } }).leaderEpoch, 5)
@@ -45,7 +45,7 @@ test('a leader that no other replica can replace stays, and its epoch rises once
   assert.deepEqual([fenced.leader, fenced.leaderEpoch], [1, 5])
 })
 
-test('a log that failed in an earlier epoch, or was never open, asks for no new one', () => {
+test('a log that failed in an earlier epoch, or was never open, does not bump the epoch', () => {
   for (const failedEpoch of [-1, 3]) {
     const { leaderEpoch, partitionEpoch } = after({ isr: [1] }, { one: log({ failedEpoch }) })
     assert.deepEqual([leaderEpoch, partitionEpoch], [4, 7])
@@ -58,19 +58,19 @@ test('an eligible leader replica leads if no in-sync replica can (KIP-966), and 
   assert.deepEqual(state, { leader: 2, isr: [2], elr: [1], leaderEpoch: 5, partitionEpoch: 8 })
 })
 
-test('where the topic allows an unclean election, a failed log leaves the partition to it if another replica is live', () => {
+test('a failed log triggers an unclean election if the topic allows it and another replica is live', () => {
   const configs = { 'unclean.leader.election.enable': 'true' }
   const left = { leader: NO_LEADER, isr: [], elr: [], leaderEpoch: 5, partitionEpoch: 8 }
   assert.deepEqual(after({ isr: [1] }, { options: { configs } }), left)
   assert.deepEqual(after({ isr: [1] }, { options: { configs }, one: log({ failedEpoch: -1 }) }), left)
-  assert.equal(after({ isr: [1] }, { options: { configs }, one: log({ failedEpoch: 3 }) }).leader, 1, 'an old report')
+  assert.equal(after({ isr: [1] }, { options: { configs }, one: log({ failedEpoch: 3 }) }).leader, 1, 'a stale report')
   const still = log({ failedEpoch: 3, knownEpoch: 4 })
   assert.deepEqual(after({ isr: [1] }, { options: { configs }, one: still }), left, 'the log is still offline')
   assert.equal(after({ isr: [1] }, { options: { configs, fenced: [2, 3] } }).leader, 1)
   assert.equal(after({ isr: [1] }).leader, 1)
 })
 
-test('nothing is done for a single replica, an unknown partition, one without a leader, or an earlier incarnation', () => {
+test('ignores a sole replica, an unknown or leaderless partition, and an earlier incarnation', () => {
   assert.equal(after({ replicas: [1], isr: [1] }).partitionEpoch, 7)
   assert.equal(after({}, { one: log({ index: 9 }) }).partitionEpoch, 7)
   assert.equal(after({}, { one: log({ topicId: 'AAAAAAAAAAAAAAAAAAAAAg' }) }).partitionEpoch, 7)
@@ -81,31 +81,31 @@ test('nothing is done for a single replica, an unknown partition, one without a 
   assert.deepEqual(plan.sets, [])
 })
 
-test('a replica that has lost its files is no eligible leader, as it comes back empty', () => {
+test('a replica that has lost its files does not join the ELR, because it returns empty', () => {
   const configs = { 'min.insync.replicas': '2' }
   const one = log({ isLost: true })
   assert.deepEqual(after({ isr: [1, 2], replicas: [1, 2] }, { one, options: { configs } }).elr, [])
   assert.deepEqual(after({ leader: 2, isr: [2], elr: [1] }, { one, options: { configs } }).elr, [])
-  assert.deepEqual(after({ isr: [1] }, { one }).leader, 1, 'its files may be put back')
+  assert.deepEqual(after({ isr: [1] }, { one }).leader, 1, 'its files may be restored')
   const never = after({ isr: [1] }, { one: { ...one, failedEpoch: -1, knownEpoch: 4 } })
-  assert.deepEqual([never.leader, never.isr], [NO_LEADER, []], 'others would cut their logs to nothing')
+  assert.deepEqual([never.leader, never.isr], [NO_LEADER, []], 'the others would truncate their whole logs')
   const late = after({ isr: [1] }, { one: { ...one, failedEpoch: -1, knownEpoch: 3 } })
-  assert.deepEqual([late.leader, late.partitionEpoch], [1, 7], 'it was elected since, with a whole log')
+  assert.deepEqual([late.leader, late.partitionEpoch], [1, 7], 'it has since been elected, with a complete log')
 })
 
-test('a replica that has lost its files is not taken into the in-sync set by an earlier request, and does not lead as the last leader', () => {
+test('a replica that has lost its files cannot join the ISR through an earlier request, and is not elected as the last leader', () => {
   const one = log({ isLost: true })
   const outside = { leader: 2, isr: [2, 3] }
   assert.deepEqual(after(outside, { one }), { ...outside, elr: [], leaderEpoch: 4, partitionEpoch: 8 })
-  assert.equal(after(outside).partitionEpoch, 7, 'its log will have everything')
-  assert.equal(after({ ...outside, replicas: [2, 3] }, { one }).partitionEpoch, 7, 'it is no replica any more')
+  assert.equal(after(outside).partitionEpoch, 7, 'its log will be complete')
+  assert.equal(after({ ...outside, replicas: [2, 3] }, { one }).partitionEpoch, 7, 'it is no longer a replica')
   const last = { leader: NO_LEADER, isr: [], lastKnownElr: [1] }
   const image = clusterImage([last])
   const next = written(image, planFailedLogs(image, { brokerId: 1, brokerEpoch: 11, logs: [one] }, CONFIG).sets)
   assert.deepEqual([partitionIn(next).leader, partitionIn(next).lastKnownElr], [NO_LEADER, undefined])
 })
 
-test('the epoch rises above those of a copied log, also of the only replica, and nothing else changes', () => {
+test('the epoch is bumped above those of a copied log, even for a sole replica, and nothing else changes', () => {
   const one = log({ isCopied: true, failedEpoch: 14 })
   for (const replicas of [[1], [1, 2, 3]]) {
     const state = after({ replicas, isr: replicas }, { one })

@@ -23,7 +23,7 @@ const levels = (entries: { readonly [name: string]: number }) => ({
 })
 const HIGHEST = Object.fromEntries(SUPPORTED_FEATURES.map(({ name, maxVersion }) => [name, maxVersion]))
 
-test('levels within what is supported are worked at, any other level or feature is refused by name', () => {
+test('accepts supported feature levels, and rejects any other level or feature by name', () => {
   checkFinalized(levels({}), SUPPORTED_FEATURES)
   checkFinalized(levels(HIGHEST), SUPPORTED_FEATURES)
   for (const refused of [{ [METADATA_FEATURE]: 5 }, { 'metadata.version': 6 }, { 'of.the.future': 1 }]) {
@@ -35,7 +35,7 @@ test('levels within what is supported are worked at, any other level or feature 
   }
 })
 
-test('a feature that a broker has not told of is not raised', () => {
+test('does not raise a feature that a broker has not advertised', () => {
   const ranges = new Map([...featureRanges(SUPPORTED_FEATURES)].filter(([name]) => name !== 'group.version'))
   const changes = [1, 2, 3].map((id) => {
     const told = id === 2 ? ranges : featureRanges(SUPPORTED_FEATURES)
@@ -49,7 +49,7 @@ test('a feature that a broker has not told of is not raised', () => {
   assert.ok('sets' in planUpdateFeatures(image, [other], SUPPORTED_FEATURES))
 })
 
-test('levels are read in their first and their present form, and a later form keeps out this version', () => {
+test('reads feature levels in the original and the current format, and rejects a later format', () => {
   const read = (value: string) =>
     applyRevision(clusterImage([{}]), 21, [{ key: FEATURES_KEY, value, revision: 21 }]).features.levels
   const known = new Map([[METADATA_FEATURE, 1]])

@@ -46,7 +46,7 @@ const topic = (revision: number, id: string, name: string, partitionCount = 1): 
   put(revision, partitionsKey(id, 0), encodePartitions(Array.from({ length: partitionCount }, (_, i) => partition(i)))),
 ]
 
-test('what did not change is shared between neighbouring images', () => {
+test('consecutive images share unchanged data', () => {
   const before = applyRevision(emptyImage, 1, [...topic(1, A, 'a'), ...topic(1, B, 'b')])
   const after = applyRevision(before, 2, [
     put(2, topicKey(A), encodeTopic({ name: 'a', partitionCount: 1, configs: new Map([['x', 'y']]) })),
@@ -59,7 +59,7 @@ test('what did not change is shared between neighbouring images', () => {
   assert.equal(after.revision, 2)
 })
 
-test('partitions documents come before their topic, and beyond its count they do not show', () => {
+test('partitions documents may precede their topic, and partitions beyond its count are hidden', () => {
   const [topicDocument, document] = topic(3, A, 'a', 2)
   const early = applyRevision(emptyImage, 1, [put(1, partitionsKey(A, 0), document!.value!)])
   assert.equal(early.topicsById.size, 0)
@@ -69,7 +69,7 @@ test('partitions documents come before their topic, and beyond its count they do
   assert.equal(beyond.topicsByName.get('a')!.partitions.length, 2)
 })
 
-test('a name that passes to another topic in one revision belongs to the new one', () => {
+test('a name that moves to another topic within one revision refers to the new topic', () => {
   const before = applyRevision(emptyImage, 1, topic(1, A, 'a'))
   for (const changes of [
     [...topic(2, B, 'a'), drop(2, topicKey(A))],
@@ -79,7 +79,7 @@ test('a name that passes to another topic in one revision belongs to the new one
   }
 })
 
-test('a broker that registers has the revision of its document as epoch, until it is written on', () => {
+test('the epoch of a newly registered broker is the revision of its document, until the document is rewritten', () => {
   const { id, ...fields } = plaintext(5)
   const registered = applyRevision(emptyImage, 7, [
     put(7, brokerKey(id), encodeBroker({ ...fields, fenced: false, lostData: false, epoch: null })),
@@ -92,14 +92,14 @@ test('a broker that registers has the revision of its document as epoch, until i
   assert.equal(applyRevision(fenced, 9, [drop(9, brokerKey(id))]).brokers.size, 0)
 })
 
-test("a resource's name may hold slashes", () => {
+test('a resource name may contain slashes', () => {
   const image = applyRevision(emptyImage, 1, [
     put(1, configDocumentKey('group', 'a/b/c'), encodeConfig(new Map([['k', 'v']]))),
   ])
   assert.equal(dynamicConfig(image, 'group', 'a/b/c').values.get('k'), 'v')
 })
 
-test('features have the epoch of their document, and a controller vanishes with its own', () => {
+test('the features epoch is the revision of their document, and the controller is unset when its document is deleted', () => {
   const image = applyRevision(emptyImage, 4, [
     put(4, 'features', encodeFeatures(new Map([['x', 2]]))),
     put(4, 'controller', '{"v":1,"broker":3}'),
@@ -111,14 +111,14 @@ test('features have the epoch of their document, and a controller vanishes with 
   assert.equal(applyRevision(image, 5, [drop(5, 'controller')]).controllerId, NO_CONTROLLER)
 })
 
-test('a document of a later version or with damage stops the image, a key of a later version does not', () => {
+test('a corrupt or newer document fails the image, but a key of a newer version does not', () => {
   for (const value of ['{"v":2}', '{', '[]', '{"v":1,"name":5}', '{"v":1,"name":"a","partitions":1.5,"configs":{}}']) {
     assert.throws(() => applyRevision(emptyImage, 1, [put(1, topicKey(A), value)]), DocumentError, value)
   }
   assert.equal(applyRevision(emptyImage, 1, [put(1, 'of-the-future/x', 'anything')]).revision, 1)
 })
 
-test('a partitions document fits its bytes also when a reassignment doubled all replicas', () => {
+test('a partitions document stays within its size limit even if a reassignment doubles all replicas', () => {
   for (const replicationFactor of [1, 3, 7, 30]) {
     const ids = Array.from({ length: replicationFactor * 2 }, (_, i) => 2_147_483_600 + i)
     const directories = ids.map(() => A)
@@ -131,7 +131,7 @@ test('a partitions document fits its bytes also when a reassignment doubled all 
   }
 })
 
-test('a partitions document has a form of its own only while one of its partitions is reassigned', () => {
+test('a partitions document uses the reassignment format only while one of its partitions is being reassigned', () => {
   const rest = partition(1)
   const moving = { ...partition(0), replicas: [4, 1, 2], addingReplicas: [4], removingReplicas: [2] }
   for (const [partitions, version] of [
@@ -153,7 +153,7 @@ test('a partitions document has a form of its own only while one of its partitio
   assert.throws(() => decodePartitions(partitionsKey(A, 0), later, 0), /schema version 3/)
 })
 
-test('plans share commits up to the limit and are finished by their last set', () => {
+test('plans share commits up to the limit, and complete with their last change set', () => {
   const set = (puts: number, name = `${puts}`): ChangeSet => ({
     ifRevision: [],
     puts: Array.from({ length: puts }, (_, i) => ({ key: `${name}/${i}`, value: '' })),
@@ -178,7 +178,7 @@ test('plans share commits up to the limit and are finished by their last set', (
   )
 })
 
-test('an entry of an access control list is what its key says, whatever characters its names have', () => {
+test('an ACL is decoded from its key, whatever characters its names contain', () => {
   const acl: Acl = {
     resourceType: 'group',
     patternType: 'prefixed',

@@ -51,12 +51,12 @@ function ask(of: MetadataImage, one: AlterIsr, { brokerId = 1, brokerEpoch = 11 
   return typeof state === 'string' ? state : [state!.isr, state!.leaderEpoch, state!.partitionEpoch, plan.sets.length]
 }
 
-test('the in-sync set that the leader asks for is written, with the next partition epoch and the same leader epoch', () => {
+test('commits the proposed ISR with the next partition epoch and the same leader epoch', () => {
   assert.deepEqual(ask(image(), wanted([1, 2, 3])), [[1, 2, 3], 4, 8, 1])
   assert.deepEqual(ask(image(), wanted([1])), [[1], 4, 8, 1])
 })
 
-test('what must not be written is refused, in the order of Kafka', () => {
+test('rejects invalid proposals, in the same order as Kafka', () => {
   const rows: [expected: string, of: MetadataImage, one: AlterIsr, by?: { brokerId?: number; brokerEpoch?: number }][] =
     [
       ['STALE_BROKER_EPOCH', image(), wanted([1, 2, 3]), { brokerEpoch: 10 }],
@@ -76,21 +76,21 @@ test('what must not be written is refused, in the order of Kafka', () => {
   for (const [expected, of, one, by] of rows) assert.equal(ask(of, one, by), expected)
 })
 
-test('a replica of another incarnation than the leader knows does not join (KIP-903)', () => {
+test('a replica whose broker epoch differs from the proposed one does not join (KIP-903)', () => {
   const stale = wanted([1, 2, 3], { isr: [1, 2, 3].map((id) => ({ id, brokerEpoch: id === 3 ? 5 : 10 + id })) })
   assert.equal(ask(image(), stale), 'INELIGIBLE_REPLICA')
   const unknown = wanted([1, 2, 3], { isr: [1, 2, 3].map((id) => ({ id, brokerEpoch: -1 })) })
   assert.deepEqual(ask(image(), unknown), [[1, 2, 3], 4, 8, 1])
 })
 
-test('what is refused after a copy without an answer is refused for good: the copy would come too late', () => {
+test('rejecting a retried proposal fences its earlier attempts', () => {
   const [copy, repeated] = [wanted([1, 2, 3]), wanted([1, 2, 3], { isRepeated: true })]
   assert.deepEqual(ask(image({}, [3]), repeated), [[1, 2], 4, 8, 1])
   assert.equal(ask(image({ partitionEpoch: 8 }), copy), 'INVALID_UPDATE_VERSION')
-  assert.deepEqual(ask(image(), repeated), [[1, 2, 3], 4, 8, 1], 'what may be written is written')
+  assert.deepEqual(ask(image(), repeated), [[1, 2, 3], 4, 8, 1], 'a valid retry is committed')
 })
 
-test('requests about one partitions document are written as one, and a partition is changed once', () => {
+test('requests for one partitions document share a write, and a partition is changed only once', () => {
   const requests = [
     { brokerId: 1, brokerEpoch: 11, partitions: [wanted([1, 2, 3]), wanted([1], { index: 1 })] },
     { brokerId: 1, brokerEpoch: 11, partitions: [wanted([1])] },

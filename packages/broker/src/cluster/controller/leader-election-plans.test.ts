@@ -25,21 +25,38 @@ type Row = [
 
 const ROWS: readonly Row[] = [
   ['the preferred leader is elected', 'preferred', { leader: 2 }, [], [null, 1, 5]],
-  ['who leads already needs no election', 'preferred', {}, [], ['ELECTION_NOT_NEEDED', 1, 4]],
+  ['a preferred leader that already leads needs no election', 'preferred', {}, [], ['ELECTION_NOT_NEEDED', 1, 4]],
   [
-    ...(['one out of sync cannot lead', 'preferred', { leader: 2, isr: [2, 3] }, []] as const),
+    ...(['an out-of-sync replica cannot lead', 'preferred', { leader: 2, isr: [2, 3] }, []] as const),
     ['PREFERRED_LEADER_NOT_AVAILABLE', 2, 4],
   ],
   [
-    ...(['one that is fenced cannot lead', 'preferred', { leader: 2 }, [1]] as const),
+    ...(['a fenced replica cannot lead', 'preferred', { leader: 2 }, [1]] as const),
     ['PREFERRED_LEADER_NOT_AVAILABLE', 2, 4],
   ],
-  ['without a leader the next in sync is elected', 'preferred', { leader: -1, isr: [2, 3] }, [], [null, 2, 5]],
-  ['a partition that has a leader needs no unclean one', 'unclean', { leader: 2 }, [], ['ELECTION_NOT_NEEDED', 2, 4]],
-  ['unclean takes who is there', 'unclean', { leader: -1, isr: [], elr: [1] }, [1], [null, 2, 5]],
-  ['unclean prefers who has everything', 'unclean', { leader: -1, isr: [], elr: [3] }, [], [null, 3, 5]],
+  ['without a leader the next in-sync replica is elected', 'preferred', { leader: -1, isr: [2, 3] }, [], [null, 2, 5]],
   [
-    ...(['unclean cannot take the dead', 'unclean', { leader: -1, isr: [], elr: [1] }, [1, 2, 3]] as const),
+    'a partition that has a leader needs no unclean election',
+    'unclean',
+    { leader: 2 },
+    [],
+    ['ELECTION_NOT_NEEDED', 2, 4],
+  ],
+  ['an unclean election chooses a live replica', 'unclean', { leader: -1, isr: [], elr: [1] }, [1], [null, 2, 5]],
+  [
+    'an unclean election prefers a replica with all committed records',
+    'unclean',
+    { leader: -1, isr: [], elr: [3] },
+    [],
+    [null, 3, 5],
+  ],
+  [
+    ...([
+      'an unclean election cannot choose a dead replica',
+      'unclean',
+      { leader: -1, isr: [], elr: [1] },
+      [1, 2, 3],
+    ] as const),
     ['ELIGIBLE_LEADERS_NOT_AVAILABLE', -1, 4],
   ],
 ]
@@ -65,7 +82,7 @@ for (const [promise, election, before, fenced, expected] of ROWS) {
   })
 }
 
-test('what was asked for is answered in order, also what is not there, and a partition that comes twice', () => {
+test('returns outcomes in request order, including unknown and duplicate partitions', () => {
   const image = clusterImage([{ leader: 2 }, {}])
   const asked = [['u', 0] as const, ['t', 1] as const, ['t', 0] as const, ['t', 0] as const, ['t', 9] as const]
   const partitions = asked.map(([topic, index]) => ({ topic, index }))
@@ -80,7 +97,7 @@ test('what was asked for is answered in order, also what is not there, and a par
   assert.equal(sets.length, 1)
 })
 
-test('of all partitions only those are told that needed an election', () => {
+test('a request for all partitions returns only those that needed an election', () => {
   const image = clusterImage([{}, { leader: 2 }, { leader: 2, isr: [2] }])
   const { errors } = elect(image, { election: 'preferred', partitions: null })
   assert.deepEqual(errors, [
@@ -89,7 +106,7 @@ test('of all partitions only those are told that needed an election', () => {
   ])
 })
 
-test('leaders go back to the preferred replica where it can lead, and nowhere else', () => {
+test('leadership returns to the preferred replica only where it is eligible', () => {
   const image = clusterImage([
     { leader: 2 },
     { leader: 2, isr: [2, 3] },
@@ -108,7 +125,7 @@ test('leaders go back to the preferred replica where it can lead, and nowhere el
 const UNCLEAN = { 'unclean.leader.election.enable': 'true' }
 const PLACES = [{ topic: 't', index: 0 }]
 
-test('an unclean election takes the replica that has the most, and tells what each replica has', () => {
+test('an unclean election chooses the most complete replica, and describes the log of each', () => {
   const image = clusterImage([{ leader: -1, isr: [], replicas: [1, 2, 3] }])
   const states = new Map([
     [1, { startOffset: 0, endOffset: 0, lastEpoch: null }],
@@ -128,14 +145,14 @@ test('an unclean election takes the replica that has the most, and tells what ea
   )
 })
 
-test('answers from another leader epoch, or without a replica that has come back, do not count', () => {
+test('responses are stale if the leader epoch has changed or a replica has returned', () => {
   const before = clusterImage([{ leader: -1, isr: [] }], { fenced: [3] })
   const states = new Map([1, 2].map((id) => [id, { startOffset: 0, endOffset: 9, lastEpoch: 3 }]))
   const known = new Map([[placeKey(TOPIC_ID, 0), { leaderEpoch: 4, states }]])
   const question = (image: MetadataImage) => uncleanQuestions(image, PLACES, CONFIG)[0]!
   const isAsked = (image: MetadataImage) => isAnswered(question(image), question(before))
   assert.ok(isAsked(before))
-  assert.ok(isAsked(clusterImage([{ leader: -1, isr: [] }], { fenced: [2, 3] })), 'broker 2 is gone')
+  assert.ok(isAsked(clusterImage([{ leader: -1, isr: [] }], { fenced: [2, 3] })), 'broker 2 is offline')
   assert.ok(!isAsked(clusterImage([{ leader: -1, isr: [] }])), 'broker 3 is back')
   const restarted = { ...before.brokers.get(2)!, epoch: 99 }
   assert.ok(!isAsked({ ...before, brokers: new Map(before.brokers).set(2, restarted) }), 'it may have lost records')
@@ -145,7 +162,7 @@ test('answers from another leader epoch, or without a replica that has come back
   assert.deepEqual([plan.sets, plan.success[0]!.error], [[], 'ELIGIBLE_LEADERS_NOT_AVAILABLE'])
 })
 
-test('unclean elections are due by themselves only where the topic allows them and no replica can lead cleanly', () => {
+test('automatic unclean elections are due only if the topic allows them and no clean election is possible', () => {
   const due = (partition: Partial<PartitionImage>, configs = UNCLEAN, fenced: readonly number[] = [1]) => {
     const options = { config: CONFIG, isGraceOver: true, seenSessions: new Map() }
     return dueElections(clusterImage([partition], { configs, fenced }), options).length === 1
@@ -158,7 +175,7 @@ test('unclean elections are due by themselves only where the topic allows them a
   assert.ok(!due({ leader: 2 }))
 })
 
-test('a new controller waits with unclean elections for replicas that it has not seen go', () => {
+test('a new controller delays unclean elections for replicas whose failure it has not observed', () => {
   const image = clusterImage([{ leader: -1, isr: [], elr: [1] }], { configs: UNCLEAN, fenced: [1] })
   const due = (isGraceOver: boolean, seen: readonly (readonly [number, string])[]) =>
     dueElections(image, { config: CONFIG, isGraceOver, seenSessions: new Map(seen) })
@@ -169,7 +186,7 @@ test('a new controller waits with unclean elections for replicas that it has not
   assert.deepEqual(due(true, []), places)
 })
 
-test('a partition whose leader is fenced has no leader: an election that cannot take place answers with an error', () => {
+test('a partition whose leader is fenced is leaderless, and an impossible election returns an error', () => {
   const image = clusterImage([{ replicas: [1], isr: [1], leader: 1 }], { fenced: [1] })
   const errorOf = (election: ElectLeaders['election']) =>
     planElectLeaders(image, { election, partitions: PLACES }, { config: CONFIG }).success[0]!.error

@@ -29,7 +29,7 @@ import { needsReconciling, planLiveness, planUnregisterBroker } from './liveness
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAQ'
 
-/** By the id of a log directory. */
+/** By log directory id. */
 type Generations = { readonly [directory: string]: number }
 
 interface Start {
@@ -112,7 +112,7 @@ class Metadata {
     this.reconcile()
   }
 
-  /** After a stop in order, or after a crash. */
+  /** Restarts after a clean shutdown, or after a crash. */
   comeBack(id: number, after: 'stop' | 'crash'): void {
     this.register(id, undefined, { stoppedEpoch: after === 'stop' ? this.image.brokers.get(id)!.epoch : null })
     this.alive(id)
@@ -137,7 +137,7 @@ class Metadata {
     return plan instanceof ProtocolError ? plan.error : null
   }
 
-  /** As the controller: one plan after the other. Answers how many commits it took. */
+  /** Applies plans one after the other, as the controller does. Returns the number of commits. */
   reconcile({ isGraceOver = true } = {}): number {
     for (let commits = 0; commits < 100; ) {
       const sets = planLiveness(this.image, { config: this.#config, isGraceOver, seenSessions: new Map() })
@@ -145,7 +145,7 @@ class Metadata {
       for (const set of sets) this.write(set)
       commits += sets.length
     }
-    return assert.fail('It never ends')
+    return assert.fail('The plans do not converge')
   }
 
   partition(index = 0): [leader: number, isr: readonly number[], elr: readonly number[], leaderEpoch: number] {
@@ -180,7 +180,7 @@ test('a broker that registers is fenced until it has a session', () => {
   assert.deepEqual(metadata.fenced(), [])
 })
 
-test('a broker without a session is fenced, leaves the in-sync sets, and the next replica in sync leads', () => {
+test('a broker without a session is fenced and leaves the ISRs, and the next in-sync replica is elected', () => {
   const metadata = cluster()
   metadata.dies(1)
   metadata.reconcile()
@@ -189,7 +189,7 @@ test('a broker without a session is fenced, leaves the in-sync sets, and the nex
   assert.deepEqual(metadata.partition(1), [2, [2, 3], [], 0])
 })
 
-test('a controller that was just elected fences no broker without a session', () => {
+test('a newly elected controller does not fence brokers without a session', () => {
   const metadata = cluster()
   metadata.dies(1)
   assert.equal(metadata.reconcile({ isGraceOver: false }), 0)
@@ -204,7 +204,7 @@ test('a single replica that stays the leader across a crash gets a new epoch, so
   assert.deepEqual(metadata.partition(), [1, [1], [], 1])
 })
 
-test('the last in sync is not forgotten: it is an eligible leader, and leads again in a new epoch', () => {
+test('the last in-sync replica joins the ELR, and leads again in a new epoch', () => {
   const metadata = cluster({ 'min.insync.replicas': '1' })
   for (const id of [3, 2, 1]) {
     metadata.dies(id)
@@ -217,7 +217,7 @@ test('the last in sync is not forgotten: it is an eligible leader, and leads aga
   assert.deepEqual(metadata.partition(), [1, [1], [], 2])
 })
 
-test('below min.insync.replicas a replica that left has all that was acknowledged, and may lead', () => {
+test('a replica that leaves an ISR below min.insync.replicas has all acknowledged records, and is electable', () => {
   const metadata = cluster({ 'min.insync.replicas': '2' })
   for (const id of [3, 2, 1]) {
     metadata.dies(id)
@@ -228,7 +228,7 @@ test('below min.insync.replicas a replica that left has all that was acknowledge
   assert.deepEqual(metadata.partition(), [2, [2], [1], 2])
 })
 
-test('a broker alone that starts anew leads again by one change of each partition', () => {
+test('a restarted standalone broker leads again after one change of each partition', () => {
   const metadata = new Metadata()
   metadata.come(1)
   metadata.topic({ replicas: [1], isr: [1] })
@@ -240,7 +240,7 @@ test('a broker alone that starts anew leads again by one change of each partitio
   assert.deepEqual(metadata.partition(), [1, [1], [], 1])
 })
 
-test('a broker that starts anew before it was missed gives its leaderships away', () => {
+test('a broker that restarts before it is fenced loses its leaderships', () => {
   const metadata = cluster()
   metadata.dies(1)
   metadata.register(1)
@@ -252,7 +252,7 @@ test('a broker that starts anew before it was missed gives its leaderships away'
   assert.deepEqual(metadata.partition(), [2, [2, 3], [], 1])
 })
 
-test('a broker that is being stopped leads nothing any more, as far as there are others', () => {
+test('a stopping broker hands over its leaderships wherever another replica can lead', () => {
   const metadata = cluster()
   metadata.alive(1, true)
   metadata.reconcile()
@@ -260,7 +260,7 @@ test('a broker that is being stopped leads nothing any more, as far as there are
   assert.deepEqual(metadata.partition(0), [2, [2, 3], [], 1])
 })
 
-test('a broker back with an empty disk is no eligible leader, whatever it was (KIP-903, KIP-966)', () => {
+test('a broker that returns with an empty disk is never in the ELR (KIP-903, KIP-966)', () => {
   const metadata = cluster({ 'min.insync.replicas': '1' })
   for (const id of [3, 2, 1]) {
     metadata.dies(id)
@@ -273,7 +273,7 @@ test('a broker back with an empty disk is no eligible leader, whatever it was (K
   assert.deepEqual(metadata.partition(), [-1, [], [], 1])
 })
 
-test('a replica that lost its disk leaves both sets also while the partition waits for its leader', () => {
+test('a replica that lost its disk leaves the ISR and the ELR even while the partition has no leader', () => {
   for (const isr of [[1], [1, 2]]) {
     const metadata = cluster({ 'min.insync.replicas': '2' })
     for (const id of [3, 2]) metadata.dies(id)
@@ -292,7 +292,7 @@ test('a replica that lost its disk leaves both sets also while the partition wai
   }
 })
 
-test('a replica with older data than the broker had leaves both sets; with current data it keeps its places', () => {
+test('a replica with stale data leaves the ISR and the ELR, and one with current data stays', () => {
   const comesBack = (generations: Generations): Metadata => {
     const metadata = cluster({ 'min.insync.replicas': '2' })
     const directories = new Map(['directory-of-1', 'y'].map((id) => [id, `/${id}`]))
@@ -306,7 +306,7 @@ test('a replica with older data than the broker had leaves both sets; with curre
       generations,
       stoppedEpoch: metadata.image.brokers.get(1)!.epoch,
     })
-    // A process that ends here has changed nothing, and the next one decides alike.
+    // A process that exits here has changed nothing, and the next one makes the same decision.
     metadata.register(1, ['directory-of-1', 'y', 'z'], {
       generations,
       stoppedEpoch: metadata.image.brokers.get(1)!.epoch,
@@ -329,7 +329,7 @@ test('a replica with older data than the broker had leaves both sets; with curre
   }
 })
 
-test('directories that a broker had are missed until partitions no longer wait for them', () => {
+test('previous log directories are reported missing until no partition waits for them', () => {
   const metadata = cluster()
   const missing = (directories: readonly string[]) => missingDirectories(metadata.image, { id: 1, directories })
   assert.deepEqual(
@@ -346,7 +346,7 @@ test('directories that a broker had are missed until partitions no longer wait f
   assert.deepEqual([...missing(['directory-of-1', 'y'])], [])
 })
 
-test('eligible leaders are none any more once min.insync.replicas was lowered, also when it is raised again', () => {
+test('lowering min.insync.replicas clears the ELR, and raising it again does not restore it', () => {
   const metadata = cluster({ 'min.insync.replicas': '2' })
   for (const id of [3, 2]) {
     metadata.dies(id)
@@ -362,10 +362,14 @@ test('eligible leaders are none any more once min.insync.replicas was lowered, a
   metadata.dies(1)
   metadata.reconcile()
   metadata.come(2)
-  assert.deepEqual(metadata.partition(), [-1, [], [1], 1], 'broker 1 alone has what was acknowledged meanwhile')
+  assert.deepEqual(
+    metadata.partition(),
+    [-1, [], [1], 1],
+    'only broker 1 has the records that were acknowledged meanwhile',
+  )
 })
 
-test('without a replica that has everything a partition waits, even if unclean elections are allowed: replicas are asked first', () => {
+test('without a complete replica a partition waits for the log comparison, even if unclean elections are allowed', () => {
   const metadata = cluster({ 'min.insync.replicas': '1', 'unclean.leader.election.enable': 'true' })
   for (const id of [3, 2, 1]) {
     metadata.dies(id)
@@ -375,7 +379,7 @@ test('without a replica that has everything a partition waits, even if unclean e
   assert.deepEqual(metadata.partition(), [-1, [], [1], 1])
 })
 
-test('a controller that takes over after any commit ends where the first would have ended', () => {
+test('a controller that takes over after any commit reaches the same final state', () => {
   for (let stopAfter = 0; stopAfter < 6; stopAfter++) {
     const metadata = cluster()
     metadata.dies(1)
@@ -391,7 +395,7 @@ test('a controller that takes over after any commit ends where the first would h
   }
 })
 
-test('Kafka’s own topics get more replicas as brokers join, unless somebody has said how many', () => {
+test('internal topics gain replicas as brokers join, unless their replication factor is configured', () => {
   for (const [settings, expected] of [
     [{}, 3],
     [{ 'offsets.topic.replication.factor': '1' }, 1],
@@ -405,18 +409,18 @@ test('Kafka’s own topics get more replicas as brokers join, unless somebody ha
     const [partition] = metadata.image.topicsById.get(TOPIC)!.partitions
     assert.equal(partition!.replicas.length, expected)
     assert.deepEqual([partition!.leader, partition!.isr, partition!.leaderEpoch], [1, [1], 0])
-    assert.equal(requiredInSync(partition!, 2), 1, 'the topic takes records meanwhile')
+    assert.equal(requiredInSync(partition!, 2), 1, 'the topic stays writable')
   }
 })
 
-test('Kafka’s own topics leave a broker that was unregistered, for another one if there is one', () => {
+test('replicas of internal topics are removed from an unregistered broker, and replaced if possible', () => {
   const metadata = new Metadata({})
   metadata.come(1, 2, 3, 4)
   metadata.topicNamed('__consumer_offsets', [{ replicas: [3, 1, 2], isr: [3, 1, 2], leader: 3 }])
   const replicasWithout = (id: number): readonly number[] => {
     metadata.dies(id)
     metadata.reconcile()
-    assert.equal(metadata.image.topicsById.get(TOPIC)!.partitions[0]!.replicas.length, 3, 'it may come back')
+    assert.equal(metadata.image.topicsById.get(TOPIC)!.partitions[0]!.replicas.length, 3, 'it may return')
     metadata.unregister(id)
     metadata.reconcile()
     return metadata.image.topicsById.get(TOPIC)!.partitions[0]!.replicas
@@ -425,7 +429,7 @@ test('Kafka’s own topics leave a broker that was unregistered, for another one
   assert.deepEqual(replicasWithout(4), [1, 2])
 })
 
-test('while replicas of unregistered brokers are replaced, a record needs as many copies as before', () => {
+test('while replicas of unregistered brokers are replaced, a commit needs as many replicas as before', () => {
   const metadata = new Metadata({ 'min.insync.replicas': '2' })
   metadata.come(1, 2, 3, 4, 5)
   metadata.topicNamed('__transaction_state', [{}])
@@ -440,7 +444,7 @@ test('while replicas of unregistered brokers are replaced, a record needs as man
   assert.equal(requiredInSync(partition!, 2), 2)
 })
 
-test('a broker that is gone for good can be forgotten, and comes back as a new one', () => {
+test('a permanently removed broker can be unregistered, and rejoins as a new broker', () => {
   const metadata = cluster()
   metadata.dies(3)
   metadata.reconcile()
@@ -451,7 +455,7 @@ test('a broker that is gone for good can be forgotten, and comes back as a new o
   assert.deepEqual(metadata.fenced(), [])
 })
 
-test('a broker that lives, that is unknown, or that alone has all of a partition is not forgotten', () => {
+test('a broker cannot be unregistered if it is live, is unknown, or has the only complete replica of a partition', () => {
   const metadata = cluster({ 'min.insync.replicas': '1' })
   assert.equal(metadata.refusalToUnregister(1), 'INVALID_REQUEST')
   assert.equal(metadata.refusalToUnregister(9), 'BROKER_ID_NOT_REGISTERED')
@@ -462,10 +466,10 @@ test('a broker that lives, that is unknown, or that alone has all of a partition
   assert.equal(metadata.refusalToUnregister(1), 'INVALID_REQUEST')
   metadata.unregister(2)
   metadata.come(2)
-  assert.deepEqual(metadata.partition(), [-1, [], [1], 1], 'an empty one under its id leads nothing')
+  assert.deepEqual(metadata.partition(), [-1, [], [1], 1], 'an empty broker with its id leads nothing')
 })
 
-test('without eligible leader replicas the last one in sync is not forgotten either', () => {
+test('without ELR, the last in-sync replica cannot be unregistered either', () => {
   const metadata = cluster({ 'min.insync.replicas': '1' })
   metadata.put(FEATURES_KEY, encodeFeatures(new Map()))
   for (const id of [3, 2, 1]) {
@@ -476,7 +480,7 @@ test('without eligible leader replicas the last one in sync is not forgotten eit
   assert.equal(metadata.refusalToUnregister(1), 'INVALID_REQUEST')
 })
 
-test('without eligible leader replicas, too, the last one in sync does not lead with an empty disk', () => {
+test('without ELR, the last in-sync replica does not lead with an empty disk either', () => {
   const metadata = cluster({ 'min.insync.replicas': '1' })
   metadata.put(FEATURES_KEY, encodeFeatures(new Map()))
   for (const id of [3, 2, 1]) {
@@ -502,7 +506,7 @@ function allDied(): Metadata {
   return metadata
 }
 
-test('a replica that returns from a crash is in doubt, and waits for an eligible one, which leads if it shut down cleanly', () => {
+test('a replica that returns from a crash is in doubt, and waits for an ELR member, which leads if it shut down cleanly', () => {
   for (const [first, second] of [
     [1, 2],
     [2, 1],
@@ -550,7 +554,7 @@ for (const level of [0, 1]) {
   })
 }
 
-test('a fenced broker does not stay the leader of a partition with other replicas, also under a new controller', () => {
+test('a fenced broker does not stay the leader of a partition with other replicas, even under a new controller', () => {
   const metadata = cluster()
   metadata.topic({ isr: [1] }, {})
   metadata.dies(1)
@@ -567,7 +571,7 @@ test('a broker that returns without a log directory loses only the logs that are
   metadata.topic({ isr: [1] }, { isr: [1] })
   metadata.dies(1)
   metadata.register(1, ['a', 'new'], { logs: { a: [0], new: [1] } })
-  // This start has created the lost log empty, and has crashed.
+  // This start recreated the lost log empty, and then crashed.
   metadata.register(1, ['a', 'new'], { logs: { a: [0, 1] } })
   metadata.dies(2)
   metadata.dies(3)
@@ -577,7 +581,7 @@ test('a broker that returns without a log directory loses only the logs that are
   assert.equal(metadata.image.brokers.get(1)!.intactLogs, undefined)
 })
 
-test('a change after which the controller does not look at its partitions leaves nothing to do', () => {
+test('a change that does not trigger reconciliation leaves nothing to reconcile', () => {
   const random = seededRandom('changes without work')
   const switched = (name: string): { [key: string]: string } => ({ [name]: `${random.below(2) === 0}` })
   const changes: readonly ((metadata: Metadata, id: number) => void)[] = [

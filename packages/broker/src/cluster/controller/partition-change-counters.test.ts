@@ -3,16 +3,16 @@ import { test } from 'node:test'
 import { emptyImage, type MetadataImage, type PartitionImage } from '@ottla/metadata'
 import { PartitionChangeCounters } from './partition-change-counters.ts'
 
-/** Only what is compared. */
+/** Contains only the fields that are compared. */
 function image(partition: Partial<PartitionImage>): MetadataImage {
   const topic = { id: 'a', partitions: [{ index: 0, elr: [], ...partition }] }
   return { ...emptyImage, topicsByName: new Map([['t', topic]]) } as unknown as MetadataImage
 }
 
 const rows: [string, Partial<PartitionImage>, Partial<PartitionImage>, number[]][] = [
-  ['a replica in sync takes over', { leader: 1, isr: [1, 2] }, { leader: 2, isr: [2] }, [1, 0]],
-  ['a replica that was not in sync leads', { leader: -1, isr: [1] }, { leader: 3, isr: [3] }, [1, 1]],
-  ['an eligible replica leads', { leader: -1, isr: [], elr: [3] }, { leader: 3, isr: [3] }, [0, 1]],
+  ['an in-sync replica takes over', { leader: 1, isr: [1, 2] }, { leader: 2, isr: [2] }, [1, 0]],
+  ['an out-of-sync replica is elected', { leader: -1, isr: [1] }, { leader: 3, isr: [3] }, [1, 1]],
+  ['an ELR member is elected', { leader: -1, isr: [], elr: [3] }, { leader: 3, isr: [3] }, [0, 1]],
   ['a follower has caught up', { leader: 1, isr: [1] }, { leader: 1, isr: [1, 2] }, [0, 1]],
   ['the leader is lost', { leader: 1, isr: [1] }, { leader: -1, isr: [1] }, [0, 0]],
 ]

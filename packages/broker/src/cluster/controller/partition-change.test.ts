@@ -31,13 +31,13 @@ test('a change of the ISR keeps the leader and its epoch', () => {
   assert.deepEqual(found, { isr: [1, 3], leader: 1, elr: [], epochs: [0, 1] })
 })
 
-test('nothing changes where nothing is different', () => {
+test('an empty change leaves the partition unchanged', () => {
   const before = partition()
   assert.equal(changePartition(before, { isr: [3, 2, 1] }, rules([1, 2, 3])), before)
   assert.equal(changePartition(before, { leader: 'preferred' }, rules([1, 2, 3])), before)
 })
 
-test('a dead leader is replaced by the first live replica in sync, in order of the assignment', () => {
+test('a dead leader is replaced by the first live in-sync replica, in assignment order', () => {
   assert.deepEqual(after(partition(), { isr: [2, 3] }, rules([2, 3])), {
     isr: [2, 3],
     leader: 2,
@@ -47,7 +47,7 @@ test('a dead leader is replaced by the first live replica in sync, in order of t
   assert.equal(after(partition({ isr: [1, 3] }), { isr: [3] }, rules([2, 3])).leader, 3)
 })
 
-test('replicas that leave while too few stay are eligible leaders, and no longer once enough are back (KIP-966)', () => {
+test('replicas that leave an ISR below the minimum join the ELR, which is cleared once enough are back (KIP-966)', () => {
   const alone = changePartition(partition({ isr: [1, 2] }), { isr: [1] }, rules([1, 3]))
   assert.deepEqual(alone.elr, [2])
   const none = changePartition(alone, { isr: [] }, rules([3]))
@@ -77,13 +77,13 @@ test('a replica that leaves the ISR stays a candidate until enough other members
   assert.equal(changePartition(doubted, {}, rules([2, 3])).lastKnownElr, undefined)
 })
 
-test('a replica that lost its data is no eligible leader', () => {
+test('a replica that lost its data is not in the ELR', () => {
   const none = partition({ isr: [], elr: [1, 2], leader: -1 })
   const found = after(none, { lost: [1] }, rules([1, 3]))
   assert.deepEqual(found, { isr: [], leader: -1, elr: [2], epochs: [0, 1] })
 })
 
-test('without eligible leader replicas the last one in sync stays in the set, and alone may lead again', () => {
+test('without ELR, the last in-sync replica stays in the ISR, and only it may lead again', () => {
   const by = (alive: readonly number[]) => rules(alive, { usesElr: false })
   const down = changePartition(partition({ isr: [1] }), { isr: [] }, by([2, 3]))
   assert.deepEqual([down.isr, down.leader], [[1], -1])
@@ -91,7 +91,7 @@ test('without eligible leader replicas the last one in sync stays in the set, an
   assert.deepEqual([up.isr, up.leader], [[1], 1])
 })
 
-test('without eligible leader replicas the last one in sync leads no more once its data is lost: only an unclean one can', () => {
+test('without ELR, the partition needs an unclean election once the last in-sync replica has lost its data', () => {
   const by = () => rules([1, 2, 3], { usesElr: false })
   const lost = changePartition(partition({ isr: [1], leader: -1 }), { isr: [], lost: [1] }, by())
   assert.deepEqual([lost.isr, lost.leader], [[], -1])
@@ -99,7 +99,7 @@ test('without eligible leader replicas the last one in sync leads no more once i
   assert.equal(changePartition(lost, { uncleanLeader: 1 }, by()).leader, 1)
 })
 
-test('with eligible leader replicas switched off, the last leader stays in the in-sync set', () => {
+test('when ELR is disabled, the last leader stays in the ISR', () => {
   const off = rules([], { usesElr: false })
   const none = changePartition(partition({ isr: [], elr: [3, 1], leader: -1 }), { isr: [] }, off)
   assert.deepEqual([none.isr, none.elr, none.leader], [[1], undefined, -1])
@@ -107,7 +107,7 @@ test('with eligible leader replicas switched off, the last leader stays in the i
   assert.deepEqual([up.isr, up.leader], [[1], 1])
 })
 
-test('an unclean election makes the named replica the leader if it is live and no other replica can lead', () => {
+test('an unclean election elects the given replica if it is live and no other replica can lead', () => {
   const last = partition({ isr: [1] })
   assert.equal(after(last, { isr: [] }, rules([2, 3])).leader, -1)
   const unclean = after(last, { isr: [], uncleanLeader: 3 }, rules([2, 3]))
@@ -116,7 +116,7 @@ test('an unclean election makes the named replica the leader if it is live and n
   assert.equal(after(partition({ isr: [1, 3] }), { isr: [3], uncleanLeader: 2 }, rules([2, 3])).leader, 3)
 })
 
-test('replicas that a reassignment adds raise the required number only at its end, for eligible leader replicas too', () => {
+test('adding replicas raise the minimum ISR size only when the reassignment completes, including for the ELR', () => {
   const growing = partition({ isr: [1, 2], addingReplicas: [2, 3] })
   const alone = changePartition(growing, { isr: [1] }, rules([1, 2, 3]))
   assert.deepEqual([alone.isr, alone.elr], [[1], undefined], 'records are acknowledged without replica 2 from now on')
@@ -125,14 +125,14 @@ test('replicas that a reassignment adds raise the required number only at its en
   assert.deepEqual(changePartition(grown, { isr: [1] }, rules([1])).elr, [2, 3])
 })
 
-test('the preferred leader is elected where it is in sync and alive', () => {
+test('the preferred leader is elected if it is in sync and alive', () => {
   const moved = partition({ leader: 2 })
   assert.equal(after(moved, { leader: 'preferred' }, rules([1, 2, 3])).leader, 1)
   assert.equal(after(moved, { leader: 'preferred' }, rules([2, 3])).leader, 2)
   assert.equal(after(partition({ leader: 2, isr: [2, 3] }), { leader: 'preferred' }, rules([1, 2, 3])).leader, 2)
 })
 
-test('a renewed leader stays and gets a new epoch: it may have lost what was not synced', () => {
+test('a renewed leader stays and gets a new epoch, because it may have lost unsynced records', () => {
   const found = after(partition(), { leader: 'renewed' }, rules([1, 2, 3]))
   assert.deepEqual(found, { isr: [1, 2, 3], leader: 1, elr: [], epochs: [1, 1] })
 })
@@ -141,17 +141,17 @@ test('replicas in doubt stay candidates, and lead only after a comparison, or if
   const leaderless = partition({ isr: [1], elr: [2], leader: -1 })
   const next = changePartition(leaderless, { isr: [], doubted: [1] }, rules([1]))
   assert.deepEqual([next.leader, next.isr, next.elr, next.lastKnownElr], [-1, [], [2], [1]])
-  assert.equal(changePartition(next, { recoveredLeader: 1 }, rules([1, 2])).leader, 2, 'one that is not in doubt')
+  assert.equal(changePartition(next, { recoveredLeader: 1 }, rules([1, 2])).leader, 2, 'a replica that is not in doubt')
   const both = changePartition(next, { doubted: [2] }, rules([1, 2]))
   assert.deepEqual([both.leader, both.elr, both.lastKnownElr], [-1, undefined, [1, 2]])
   const led = changePartition(both, { recoveredLeader: 2 }, rules([1, 2]))
   assert.deepEqual([led.leader, led.isr, led.lastKnownElr], [2, [2], [1]])
   assert.equal(changePartition(led, { isr: [2, 3] }, rules([2, 3])).lastKnownElr, undefined)
   assert.equal(changePartition(both, { lost: [2] }, rules([1])).leader, 1)
-  assert.equal(changePartition(both, { lost: [2] }, rules([1, 3])).leader, -1, 'replica 3 may continue its log')
+  assert.equal(changePartition(both, { lost: [2] }, rules([1, 3])).leader, -1, 'the log of replica 3 may be longer')
 })
 
-test('where eligible leader replicas are switched off, one of them that stays a replica is remembered', () => {
+test('when ELR is disabled, an ELR member that is still a replica is retained', () => {
   const off = rules([], { usesElr: false })
   const leaderless = partition({ replicas: [4, 1, 2], isr: [], elr: [2, 4], leader: -1, addingReplicas: [4] })
   const next = changePartition(leaderless, { assignment: { replicas: [1, 2], adding: [], removing: [] } }, off)

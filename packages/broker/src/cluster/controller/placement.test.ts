@@ -9,7 +9,7 @@ import { type PlaceableBroker, placeableBroker, placeReplicas } from './placemen
 const broker = (id: number, rack: string | null = null, fenced = false): PlaceableBroker => ({ id, rack, fenced })
 const request = { count: 3, replicationFactor: 2, start: 0 }
 
-/** Ids are dealt to the racks in blocks. */
+/** Ids are assigned to the racks in blocks. */
 function racksOf(...sizes: number[]): PlaceableBroker[] {
   return sizes
     .flatMap((size, rack) => Array.from({ length: size }, () => `r${rack}`))
@@ -35,10 +35,10 @@ function assertEvenRounds(
   }
 }
 
-test('in clusters of usual sizes, each round gives each broker as many leaders and replicas, for every start', () => {
+test('in clusters of common sizes, each round gives all brokers equal numbers of leaders and replicas, for every start', () => {
   for (const sizes of [[3], [4], [5], [6], [12], [2, 2], [3, 3], [2, 2, 2], [3, 3, 3], [4, 4, 4], [2, 2, 2, 2]]) {
     const brokers = racksOf(...sizes)
-    // After so many starts, the places of leaders and followers repeat.
+    // After this many starts, the placements of leaders and followers repeat.
     const starts = brokers.length * sizes[0]! * Math.max(1, sizes[0]! - 1) * Math.max(1, sizes.length - 1)
     for (let start = 0; start < starts; start++) {
       for (const replicationFactor of [2, 3]) assertEvenRounds(brokers, { replicationFactor, start })
@@ -46,7 +46,7 @@ test('in clusters of usual sizes, each round gives each broker as many leaders a
   }
 })
 
-test('for any racks of equal size, with any equal machines, each round is even', () => {
+test('each round is balanced for any racks and machines of equal size', () => {
   const upTo = (max: number) => fc.integer({ min: 1, max })
   const shapes = fc.record({ racks: upTo(4), machines: upTo(3), each: upTo(2), factor: upTo(5), start: fc.nat(30_000) })
   fc.assert(
@@ -60,7 +60,7 @@ test('for any racks of equal size, with any equal machines, each round is even',
   )
 })
 
-test('the unfenced brokers get equally many replicas while one is fenced', () => {
+test('the unfenced brokers get equal numbers of replicas while one is fenced', () => {
   const brokers = [1, 2, 3, 4, 5, 6].map((id) => broker(id, null, id === 3))
   for (let start = 0; start < 20; start++) {
     const placed = placeReplicas(brokers, { count: 5, replicationFactor: 3, start })
@@ -104,7 +104,7 @@ test('with unequal racks or a fenced broker, no broker takes over more than half
   }
 })
 
-test('leaders go round all brokers', () => {
+test('leaders are assigned round robin', () => {
   const placed = placeReplicas([broker(3), broker(1), broker(2)], { ...request, count: 6 })
   assert.deepEqual(
     placed.map(([leader]) => leader),
@@ -112,7 +112,7 @@ test('leaders go round all brokers', () => {
   )
 })
 
-test('a second turn shifts the followers, so that the load of a lost broker spreads', () => {
+test('the second round shifts the followers, so that the load of a failed broker is spread out', () => {
   const placed = placeReplicas([broker(1), broker(2), broker(3)], { ...request, count: 6 })
   assert.deepEqual(placed, [
     [1, 2],
@@ -124,7 +124,7 @@ test('a second turn shifts the followers, so that the load of a lost broker spre
   ])
 })
 
-test('added partitions even out the leaders and replicas of the topic, whatever the starts', () => {
+test('added partitions balance the leaders and replicas of the topic, for any start', () => {
   const brokers = racksOf(2, 2, 2)
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 11 }), fc.nat(6000), fc.nat(6000), (count, first, second) => {
@@ -147,14 +147,14 @@ test('no rack holds two replicas while another holds none', () => {
   }
 })
 
-test('racks share the replicas evenly, also where there are fewer racks than replicas', () => {
+test('racks share the replicas evenly, even if there are fewer racks than replicas', () => {
   const brokers = [1, 2, 3, 4, 5, 6].map((id) => broker(id, id < 4 ? 'a' : 'b'))
   for (const replicas of placeReplicas(brokers, { ...request, count: 30, replicationFactor: 4 })) {
     assert.equal(replicas.filter((id) => id < 4).length, 2, `${replicas}`)
   }
 })
 
-test('brokers of one rack hold equally many replicas, and the first followers of a leader vary', () => {
+test('brokers of one rack hold equal numbers of replicas, and the first followers of a leader vary', () => {
   const brokers = ['a', 'a', 'b', 'b', 'c', 'c', 'c'].map((rack, i) => broker(i + 1, rack))
   const placed = placeReplicas(brokers, { ...request, count: 7 * 12, replicationFactor: 3 })
   const held = brokers.map(({ id }) => placed.filter((replicas) => replicas.includes(id)).length)
@@ -163,7 +163,7 @@ test('brokers of one rack hold equally many replicas, and the first followers of
   assert.ok(new Set(nextOfFirst).size >= 4, `${nextOfFirst}`)
 })
 
-test('replicas are on different machines without being told, and brokers hold equally many of them', () => {
+test('replicas are spread evenly over different machines without any configuration', () => {
   const brokers = [1, 2, 3, 4, 5, 6].map((id) => ({ ...broker(id), machine: `m${Math.ceil(id / 2)}` }))
   const placed = placeReplicas(brokers, { ...request, count: 60, replicationFactor: 3 })
   for (const replicas of placed) assert.equal(new Set(replicas.map((id) => Math.ceil(id / 2))).size, 3, `${replicas}`)
@@ -171,7 +171,7 @@ test('replicas are on different machines without being told, and brokers hold eq
   assert.deepEqual(new Set(held), new Set([30]))
 })
 
-test('the machine is what the registered process of a broker has told, not an earlier one', () => {
+test('uses the machine that the registered incarnation has reported, not an earlier one', () => {
   const machineAfter = (incarnation: string): string | undefined => {
     const value = encodeSupports({ incarnation, ranges: new Map(), machine: 'm' })
     const image = applyRevision(clusterImage([{}]), 21, [{ key: supportsKey(2), value, revision: 21 }])
@@ -181,7 +181,7 @@ test('the machine is what the registered process of a broker has told, not an ea
   assert.equal(machineAfter('another'), undefined)
 })
 
-test('brokers that tell no machine are placed as if each had one of its own', () => {
+test('brokers that report no machine are placed as if each had its own', () => {
   const told = [1, 2, 3, 4].map((id) => ({ ...broker(id), machine: `m${9 - id}` }))
   const untold = [1, 2, 3, 4].map((id) => broker(id))
   const mixed = [{ ...broker(1), machine: 'm' }, { ...broker(2), machine: 'm' }, broker(3)]
@@ -190,7 +190,7 @@ test('brokers that tell no machine are placed as if each had one of its own', ()
   for (const replicas of placeReplicas(mixed, { ...request, count: 12 })) assert.ok(replicas.includes(3))
 })
 
-test('for any racks of machines, replicas share a machine or a rack only where there are too few', () => {
+test('for any racks of machines, replicas share a machine or a rack only if there are too few', () => {
   const machines = fc.array(
     fc.record({ rack: fc.constantFrom('a', 'b', 'c'), brokers: fc.integer({ min: 1, max: 3 }) }),
     {
@@ -215,7 +215,7 @@ test('for any racks of machines, replicas share a machine or a rack only where t
   )
 })
 
-test('a fenced broker never leads and comes last', () => {
+test('a fenced broker never leads and is chosen last', () => {
   const brokers = [broker(1, 'a', true), broker(2, 'b'), broker(3, 'c')]
   for (const [leader, second] of placeReplicas(brokers, { ...request, count: 9, replicationFactor: 3 })) {
     assert.ok(leader !== 1 && second !== 1)

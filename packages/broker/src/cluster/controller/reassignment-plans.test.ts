@@ -34,7 +34,7 @@ function refusal(image: MetadataImage, replicas: number[] | null, allowsFactorCh
   return plan.success[0]!.error?.name ?? null
 }
 
-/** The image once the leader's wish for this in-sync set is written. */
+/** The image after the leader's proposal of this ISR is committed. */
 function inSync(image: MetadataImage, isr: readonly number[]): MetadataImage {
   const { leader, leaderEpoch, partitionEpoch } = partitionIn(image)
   const wanted = isr.map((id) => ({ id, brokerEpoch: 10 + id }))
@@ -51,7 +51,7 @@ function seen(image: MetadataImage) {
 
 const settled = { adding: [], removing: [] }
 
-test('added and removed replicas are replicas until the target is in sync; then the others are removed and the leader moves', () => {
+test('adding and removing replicas coexist until the target is in sync; then the old ones are removed and the leader moves', () => {
   const begun = reassign(imageOf(), [4, 5, 1])
   assert.deepEqual(seen(begun), {
     replicas: [4, 5, 1, 2, 3],
@@ -95,7 +95,7 @@ test('a removed leader is replaced by the first target replica, in a new epoch',
   })
 })
 
-test('a new order needs no move, and fewer replicas need only the remaining ones in sync', () => {
+test('reordering replicas completes immediately, and removing some needs only the remaining ones in sync', () => {
   assert.deepEqual(seen(reassign(imageOf(), [3, 2, 1])), {
     replicas: [3, 2, 1],
     isr: [1, 2, 3],
@@ -115,7 +115,7 @@ test('a new order needs no move, and fewer replicas need only the remaining ones
   assert.deepEqual(seen(inSync(waiting, [1, 2, 3])).replicas, [2, 3])
 })
 
-test('no replica is removed while an original one that stays is not in sync', () => {
+test('no replica is removed while a remaining original replica is out of sync', () => {
   for (const min of ['1', '2', '3']) {
     const image = imageOf({ isr: [1, 2] }, { min })
     const late = inSync(reassign(image, [2, 3, 4]), [1, 2, 4])
@@ -124,7 +124,7 @@ test('no replica is removed while an original one that stays is not in sync', ()
   }
 })
 
-test('more replicas come without anybody going', () => {
+test('adds replicas without removing any', () => {
   const begun = reassign(imageOf(), [1, 2, 3, 4])
   assert.deepEqual([seen(begun).adding, seen(begun).removing], [[4], []])
   assert.deepEqual(seen(inSync(begun, [1, 2, 3, 4])), {
@@ -136,7 +136,7 @@ test('more replicas come without anybody going', () => {
   })
 })
 
-test('after a cancellation the partition has its original replicas, and added ones leave the in-sync set', () => {
+test('a cancellation restores the original replicas, and removes the added ones from the ISR', () => {
   const half = inSync(reassign(imageOf(), [4, 5, 1]), [1, 2, 3, 4])
   assert.deepEqual(seen(reassign(half, null)), {
     replicas: [1, 2, 3],
@@ -147,7 +147,7 @@ test('after a cancellation the partition has its original replicas, and added on
   })
 })
 
-test('a second reassignment starts from the original replicas: added ones that are no target any more are removed', () => {
+test('a second reassignment starts from the original replicas, and removes added ones that are no longer targets', () => {
   const half = inSync(reassign(imageOf(), [4, 5, 1]), [1, 2, 3, 4])
   const again = reassign(half, [5, 2, 1])
   assert.deepEqual(seen(again), {
@@ -161,14 +161,14 @@ test('a second reassignment starts from the original replicas: added ones that a
   assert.deepEqual(seen(reassign(again, null)).replicas.toSorted(), [1, 2, 3])
 })
 
-test('a cancellation is refused if only added replicas have all records, even if unclean elections are allowed', () => {
+test('a cancellation is rejected if only added replicas have all records, even if unclean elections are allowed', () => {
   const only4 = { replicas: [4, 2, 3, 1], isr: [4], leader: 4, addingReplicas: [4], removingReplicas: [1] }
   for (const unclean of [false, true]) {
     assert.equal(refusal(imageOf(only4, { unclean }), null), 'INVALID_REPLICA_ASSIGNMENT')
   }
 })
 
-test('without a leader no replica is removed at once: it may have the last copy of some records', () => {
+test('without a leader no replica is removed immediately, because it may have the last copy of some records', () => {
   const moving = { replicas: [2, 1], isr: [], leader: -1, addingReplicas: [2], removingReplicas: [1] }
   for (const elr of [{}, { elr: [1] }]) {
     assert.equal(refusal(imageOf({ ...moving, ...elr }), null), 'INVALID_REPLICA_ASSIGNMENT')
@@ -177,7 +177,7 @@ test('without a leader no replica is removed at once: it may have the last copy 
   assert.deepEqual(seen(reassign(imageOf(moving), [2, 3])).replicas, [2, 3, 1])
 })
 
-test('an added replica that may lead is removed only when the target is in sync: the leader may lose its disk', () => {
+test('an electable added replica is removed only when the target is in sync, because the leader may lose its disk', () => {
   const moving = { replicas: [2, 3, 1], isr: [3], elr: [2], leader: 3, addingReplicas: [2] }
   for (const target of [[3, 1], null]) {
     const again = reassign(imageOf(moving), target)
@@ -194,14 +194,14 @@ test('an added replica that may lead is removed only when the target is in sync:
   }
 })
 
-test('a reassignment to the present replicas changes nothing', () => {
+test('a reassignment to the current replicas changes nothing', () => {
   const image = imageOf()
   assert.equal(reassign(image, [1, 2, 3]), image)
   const begun = reassign(image, [4, 2, 3])
   assert.equal(reassign(begun, [4, 2, 3]), begun)
 })
 
-test('what cannot be is refused, in the order of Kafka', () => {
+test('rejects invalid reassignments, in the same order as Kafka', () => {
   const image = imageOf()
   assert.equal(refusal(image, [4, 5], true, 'u'), 'UNKNOWN_TOPIC_OR_PARTITION')
   assert.equal(refusal(image, [4, 5], true, 't', 1), 'UNKNOWN_TOPIC_OR_PARTITION')
@@ -213,7 +213,7 @@ test('what cannot be is refused, in the order of Kafka', () => {
   assert.equal(refusal(image, null), 'NO_REASSIGNMENT_IN_PROGRESS')
 })
 
-test('the replication factor is that of the reassignment that is under way', () => {
+test('the replication factor is that of the reassignment in progress', () => {
   const begun = reassign(imageOf(), [4, 5])
   assert.equal(refusal(begun, [3, 5], false), null)
   assert.equal(refusal(begun, [3, 5, 1], false), 'INVALID_REPLICATION_FACTOR')
@@ -221,7 +221,7 @@ test('the replication factor is that of the reassignment that is under way', () 
 
 test('the last replica that has all records is not removed before others have them', () => {
   const moving = imageOf({ replicas: [4, 1], isr: [4], leader: 4, addingReplicas: [4], removingReplicas: [1] })
-  assert.equal(refusal(moving, null), 'INVALID_REPLICA_ASSIGNMENT', 'to take it back would need an unclean election')
+  assert.equal(refusal(moving, null), 'INVALID_REPLICA_ASSIGNMENT', 'cancelling would need an unclean election')
   assert.equal(refusal(moving, [2, 3]), 'INVALID_REPLICA_ASSIGNMENT')
   const eligible = imageOf({ isr: [], elr: [1], leader: -1 }, { fenced: [1] })
   assert.deepEqual(seen(reassign(eligible, [4, 5, 2])), {
@@ -240,12 +240,12 @@ test('a fenced broker may be a target, and the reassignment waits until it is in
   assert.deepEqual(seen(begun).adding, [4])
 })
 
-test('so many replicas that the partition could not be kept are refused', () => {
+test('rejects more replicas than fit in a partitions document', () => {
   const ids = Array.from({ length: 200 }, (_, i) => 1000 + i)
   assert.equal(refusal(clusterImage([{}], { brokers: [1, 2, 3, ...ids] }), ids), 'INVALID_REPLICA_ASSIGNMENT')
 })
 
-test('after the death of a broker the reassignment continues under the new leader', () => {
+test('after a broker fails, the reassignment continues under the new leader', () => {
   const options: LivenessOptions = { config: CONFIG, isGraceOver: false, seenSessions: new Map() }
   const begun = reassign(imageOf(), [4, 2, 3])
   const fenced = { ...begun.brokers.get(1)!, fenced: true }

@@ -22,7 +22,7 @@ const OWN: ReplicaLog = { startOffset: 0, endOffset: 7, lastEpoch: 3 }
 
 type Answer = { readonly start: number; readonly end: number; readonly epoch: number } | ErrorName | 'hang-up' | null
 
-/** Broker 1 asks itself and broker 2, which gives these answers in turn, the last one again and again. */
+/** Broker 1 queries itself and broker 2, which returns these responses in order, and then repeats the last one. */
 async function fixture(...answers: Answer[]) {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
@@ -58,16 +58,16 @@ async function fixture(...answers: Answer[]) {
     time,
     state,
     other,
-    /** What is known of broker 2, and when. */
+    /** The state of broker 2, and when it became known. */
     async ask(runMs: number): Promise<unknown> {
       const [known, ...more] = await this.answers([QUESTION], runMs)
-      assert.ok(known !== undefined, `no answer within ${runMs} ms`)
+      assert.ok(known !== undefined, `no response within ${runMs} ms`)
       assert.equal(more.length, 0)
       const { leaderEpoch, states } = known.get(placeKey(TOPIC_ID, 0))!
       assert.deepEqual([leaderEpoch, states.get(1)], [EPOCH, OWN])
       return states.get(2)
     },
-    /** What has come after this time. */
+    /** The results that have arrived after this time. */
     async answers(asked: readonly ReplicaQuestion[], runMs: number): Promise<KnownReplicas[]> {
       const { signal } = new AbortController()
       const all: KnownReplicas[] = []
@@ -82,12 +82,12 @@ async function fixture(...answers: Answer[]) {
   }
 }
 
-test('a broker tells where its replica starts and ends, and the epoch of the last record', async () => {
+test('a broker reports the start and end offsets of its replica, and the epoch of the last record', async () => {
   const w = await fixture({ start: 3, end: 9, epoch: 2 })
   assert.deepEqual(await w.ask(50), { startOffset: 3, endOffset: 9, lastEpoch: 2 })
 })
 
-test('an earlier version answers with the epoch of the partition, so the epoch of its last record is not known', async () => {
+test('an earlier version returns the epoch of the partition, so the epoch of its last record is unknown', async () => {
   const w = await fixture({ start: 3, end: 9, epoch: EPOCH })
   assert.deepEqual(await w.ask(50), { startOffset: 3, endOffset: 9, lastEpoch: null })
 })
@@ -95,22 +95,22 @@ test('an earlier version answers with the epoch of the partition, so the epoch o
 for (const [what, first] of [
   ['a lost answer', null],
   ['a broken connection', 'hang-up'],
-  ['a replica whose log is being cut', 'NOT_LEADER_OR_FOLLOWER'],
+  ['a replica whose log is being truncated', 'NOT_LEADER_OR_FOLLOWER'],
   ['a broker that does not know the leader epoch yet', 'UNKNOWN_LEADER_EPOCH'],
-  ['a log that is opened again after a failure', 'KAFKA_STORAGE_ERROR'],
+  ['a log that is being reopened after a failure', 'KAFKA_STORAGE_ERROR'],
 ] as const) {
-  test(`${what}: the broker is asked again`, async () => {
+  test(`${what}: the query is retried`, async () => {
     const w = await fixture(first, { start: 0, end: 9, epoch: 2 })
     assert.deepEqual(await w.ask(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
   })
 }
 
-test('a broker that never answers, or only that its log has failed, holds the others up until the deadline', async () => {
+test('a broker that never responds, or only reports a failed log, delays the others until the deadline', async () => {
   assert.equal(await (await fixture(null)).ask(12_000), 'silent')
   assert.equal(await (await fixture('KAFKA_STORAGE_ERROR')).ask(9000), 'failed')
 })
 
-test('a broker that is fenced is not asked any more', async () => {
+test('a fenced broker is no longer queried', async () => {
   const w = await fixture('NOT_LEADER_OR_FOLLOWER')
   w.time.after(500, () => {
     w.state.image = clusterImage([{ leader: -1, isr: [] }], { fenced: [2] })
@@ -128,7 +128,7 @@ test('a partition does not wait for a broker that has no replica of it', async (
   )
 })
 
-test('a broker with a failed log is asked less and less often, by one connection', async () => {
+test('a broker with a failed log is queried with increasing backoff, on one connection', async () => {
   const w = await fixture('KAFKA_STORAGE_ERROR')
   assert.equal(await w.ask(9000), 'failed')
   const count = (api: string) => w.other.asked.filter(({ name }) => name === api).length
@@ -136,7 +136,7 @@ test('a broker with a failed log is asked less and less often, by one connection
   assert.ok(count('ListOffsets') < 30, `${count('ListOffsets')} requests`)
 })
 
-test('a broker that takes this one for a client is asked by a new connection', async () => {
+test('a broker that treats this one as a client is queried on a new connection', async () => {
   const w = await fixture('TOPIC_AUTHORIZATION_FAILED', { start: 0, end: 9, epoch: 2 })
   assert.deepEqual(await w.ask(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
   assert.equal(w.other.asked.filter(({ name }) => name === 'ApiVersions').length, 2)

@@ -9,7 +9,7 @@ const ANN = 'User:ann'
 const planning = { config: loadConfig({}).config, nowMs: 0, newId: () => 'id' }
 const token = { owner: ANN, requester: ANN, renewers: [], issuedMs: 0, maxMs: 1, expiryMs: 1 }
 
-/** How Ann's request for a token ends if there are these tokens. */
+/** The outcome of Ann's request for a token, given these existing tokens. */
 function outcome(tokens: readonly TokenImage[], renewers: readonly string[] = []): string {
   const image = { ...emptyImage, tokens: new Map(tokens.map((one) => [one.id, one])) }
   const plan = planCreateToken(image, { owner: ANN, requester: ANN, renewers, lifetimeMs: -1 }, planning)

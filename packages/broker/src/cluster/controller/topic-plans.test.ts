@@ -20,7 +20,7 @@ const CONTEXT: PlanningContext = {
   random: () => 0,
 }
 
-/** Broker 1 of three has said that it is being stopped, and waits for its leaderships to go. */
+/** Broker 1 of three is in controlled shutdown, and waits for its leaderships to move. */
 function whileOneStops(): MetadataImage {
   const alive = [1, 2, 3].map((id) => [id, { incarnation: `i${id}`, stopping: id === 1, revision: 15 }] as const)
   return { ...clusterImage([{ leader: 2, isr: [2, 3] }]), sessions: new Map(alive) }
@@ -33,7 +33,7 @@ function created(image: MetadataImage, command: Partial<CreateTopic>): readonly 
   return written(image, plan.sets).topicsByName.get('new')!.partitions
 }
 
-/** What topic `t`, which has one partition, gets. */
+/** The partitions that are added to topic `t`, which has one. */
 function added(image: MetadataImage, command: Omit<CreatePartitions, 'name'>): readonly PartitionImage[] {
   const [plan] = planCreatePartitions(image, [{ name: 't', ...command }], CONTEXT)
   if (plan === undefined || plan instanceof ProtocolError) throw plan
@@ -47,7 +47,7 @@ function assertNotLedByWhoStops(partitions: readonly PartitionImage[]): void {
   }
 }
 
-test('names that differ only in case are refused where the disk takes their directories for the same', () => {
+test('rejects names that differ only in case if the file system is case-insensitive', () => {
   const image = clusterImage([{}])
   const commands = ['T', 'new', 'New'].map((name) => ({
     name,
@@ -64,23 +64,23 @@ test('names that differ only in case are refused where the disk takes their dire
   assert.deepEqual(refused(true), ["'T' collides with existing topic t", "'New' collides with existing topic new"])
 })
 
-test('a topic that is made while a broker is being stopped is led by those that stay', () => {
+test('a topic that is created while a broker is stopping is led by the remaining brokers', () => {
   const partitions = created(whileOneStops(), { partitionCount: 6, replicationFactor: 3 })
   assertNotLedByWhoStops(partitions)
-  assert.deepEqual(partitions[0]!.replicas.toSorted(), [1, 2, 3], 'it has its replicas when it is back')
+  assert.deepEqual(partitions[0]!.replicas.toSorted(), [1, 2, 3], 'it has its replicas when it returns')
   assertNotLedByWhoStops(created(whileOneStops(), { assignments: [{ index: 0, replicas: [1, 2, 3] }] }))
 })
 
-test('partitions that are added while a broker is being stopped are led by those that stay', () => {
+test('partitions that are added while a broker is stopping are led by the remaining brokers', () => {
   assertNotLedByWhoStops(added(whileOneStops(), { count: 7, assignments: null }))
 })
 
-test('replicas that are all being stopped are no place for a new partition', () => {
+test('rejects a new partition whose replicas are all on stopping brokers', () => {
   const assignments = [{ index: 0, replicas: [1] }]
   assert.throws(() => created(whileOneStops(), { assignments }), { error: 'INVALID_REPLICA_ASSIGNMENT' })
 })
 
-test('replicas that are away may lead a new partition later, unless records can be acknowledged without them', () => {
+test('offline replicas of a new partition are electable later, unless records can be committed without them', () => {
   const assignments = [{ index: 0, replicas: [1, 2, 3] }]
   const withMinimum = (value: string) => {
     const [partition] = created(whileOneStops(), { assignments, configs: [{ name: 'min.insync.replicas', value }] })
@@ -90,7 +90,7 @@ test('replicas that are away may lead a new partition later, unless records can 
   assert.deepEqual(withMinimum('3'), [[2, 3], [1]])
 })
 
-test('partitions that are added while the first one moves have as many replicas as it shall have', () => {
+test('partitions that are added while the first one is reassigned get its target replication factor', () => {
   const moving = { replicas: [3, 4, 1, 2], isr: [1, 2], addingReplicas: [3, 4], removingReplicas: [1, 2] }
   const image = clusterImage([moving], { brokers: [1, 2, 3, 4] })
   const factors = added(image, { count: 4, assignments: null }).map(({ replicas }) => replicas.length)
@@ -98,7 +98,7 @@ test('partitions that are added while the first one moves have as many replicas 
   assert.deepEqual(added(image, { count: 2, assignments: [[4, 1]] })[0]!.replicas, [4, 1])
 })
 
-test('topics of one partition spread over all brokers, also those that lead where one is lost', () => {
+test('single-partition topics are spread over all brokers, and so are their failover leaders', () => {
   const image = clusterImage([{}], { brokers: [1, 2, 3, 4, 5] })
   const random = seededRandom('topics of one partition')
   const commands = Array.from({ length: 2000 }, (_, i) => {
@@ -112,11 +112,11 @@ test('topics of one partition spread over all brokers, also those that lead wher
     const pair = `${replicas[0]} then ${replicas[1]}`
     counts.set(pair, (counts.get(pair) ?? 0) + 1)
   }
-  assert.equal(counts.size, 20, 'every other broker leads next of some of those that a broker leads')
+  assert.equal(counts.size, 20, 'each broker fails over to every other broker')
   for (const [pair, count] of counts) assert.ok(count > 60 && count < 150, `${pair}: ${count} of 100`)
 })
 
-test('the new partitions of one request have a limit', () => {
+test('limits the number of new partitions in one request', () => {
   const image = clusterImage([{}])
   const grown = (...counts: readonly number[]) =>
     planCreatePartitions(
@@ -129,7 +129,7 @@ test('the new partitions of one request have a limit', () => {
   assert.deepEqual(grown(5_001, 5_002), ['POLICY_VIOLATION', 'POLICY_VIOLATION'])
 })
 
-/** The brokers with one log directory each, of which some are cordoned by the settings of their brokers or by their files. */
+/** Brokers with one log directory each, some of which are cordoned by dynamic settings or by configuration files. */
 function cordoned(options: { dynamic?: { [broker: number]: string }; inFile?: readonly number[] }): MetadataImage {
   const { dynamic = {}, inFile = [] } = options
   const image = clusterImage([{}])

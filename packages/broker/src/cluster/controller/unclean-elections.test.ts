@@ -13,7 +13,7 @@ import { type KnownReplicas, placeKey } from './replica-logs.ts'
 type ReplicaLogs = ControllerOptions['replicaLogs']
 const PARTITIONS = [{ topic: 't', index: 0 }]
 
-/** Broker 3 alone had everything of the topic, and its data is lost. Brokers 1 and 2 are live, and 2 has more. */
+/** Only broker 3 had all records of the topic, and its data is lost. Brokers 1 and 2 are live, and 2 has the longer log. */
 async function withoutLeader(
   replicaLogs: ReplicaLogs,
   configs: { [name: string]: string } = {},
@@ -52,7 +52,7 @@ const answering: ReplicaLogs = {
 const leaderOf = (broker: ControllerFixture) => broker.image().topicsByName.get('t')!.partitions[0]!.leader
 const elect = (broker: ControllerFixture) => broker.client.electLeaders({ election: 'unclean', partitions: PARTITIONS })
 
-test('the replica that has the most leads when an operator asks, and other operations do not wait for the answers', async () => {
+test('a requested election chooses the most complete replica, and its queries do not block other operations', async () => {
   const asked = deferred<void>()
   await using broker = await withoutLeader({
     ask: async function* (questions) {
@@ -70,12 +70,12 @@ test('the replica that has the most leads when an operator asks, and other opera
   assert.equal(leaderOf(broker), 2)
 })
 
-test('where unclean.leader.election.enable is set, the election comes by itself', async () => {
+test('the election is automatic if unclean.leader.election.enable is set', async () => {
   await using broker = await withoutLeader(answering, { 'unclean.leader.election.enable': 'true' })
   assert.equal(leaderOf(broker), 2)
 })
 
-test('if the leader epoch has changed during the question, the replicas are asked again', async () => {
+test('the replicas are queried again if the leader epoch changes during the query', async () => {
   let rounds = 0
   await using broker = await withoutLeader({
     ask: async function* (questions) {
@@ -87,7 +87,7 @@ test('if the leader epoch has changed during the question, the replicas are aske
   assert.deepEqual([rounds, leaderOf(broker)], [2, 2])
 })
 
-test('a controller whose term ends during the question elects nobody', async () => {
+test('a controller whose term ends during the query elects no leader', async () => {
   let signal: AbortSignal | null = null
   const replicaLogs: ReplicaLogs = {
     ask: async function* (questions, options) {
@@ -102,7 +102,7 @@ test('a controller whose term ends during the question elects nobody', async () 
   assert.equal(leaderOf(broker), NO_LEADER)
 })
 
-test('a partition that a request names twice is asked for once', async () => {
+test('a partition that a request lists twice is queried once', async () => {
   const asked: number[] = []
   await using broker = await withoutLeader({
     ask: async function* (questions) {
@@ -119,7 +119,7 @@ test('a partition that a request names twice is asked for once', async () => {
   )
 })
 
-test('an election whose replicas do not answer holds up no later one', async () => {
+test('an election with unresponsive replicas does not block later elections', async () => {
   const never = deferred<void>()
   const replicaLogs: ReplicaLogs = {
     ask: async function* (questions) {
@@ -135,7 +135,7 @@ test('an election whose replicas do not answer holds up no later one', async () 
   never.resolve()
 })
 
-test('an election that fails by an error ends the term, and is not tried again', async () => {
+test('an election that throws ends the term, and is not retried', async () => {
   const ended = new AbortController()
   const never = deferred<void>()
   const waiting: ReplicaLogs = {

@@ -5,7 +5,7 @@ import { clusterImage } from '../../testing/plan-image.ts'
 
 const partition = (fields: Partial<PartitionImage>) => clusterImage([{ replicas: [1, 2, 3], isr: [1, 2], ...fields }])
 
-test('an image is sound only if its replicas, leaders and sets agree', () => {
+test('an image is valid only if its replicas, leaders, ISRs and ELRs are consistent', () => {
   verifyImage(partition({}))
   verifyImage(partition({ isr: [], leader: -1, elr: [2], lastKnownElr: [1] }))
   const unsound: Partial<PartitionImage>[] = [
@@ -20,7 +20,7 @@ test('an image is sound only if its replicas, leaders and sets agree', () => {
   for (const fields of unsound) assert.throws(() => verifyImage(partition(fields)), { name: 'AssertionError' })
 })
 
-test('the epochs of a partition rise from image to image', () => {
+test('the epochs of a partition never decrease between images', () => {
   const before = partition({ leaderEpoch: 4, partitionEpoch: 7 })
   verifySuccession(before, partition({ leaderEpoch: 4, partitionEpoch: 8 }))
   for (const fields of [

@@ -5,7 +5,7 @@ import { LeasedSession } from './broker-session.ts'
 
 const TTL_MS = 9_000
 
-/** A session whose process can be stopped: its clock goes on, and its timers do not. */
+/** A session whose process can be suspended: its clock advances, but its timers do not fire. */
 function stoppable() {
   const timers = new FakeTime()
   let stoppedMs = 0
@@ -26,7 +26,7 @@ function stoppable() {
   return { session, lease, stop }
 }
 
-test('a broker that was stopped for longer than its session knows at once that it may be replaced', () => {
+test('a broker that was suspended for longer than its session knows immediately that it may have been replaced', () => {
   const { session, stop } = stoppable()
   stop(TTL_MS - 1)
   assert.deepEqual([session.isLive, session.isExpired], [true, false])
@@ -34,7 +34,7 @@ test('a broker that was stopped for longer than its session knows at once that i
   assert.deepEqual([session.isLive, session.isExpired], [false, true])
 })
 
-test('a new session does not count before the image shows it: an older image names leaders of before', () => {
+test('a new session is not live until it is in the image, because an older image lists stale leaders', () => {
   const { session, lease, stop } = stoppable()
   stop(TTL_MS)
   session.ended()

@@ -8,7 +8,7 @@ import { DataGenerations } from './data-generations.ts'
 
 const MINUTE_MS = 60_000
 
-/** Broker 1 with two log directories, of which the second may refuse. */
+/** Broker 1 with two log directories, of which the second may reject writes. */
 async function fixture(others = [plaintext(2)]) {
   const one = await controllerFixture({ others })
   const noted = { x: 0, y: 0 }
@@ -42,7 +42,7 @@ function toldBy(one: ControllerFixture): number | undefined {
   return one.image().brokerData.get(1)?.generation
 }
 
-test('the generation of the data rises at the start and each minute: first in all directories, then in the store', async () => {
+test('the data generation increases at startup and each minute, first in all directories and then in the store', async () => {
   const { one, noted, state, generations, told } = await fixture()
   await using _ = one
   await generations.begin()
@@ -60,14 +60,14 @@ test('the generation of the data rises at the start and each minute: first in al
   state.isFull = true
   const second = told()!
   await one.timers.run(MINUTE_MS)
-  assert.deepEqual([told(), noted.y], [second, second], 'the store does not know more than each directory')
+  assert.deepEqual([told(), noted.y], [second, second], 'the store is not ahead of any directory')
   state.isFull = false
   await one.timers.run(MINUTE_MS)
   assert.deepEqual([told()! > second, noted.x, noted.y], [true, told(), told()])
   await generations[Symbol.asyncDispose]()
 })
 
-test('a start goes on only when the store has the generation, also if answers are lost', async () => {
+test('startup continues only when the store has the generation, even if responses are lost', async () => {
   const { one, generations, told } = await fixture()
   await using _ = one
   one.faults.nextCommit = 'unknown, lost'
@@ -78,7 +78,7 @@ test('a start goes on only when the store has the generation, also if answers ar
   await generations[Symbol.asyncDispose]()
 })
 
-test('a process whose place another one has taken tells nothing more', async () => {
+test('a replaced process publishes no further generation', async () => {
   const { one, generations, told } = await fixture()
   await using _ = one
   await generations.begin()

@@ -17,7 +17,7 @@ import { LOGIN_AGAIN_MS, PeerNetwork } from './peer-network.ts'
 const LOGIN: BrokerLogin = { mechanism: 'PLAIN', username: 'peer', password: 'secret' }
 const TIMEOUT_MS = 1_000
 
-/** Broker 1 connects to broker 2, which listens with SASL or has an authorizer. `gone` had the same address before. */
+/** Broker 1 connects to broker 2, which uses SASL or has an authorizer. `gone` lists brokers that previously had the same address. */
 function fixture(
   securityProtocol: SecurityProtocol,
   login: BrokerLogin | { problem: string } = LOGIN,
@@ -61,8 +61,8 @@ function refused(why: RegExp): (error: unknown) => boolean {
 }
 
 for (const gone of [[], [7]]) {
-  const before = gone.length === 0 ? '' : ', also at the address of a broker that is gone and had no login'
-  test(`a broker logs in, and then proves that it is one${before}`, async () => {
+  const before = gone.length === 0 ? '' : ', even at the address of a dead broker that did not use SASL'
+  test(`a broker authenticates, and then proves that it is a broker${before}`, async () => {
     const w = fixture('SASL_PLAINTEXT', LOGIN, { gone })
     const peer = await FakeBroker.start(w.host, w.address.port)
     peer.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['PLAIN'] }))
@@ -78,7 +78,7 @@ for (const gone of [[], [7]]) {
   })
 }
 
-test('a refused login is told once, and tried again a second later', async () => {
+test('failed authentication is logged once, and retried a second later', async () => {
   const w = fixture('SASL_PLAINTEXT')
   const peer = await FakeBroker.start(w.host, w.address.port)
   peer.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['PLAIN'] }))
@@ -100,7 +100,7 @@ test('a refused login is told once, and tried again a second later', async () =>
   await connecting
 })
 
-test('a broker without a user for a listener with a login says so, and leaves no connection behind', async () => {
+test('a broker without credentials for a SASL listener reports that, and leaks no connection', async () => {
   const w = fixture('SASL_PLAINTEXT', { problem: 'no user' })
   await FakeBroker.start(w.host, w.address.port)
   const connecting = assert.rejects(w.connecting(), refused(/requires SASL authentication from brokers.*no user/))
@@ -109,18 +109,18 @@ test('a broker without a user for a listener with a login says so, and leaves no
   assert.equal(w.network.openEnds, 0)
 })
 
-/** What a peer does with a new connection, and what this broker then says of it. */
+/** What a peer does with a new connection, and the error that this broker then reports. */
 const SLOW: readonly (readonly [string, (peer: Connection) => void, RegExp])[] = [
   ['says nothing', () => {}, /no answer/],
-  ['sends half an answer', (peer) => peer.write([Buffer.from([0, 0, 0, 9, 0, 0])]), /no answer/],
-  ['sends too much', (peer) => peer.write([Buffer.from([0, 1, 0, 0])]), /too large/],
-  ['sends what is no length', (peer) => peer.write([Buffer.from([255, 255, 255, 255])]), /too large/],
+  ['sends half a response', (peer) => peer.write([Buffer.from([0, 0, 0, 9, 0, 0])]), /no answer/],
+  ['sends an oversized response', (peer) => peer.write([Buffer.from([0, 1, 0, 0])]), /too large/],
+  ['sends an invalid length', (peer) => peer.write([Buffer.from([255, 255, 255, 255])]), /too large/],
   ['leaves', (peer) => peer.destroy(), /closed the connection/],
 ]
 
 for (const protocol of ['PLAINTEXT', 'SASL_PLAINTEXT'] as const) {
   for (const [what, act, told] of SLOW) {
-    test(`a peer with ${protocol} that ${what} keeps this broker for its time limit at most`, async () => {
+    test(`a peer with ${protocol} that ${what} blocks this broker no longer than the timeout`, async () => {
       const w = fixture(protocol)
       const accept = (peer: Connection): void => {
         peer.handlers = { onData: () => act(peer), onClose: () => {} }
@@ -134,7 +134,7 @@ for (const protocol of ['PLAINTEXT', 'SASL_PLAINTEXT'] as const) {
   }
 }
 
-test('a connection that is not needed any more ends during the login', async () => {
+test('a connection attempt can be aborted during authentication', async () => {
   const w = fixture('SASL_PLAINTEXT')
   const accept = (peer: Connection): void => {
     peer.handlers = { onData: () => {}, onClose: () => {} }

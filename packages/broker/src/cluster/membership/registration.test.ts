@@ -21,7 +21,7 @@ const AWAY_MS = 20_000
 /** In the order that `controllerFixture` takes them. */
 const [CONTROLLER_LEASE, BROKER_LEASE, NEXT_LEASE] = [1, 2, 3]
 
-/** What a store is while nobody answers: commits are unknown, reads and leases unavailable. */
+/** A store that can become unreachable: commits then have an unknown outcome, and reads and leases fail. */
 class AwayStore extends MemoryStore {
   isAway = false
   asked = 0
@@ -45,7 +45,7 @@ class AwayStore extends MemoryStore {
   }
 }
 
-test('a broker keeps running while the store is away, and has a session again once the store is back', async () => {
+test('a broker keeps running while the store is unavailable, and gets a new session once the store is back', async () => {
   const store = new AwayStore()
   await using broker = await controllerFixture({ store })
   const [registration] = broker.registrations
@@ -64,7 +64,7 @@ test('a broker keeps running while the store is away, and has a session again on
   assert.equal(broker.image().brokers.get(1)?.fenced, false)
 })
 
-test('an expired session sends clients away once other leaders may have been elected, until there is a new session', async () => {
+test('an expired session redirects clients once other leaders may have been elected, until there is a new session', async () => {
   const store = new AwayStore()
   await using broker = await controllerFixture({ store })
   const [registration] = broker.registrations
@@ -77,19 +77,19 @@ test('an expired session sends clients away once other leaders may have been ele
   await broker.timers.run(600)
   assert.deepEqual(state(), [false, true, 1])
   await broker.timers.run(1000)
-  assert.deepEqual(state(), [false, true, 3], 'told again: who follows others finds out later')
+  assert.deepEqual(state(), [false, true, 3], 'notified again, because followers find out later')
   store.isAway = false
   await broker.timers.run(STORE_RETRY_BACKOFF_MS)
   const toldTimes = broker.expiries.count
   assert.deepEqual(state(), [true, false, toldTimes])
-  assert.equal(sessions.count, 2, 'what waited for a session goes on')
+  assert.equal(sessions.count, 2, 'work that waited for a session continues')
   store.loseLease(NEXT_LEASE)
   await broker.timers.run(AWAY_MS)
-  assert.deepEqual(state(), [true, false, toldTimes], 'one that is back at once was never gone')
+  assert.deepEqual(state(), [true, false, toldTimes], 'a session that is renewed immediately never expires')
   assert.equal(sessions.count, 3)
 })
 
-test('a controller stays in its term while the store is away, and fences dead brokers once the store is back', async () => {
+test('a controller keeps its term while the store is unavailable, and fences dead brokers once the store is back', async () => {
   const store = new AwayStore()
   await using broker = await controllerFixture({ store })
   const epoch = broker.image().controllerEpoch
@@ -114,7 +114,7 @@ test('a session key whose commit has an unknown outcome is written again', async
   assert.equal(broker.image().brokers.get(1)?.fenced, false)
 })
 
-test('two brokers of one address are refused, unless the other has just died', async () => {
+test('a broker with the address of another is rejected, unless the other has just died', async () => {
   await using broker = await controllerFixture()
   const { store, watcher, timers, brokerId } = broker
   const taken = plaintext(brokerId).listeners
@@ -143,7 +143,7 @@ test('two brokers of one address are refused, unless the other has just died', a
   assert.ok((await waiting).session.epoch > 0)
 })
 
-test('a process that may be a copy of a live broker does not end its session, and is refused', async () => {
+test('a process that may be a clone of a live broker does not revoke its session, and is rejected', async () => {
   const at = (host: string) => ({ ...plaintext(2), listeners: [{ ...plaintext(2).listeners[0]!, host }] })
   const rows = [
     [at('host-2'), { ...at('host-2'), directories: ['another disk'] }],
@@ -174,7 +174,7 @@ test('a process that may be a copy of a live broker does not end its session, an
   }
 })
 
-test('a broker whose registration was removed or replaced reports it, and renews its session no more', async () => {
+test('a broker whose registration was removed or replaced reports it, and stops renewing its session', async () => {
   for (const [successor, message] of [
     [null, /broker 2 was unregistered/],
     ['another', /another process is/],
@@ -211,7 +211,7 @@ test('a broker whose registration was removed or replaced reports it, and renews
   }
 })
 
-test('a broker whose store is away can stop', async () => {
+test('a broker can stop while its store is unavailable', async () => {
   const store = new AwayStore()
   await using broker = await controllerFixture({ store })
   store.isAway = true

@@ -5,7 +5,7 @@ import { type CommitRequest, encodeSession } from '@ottla/metadata'
 import { controllerFixture, plaintext } from '../../testing/controller-fixture.ts'
 import { SessionRevocation } from './session-revocation.ts'
 
-/** A broker that is its own controller, one beside it, and what the suspicion of one of them asks the store for. */
+/** A broker that is the controller, a second broker, and the commits that their revocations send to the store. */
 async function suspect(
   brokerId: number,
   change?: (fixture: Awaited<ReturnType<typeof controllerFixture>>) => Promise<void>,
@@ -36,7 +36,7 @@ test('a broker that refuses connections loses its session; a live one starts a n
   assert.deepEqual([one.image().brokers.get(2)!.fenced, one.image().brokers.get(2)!.epoch], [false, before])
 })
 
-test('a broker that refuses connections is told, unless it or this one stops in order', async () => {
+test('logs a warning for a broker that refuses connections, unless either broker is shutting down cleanly', async () => {
   const warnings = async (isStopping: boolean, isOtherStopping: boolean) => {
     const { fixture, logger, suspicions } = await suspect(9, undefined, isStopping)
     await using one = fixture
@@ -69,7 +69,7 @@ test('a controller that refuses connections loses its term with its session', as
   assert.deepEqual(commits[0]!.deletes.toSorted(), ['alive/1', 'controller'])
   const epoch = commits[0]!.ifRevision.find(({ key }) => key === 'controller')!.revision
   await one.timers.run(20_000)
-  assert.ok(one.controller.isActive && one.image().controllerEpoch > epoch, 'it stands again')
+  assert.ok(one.controller.isActive && one.image().controllerEpoch > epoch, 'it runs for election again')
 })
 
 test('a broker without a session is not revoked', async () => {

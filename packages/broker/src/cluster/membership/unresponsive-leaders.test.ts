@@ -19,10 +19,10 @@ import {
 import { clusterImage } from '../../testing/plan-image.ts'
 import { planSilentLeader, SilentLeaders } from './unresponsive-leaders.ts'
 
-/** Only its promise reactions matter here. */
+/** Only pending promise callbacks matter here. */
 const time = new FakeTime()
 
-/** A cluster whose brokers all live, and what they have written of each other. */
+/** A cluster whose brokers are all live, and their reports about each other. */
 class Fixture {
   image: MetadataImage
 
@@ -49,10 +49,10 @@ class Fixture {
   }
 }
 
-test('a leader that answers no follower loses its session, and the reports are removed', () => {
+test('a leader that responds to no follower loses its session, and the reports are removed', () => {
   const fixture = new Fixture()
   fixture.says(2, 1)
-  assert.equal(fixture.deleted, null, 'one follower may be the one that is cut off')
+  assert.equal(fixture.deleted, null, 'a single follower may be the isolated one')
   fixture.says(3, 1)
   assert.deepEqual(fixture.deleted, [sessionKey(1), silentReportKey(1, 2), silentReportKey(1, 3)])
 })
@@ -73,7 +73,7 @@ test('a revocation compares the session, the controller epoch and the reports th
   assert.ok(deletes.includes(CONTROLLER_KEY), 'its term as controller ends with it')
 })
 
-test('reports of half of the followers are not enough, and other brokers have no vote', () => {
+test('reports from half of the followers are not enough, and other brokers have no vote', () => {
   const fixture = new Fixture([{}, { replicas: [1, 4, 5, 6], isr: [1, 4, 5] }], [1, 2, 3, 4, 5, 6])
   fixture.says(2, 1)
   fixture.says(3, 1)
@@ -88,13 +88,13 @@ test('reports of half of the followers are not enough, and other brokers have no
   ])
 })
 
-test('of two brokers that do not reach each other neither revokes the other', () => {
+test('if two brokers cannot reach each other, neither revokes the other', () => {
   const fixture = new Fixture([{ replicas: [1, 2], isr: [1, 2] }], [1, 2])
   fixture.says(2, 1)
   assert.equal(fixture.deleted, null)
 })
 
-test('a report about an earlier session does not count', () => {
+test('a report about an earlier session is ignored', () => {
   const fixture = new Fixture()
   fixture.says(2, 1)
   fixture.says(3, 1)
@@ -112,14 +112,14 @@ test('stopping and fenced followers have no vote, and are not counted', () => {
   assert.equal(fixture.deleted, null)
 })
 
-test('a leader that is the only replica in sync keeps its session: no other replica could lead', () => {
+test('a leader that is alone in the ISR keeps its session, because no other replica could lead', () => {
   const fixture = new Fixture([{ isr: [1] }, { isr: [1, 2] }])
   fixture.says(2, 1)
   fixture.says(3, 1)
   assert.equal(fixture.deleted, null)
 })
 
-test('a broker that leads nothing keeps its session, whatever is reported', () => {
+test('a broker that leads nothing keeps its session, regardless of reports', () => {
   const fixture = new Fixture([{ leader: 2 }])
   fixture.says(2, 1)
   fixture.says(3, 1)
@@ -142,7 +142,7 @@ function reports(fixture: Fixture, options: { isLive?: boolean; outcome?: Commit
   return { silentLeaders, committed, own }
 }
 
-test('a report is written once for a session, tied to the writer’s lease, and removed when the leader answers', async () => {
+test('a report is written once per session, attached to the writer’s lease, and removed when the leader responds', async () => {
   const fixture = new Fixture()
   const { silentLeaders, committed, own } = reports(fixture)
   silentLeaders.withdraw(1)
@@ -161,7 +161,7 @@ test('a report is written once for a session, tied to the writer’s lease, and 
   assert.deepEqual(committed.at(-1)!.deletes, [key])
 })
 
-test('a report whose commit ends after the leader has answered is removed, and never counted', async () => {
+test('a report that is committed after the leader has responded is removed, and never counted', async () => {
   for (const isImageFirst of [true, false]) {
     const fixture = new Fixture()
     const { silentLeaders, committed } = reports(fixture)
@@ -179,7 +179,7 @@ test('a report whose commit ends after the leader has answered is removed, and n
   }
 })
 
-test('a slow store gets each report and each revocation once', () => {
+test('a slow store receives each report and each revocation once', () => {
   const fixture = new Fixture()
   const { silentLeaders, committed } = reports(fixture)
   for (let look = 0; look < 5; look++) silentLeaders.report(1)
@@ -199,7 +199,7 @@ test('a broker without a session writes no report, and none is written about a b
   assert.deepEqual([...dead.committed, ...alive.committed], [])
 })
 
-test('a follower that has reported revokes a session once, and tries again after a conflict', async () => {
+test('a follower that has reported revokes a session once, and retries after a conflict', async () => {
   const fixture = new Fixture()
   fixture.says(2, 1)
   fixture.says(3, 1)

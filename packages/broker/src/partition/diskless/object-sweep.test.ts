@@ -17,7 +17,7 @@ const OTHER = 'BAAAAAAAAAAAAAAAAAAAAA'
 const PREVIOUS = 'PAAAAAAAAAAAAAAAAAAAAA'
 const ROUND_MS_MAX = 60_000
 
-/** Two diskless partitions and an ordinary one. What their leaders answer is the test's to set. */
+/** Two diskless partitions and an ordinary one. The test sets the offsets that their leaders report. */
 async function fixture() {
   const store = new MemoryObjectStore()
   const configs = new Map([['diskless.enable', 'true']])
@@ -62,7 +62,7 @@ async function fixture() {
 
 const OBJECT = (number: number): string => `${OWN}/${WRITER}/000000000${number}`
 
-test('objects go when the logs of all diskless partitions begin behind what they had at the beginning', async () => {
+test('objects are deleted once every diskless log starts after its end offset at the start of the round', async () => {
   const w = await fixture()
   for (const number of [0, 1, 2]) await w.put(number)
   w.writer.completedNumber = 2
@@ -71,7 +71,7 @@ test('objects go when the logs of all diskless partitions begin behind what they
   w.starts[0] = 10
   assert.equal(await w.sweep.run(), false)
   assert.equal((await w.left()).length, 3)
-  // What comes later does not hold up the round, and is left to the next one.
+  // Later objects do not block the round, and are left to the next one.
   w.ends.splice(0, 2, 100, 200)
   w.writer.completedNumber = 3
   w.starts[1] = 20
@@ -79,7 +79,7 @@ test('objects go when the logs of all diskless partitions begin behind what they
   assert.deepEqual(await w.left(), [OBJECT(2)])
 })
 
-test('an object whose batches are answered while leaders are asked is left to the next round', async () => {
+test('an object whose upload completes while leaders are queried is left to the next round', async () => {
   const w = await fixture()
   await w.put(0)
   w.now.asked = () => {
@@ -91,7 +91,7 @@ test('an object whose batches are answered while leaders are asked is left to th
   assert.deepEqual(await w.left(), [])
 })
 
-test('a partition without a leader holds up the round, until its topic is deleted', async () => {
+test('a leaderless partition blocks the round until its topic is deleted', async () => {
   const w = await fixture()
   await w.put(0)
   w.writer.completedNumber = 1
@@ -102,7 +102,7 @@ test('a partition without a leader holds up the round, until its topic is delete
   assert.deepEqual(await w.left(), [])
 })
 
-test('a log that has become shorter in an unclean election does not hold up the round for ever', async () => {
+test('a log that an unclean election has shortened does not block the round indefinitely', async () => {
   const w = await fixture()
   await w.put(0)
   w.writer.completedNumber = 1
@@ -115,7 +115,7 @@ test('a log that has become shorter in an unclean election does not hold up the 
   assert.equal(await w.sweep.run(), true)
 })
 
-test('what a restart leaves is quarantined without a warning', async () => {
+test('the leftovers of a restart are quarantined without a warning', async () => {
   const w = await fixture()
   await w.put(0, { id: PREVIOUS })
   assert.equal(await w.sweep.run(), true)
@@ -148,7 +148,7 @@ test('objects of other processes and of removed brokers are deleted after a quar
   assert.equal(restarted.stats.quarantinedObjects, 0)
 })
 
-test('the quarantine of a writer that is alive, as in a copy of the cluster, does not end', async () => {
+test('the quarantine of a live writer, as in a clone of the cluster, does not end', async () => {
   const w = await fixture()
   for (const number of [0, 1, 2]) {
     await w.put(number, { id: OTHER })
@@ -172,7 +172,7 @@ test('objects stay after their quarantine while a log may refer to them, and lat
   assert.deepEqual(await w.left(), [`${OWN}/${OTHER}/0000000001`])
 })
 
-test('the first object of this process stays, whichever listing it is written during', async () => {
+test('the first object of this process is retained, whichever listing it is written during', async () => {
   for (const slow of [1, 2, 3]) {
     const w = await fixture()
     w.now.hasWriter = false
@@ -218,7 +218,7 @@ test('an interrupted deletion is finished by the next process without a quaranti
   assert.deepEqual(await w.left(), [])
 })
 
-test('a partition that blocks the round is named in the log and counted', async () => {
+test('a partition that blocks the round is logged and counted', async () => {
   const w = await fixture()
   await w.put(0)
   w.ends[1] = 5
@@ -237,7 +237,7 @@ test('a partition that blocks the round is named in the log and counted', async 
   assert.equal(w.sweep.stats.blockingPartitions, 0)
 })
 
-test('an unknown object stays for the whole quarantine, whenever rounds and restarts happen', async () => {
+test('an unknown object is retained for the whole quarantine, regardless of rounds and restarts', async () => {
   await eachSeed({ file: import.meta.url, count: 10 }, async (seed) => {
     const random = seededRandom(seed)
     const w = await fixture()

@@ -9,7 +9,7 @@ import { type FollowerHost, FollowerRole } from './follower-role.ts'
 
 const NO_MARKS = { highWatermark: 0, logStartOffset: 0 }
 
-/** A follower's log whose syncs the test holds. */
+/** A follower's log whose fsyncs the test can block. */
 async function fixture(options: { writeCaching?: boolean; rules?: Partial<FollowerHost['rules']> } = {}) {
   const writeCaching = options.writeCaching ?? false
   const parts = new LogFixture({ settings: { ...DEFAULT_LOG_SETTINGS, writeCaching } })
@@ -57,7 +57,7 @@ async function fixture(options: { writeCaching?: boolean; rules?: Partial<Follow
   return { parts, log, host, role, told, fetched, append, follows }
 }
 
-test('a log may be fetched from its end once all of it is synced', async () => {
+test('a follower may fetch from its log end once the log is fsynced', async () => {
   const { parts, role, fetched } = await fixture()
   assert.equal(role.isSettled, true)
   parts.disk.holdSyncs()
@@ -75,7 +75,7 @@ test('a log may be fetched from its end once all of it is synced', async () => {
   })
 })
 
-test('with write.caching a log may be fetched from its end once all of it is written', async () => {
+test('with write.caching a follower may fetch from its log end once the log is written', async () => {
   const { parts, role, fetched } = await fixture({ writeCaching: true })
   parts.disk.holdSyncs()
   await parts.finished(role.appendFetched([fetched(0, 3, 5)], NO_MARKS))
@@ -83,7 +83,7 @@ test('with write.caching a log may be fetched from its end once all of it is wri
   parts.disk.releaseSyncs()
 })
 
-test('batches that the log already has are skipped, and a wrong checksum is refused', async () => {
+test('batches that the log already has are skipped, and an invalid checksum is rejected', async () => {
   const { parts, log, role, fetched, append } = await fixture()
   await append(0, 2, 0)
   const both = Buffer.concat([fetched(0, 2, 0), fetched(2, 2, 0)])
@@ -96,10 +96,10 @@ test('batches that the log already has are skipped, and a wrong checksum is refu
   assert.equal(log.logEndOffset, 4)
 })
 
-test('batches of a later leader epoch than the fetched one are refused', async () => {
+test('batches with a higher leader epoch than the fetched one are rejected', async () => {
   const { parts, log, host, role, fetched, append } = await fixture()
   await append(0, 2, 5)
-  // Its sender follows the leader of epoch 6 by now, and may have cut what was fetched here before.
+  // The sender now follows the leader of epoch 6, and may have truncated the records that were fetched earlier.
   const sent = role.appendFetched([fetched(2, 2, 6)], { highWatermark: 4, logStartOffset: 0 })
   await assert.rejects(parts.finished(sent), { error: 'UNKNOWN_LEADER_EPOCH' })
   assert.deepEqual([log.logEndOffset, host.highWatermark], [2, 0])
@@ -120,7 +120,7 @@ test('a new log start is applied after a change in progress, because the leader 
   assert.equal(told.at(-1), 'start 2')
 })
 
-test('a log that begins empty takes over both bounds of its leader, and the safe value for one that is not reported', async () => {
+test('an empty log adopts both bounds of its leader, and the safe value for one that is not reported', async () => {
   for (const [reported, bounds] of [
     [{ compactedOffset: 9, cleanOffset: 6 }, [9, 6]],
     [{ compactedOffset: 9 }, [9, 9]],
@@ -158,7 +158,7 @@ async function filled(highWatermark: number, rules: Partial<FollowerHost['rules'
 
 const SAVED = '/data/.ottla_truncated/committed/t-0/00000000000000000004-8-3-T.log'
 
-test('committed records are durable in a copy before they are truncated, and the metric shows it until it is removed', async () => {
+test('committed records are saved durably before they are truncated, and the metric reports the copy until it is removed', async () => {
   const { parts, log, fetched, truncate, reasons } = await filled(6)
   await truncate()
   assert.equal(log.logEndOffset, 4)
@@ -187,7 +187,7 @@ test('records above the high watermark are saved only if a later leader began wi
   }
 })
 
-test('a log is not truncated while its committed records cannot be saved, or if the replica leads meanwhile', async () => {
+test('a log is not truncated while its committed records cannot be saved, or if the replica becomes the leader meanwhile', async () => {
   const { parts, log, truncate, reasons, follows } = await filled(6)
   parts.disk.capacityBytes = 1024 * 1024
   await assert.rejects(truncate(), /saving its records failed/)
@@ -208,7 +208,7 @@ test('a reset saves a log that its leader lacks, but not one that the leader has
   assert.deepEqual([ahead.log.logEndOffset, ahead.parts.disk.exists(SAVED)], [0, true])
 })
 
-test('the size of many copies is found in several steps', async () => {
+test('the size of many copies is computed incrementally', async () => {
   const { parts, host } = await fixture()
   for (let index = 0; index < 400; index++) {
     parts.disk.makeDirectory(`/data/.ottla_truncated/committed/t-${index}`)
@@ -223,11 +223,11 @@ test('a log is truncated to the last offset that both logs share, after its chec
   await append(0, 2, 1)
   await append(2, 2, 3)
   await append(4, 2, 3)
-  // The leader has epoch 3 up to offset 4, epoch 2 nowhere here, and epoch 1 up to 2.
+  // The leader has epoch 3 up to offset 4, an epoch 2 that this log lacks, and epoch 1 up to offset 2.
   await parts.finished(role.truncateToShared({ epoch: 3, endOffset: 4 }))
   assert.deepEqual([log.logEndOffset, told], [4, ['checkpoints 4', 'truncated 4']])
   await parts.finished(role.truncateToShared({ epoch: 2, endOffset: 9 }))
-  assert.equal(log.logEndOffset, 2, 'ours of epoch 1 end there, and of epoch 2 there are none')
+  assert.equal(log.logEndOffset, 2, 'epoch 1 ends there, and this log has no epoch 2')
 })
 
 test('a log that starts above the last shared offset is reset to it, without a gap', async () => {
@@ -278,7 +278,7 @@ test('the memory of fetched records may be reused as soon as the call has return
     await parts.finished(appending)
   }
   await parts.finished(role.resetTo({ startOffset: 5, endOffset: 9 }))
-  // The log is begun anew for the first one, which takes longer than the call.
+  // The log is restarted for the first batch, which outlasts the call.
   await lend(3, 4)
   await lend(7, 2)
   assert.deepEqual(await readBatches(log), [fetched(3, 4, 5), fetched(7, 2, 5)])
@@ -290,12 +290,12 @@ test('records of an earlier leader are not appended if the replica leads by then
   const begun = role.appendFetched([fetched(3, 4, 5)], NO_MARKS)
   follows.is = false
   await parts.finished(begun)
-  assert.equal(log.logEndOffset, 3, 'begun anew, and no more')
+  assert.equal(log.logEndOffset, 3, 'restarted, and nothing appended')
   await parts.finished(role.appendFetched([fetched(1, 4, 5)], NO_MARKS))
   assert.equal(log.logEndOffset, 3)
 })
 
-test('a change for one leader ends before a change for the next begins, and nothing is appended meanwhile', async () => {
+test('a change for one leader completes before a change for the next begins, and nothing is appended meanwhile', async () => {
   const { parts, log, host, role, fetched, append, follows } = await fixture()
   await append(0, 4, 0)
   await append(4, 4, 1)
@@ -318,7 +318,7 @@ test('a change for one leader ends before a change for the next begins, and noth
   assert.equal(next.isSettled, true)
 })
 
-test('a batch that ends before it begins is refused', async () => {
+test('a batch whose last offset is below its base offset is rejected', async () => {
   const { parts, log, role, append, fetched } = await fixture()
   await append(0, 4, 5)
   const reversed = fetched(4, 1, 5)

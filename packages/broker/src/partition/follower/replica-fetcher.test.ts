@@ -25,7 +25,7 @@ const BYTES = Buffer.alloc(10, 1)
 type FetchRequest = RequestOf<typeof Fetch>
 type Row = Partial<ResponseInputOf<typeof Fetch>['responses'][number]['partitions'][number]>
 
-/** A log as the fetcher sees it: each ten bytes that it is given are one offset. `done` is what was asked of it. */
+/** A fake log for the fetcher, in which every ten appended bytes are one offset. `done` records the calls that it received. */
 class FollowedLog implements FollowedPartition, FollowingLog {
   readonly followerRole = this
   readonly topicId = TOPIC_ID
@@ -40,12 +40,12 @@ class FollowedLog implements FollowedPartition, FollowingLog {
   isSettled = true
   end = 5
   startOffset = 0
-  /** How often it was asked where to go on. */
+  /** How often the fetch position was read. */
   looks = 0
   readonly done: string[] = []
-  /** The memory in which records came. */
+  /** The buffers in which records arrived. */
   readonly memories: ArrayBufferLike[] = []
-  /** What the next append or truncation waits for. */
+  /** The promise that the next append or truncation waits for. */
   gate: Promise<void> = Promise.resolve()
 
   constructor(index = 0) {
@@ -89,7 +89,7 @@ class FollowedLog implements FollowedPartition, FollowingLog {
   }
 }
 
-/** A leader that answers as the test says, else holds each fetch for as long as it may; what it was asked, in words. */
+/** A leader that returns scripted responses, and otherwise holds each fetch for its maximum wait. It records the requests as text. */
 async function fixture() {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
@@ -101,7 +101,7 @@ async function fixture() {
     answers: [] as ((request: FetchRequest) => ResponseInputOf<typeof Fetch> | 'hang-up')[],
     refused: [] as number[],
     isBytesMaxGiven: false,
-    /** What the answers of ListOffsets wait for. */
+    /** The promise that ListOffsets responses wait for. */
     listed: Promise.resolve(),
   }
   leader.on(Fetch, async (request) => {
@@ -115,7 +115,8 @@ async function fixture() {
     const told = topics.map(({ name, partitions }) => ({
       name,
       partitions: partitions.map(({ partitionIndex, timestamp, currentLeaderEpoch }) => {
-        if (timestamp === -4) assert.deepEqual([replicaId, currentLeaderEpoch], [1, 3], 'a replica’s, in its epoch')
+        if (timestamp === -4)
+          assert.deepEqual([replicaId, currentLeaderEpoch], [1, 3], 'sent as a replica, with its epoch')
         return { partitionIndex, errorCode: 0, offset: timestamp === -4 ? 40 : 90 }
       }),
     }))
@@ -186,7 +187,7 @@ function refusal(error: ErrorName): Row {
   return { errorCode: errorCode(error), highWatermark: -1 }
 }
 
-test('fetched records are appended and confirmed by the next fetch, which names only what has changed', async () => {
+test('fetched records are appended and confirmed by the next fetch, which lists only changed partitions', async () => {
   await using w = await fixture()
   const log = new FollowedLog()
   w.answer({ records: BYTES, highWatermark: 6 })
@@ -216,7 +217,7 @@ test('a few partitions share the size of a response, unless an operator has set 
   }
 })
 
-test('a fetch does not look at partitions that have not changed', async () => {
+test('a fetch does not examine unchanged partitions', async () => {
   await using w = await fixture()
   const logs = Array.from({ length: 100 }, (_, index) => new FollowedLog(index))
   w.answer({ partitionIndex: 7, records: BYTES })
@@ -238,7 +239,7 @@ test('a fetch does not look at partitions that have not changed', async () => {
   )
 })
 
-test('throttled partitions take turns if the quota has bytes for one only', async () => {
+test('throttled partitions take turns if the quota allows only one', async () => {
   await using w = await fixture()
   w.quota.configure({ bytesPerSecond: 100, windows: 11, windowMs: 1000 })
   for (const index of [0, 1, 2]) {
@@ -251,7 +252,7 @@ test('throttled partitions take turns if the quota has bytes for one only', asyn
   assert.deepEqual(w.asked(), ['0/0: 0@5', '7/1: 1@5 -0', '7/2: 2@5 -1', '7/3: 0@6 -2'])
 })
 
-test('a partition is not fetched before its log is synced', async () => {
+test('a partition is not fetched before its log is fsynced', async () => {
   await using w = await fixture()
   const [log, gate] = [new FollowedLog(), deferred<void>()]
   Object.assign(log, { isSettled: false, gate: gate.promise })
@@ -263,7 +264,7 @@ test('a partition is not fetched before its log is synced', async () => {
   assert.deepEqual(w.asked(), ['0/0: 0@5'])
 })
 
-test('a slow log leaves the fetch session and does not delay others, and the leader answers soon', async () => {
+test('a slow log leaves the fetch session and does not delay others, and the fetch has a short wait', async () => {
   await using w = await fixture()
   const [slow, quick, gate] = [new FollowedLog(0), new FollowedLog(1), deferred<void>()]
   slow.gate = gate.promise
@@ -284,7 +285,7 @@ test('a slow log leaves the fetch session and does not delay others, and the lea
   )
 })
 
-test('the memory for responses is kept between the fetches of a busy follower, and given back when the leader is quiet', async () => {
+test('a busy follower reuses its response buffer, and releases it when the leader is idle', async () => {
   await using w = await fixture()
   const [slow, quick, gate] = [new FollowedLog(0), new FollowedLog(1), deferred<void>()]
   const records = Buffer.alloc(10_000, 1)
@@ -293,7 +294,7 @@ test('the memory for responses is kept between the fetches of a busy follower, a
   w.fetcher.add(slow)
   w.fetcher.add(quick)
   await w.time.run(20)
-  assert.ok(w.requests.length > 2, 'A fetch without the slow log has brought nothing')
+  assert.ok(w.requests.length > 2, 'A fetch without the slow log returned nothing')
   w.answer({ partitionIndex: 1, records })
   await w.time.run(20)
   assert.equal(quick.memories.length, 2)
@@ -332,7 +333,7 @@ test('a diverging log is truncated to the shared end and fetched from there', as
   assert.deepEqual(w.asked(), ['0/0: 0@5', '7/1: 0@3'])
 })
 
-test('a log outside of the leader’s begins at the leader’s start', async () => {
+test('a log outside the leader’s range restarts at the leader’s start offset', async () => {
   await using w = await fixture()
   const log = new FollowedLog()
   w.answer(refusal('OFFSET_OUT_OF_RANGE'))
@@ -342,7 +343,7 @@ test('a log outside of the leader’s begins at the leader’s start', async () 
   assert.equal(w.asked().at(-1), '7/1: 0@40')
 })
 
-test('no long poll is sent while a partition asks for the leader’s offsets, because ListOffsets would block its extensions', async () => {
+test('no long poll is sent while a partition queries the leader’s offsets, because ListOffsets would block its extensions', async () => {
   await using w = await fixture()
   w.state.listed = w.time.sleep(50)
   const waitsMs: number[] = []
@@ -382,7 +383,7 @@ test('a leader’s offsets are ignored if the partition has another leader or ep
   }
 })
 
-test('a partition whose fetch is refused waits, and the others continue', async () => {
+test('a partition whose fetch is rejected backs off, and the others continue', async () => {
   await using w = await fixture()
   const [refused, other] = [new FollowedLog(0), new FollowedLog(1)]
   w.answer(refusal('NOT_LEADER_OR_FOLLOWER'), { partitionIndex: 1, records: BYTES })
@@ -402,11 +403,11 @@ test('a partition whose fetch is refused waits, and the others continue', async 
   assert.deepEqual(
     w.logger.lines.filter(({ level }) => level === 'warn'),
     [],
-    'every change of leaders has some',
+    'such errors are normal during a leader change',
   )
 })
 
-test('a waiting partition is fetched at once when its leader epoch changes', async () => {
+test('a partition in backoff is fetched immediately when its leader epoch changes', async () => {
   await using w = await fixture()
   const log = new FollowedLog()
   w.answer(refusal('UNKNOWN_LEADER_EPOCH'))
@@ -419,7 +420,7 @@ test('a waiting partition is fetched at once when its leader epoch changes', asy
   assert.equal(w.requests[1]!.topics[0]!.partitions[0]!.currentLeaderEpoch, 4)
 })
 
-test('if the leader has dropped the fetch session, a new one begins at once with all partitions', async () => {
+test('if the leader has evicted the fetch session, a new one starts immediately with all partitions', async () => {
   for (const error of ['FETCH_SESSION_ID_NOT_FOUND', 'INVALID_FETCH_SESSION_EPOCH'] as const) {
     await using w = await fixture()
     w.answer({ records: BYTES })
@@ -430,7 +431,7 @@ test('if the leader has dropped the fetch session, a new one begins at once with
   }
 })
 
-test('a leader that keeps no session gets a full request each time', async () => {
+test('a leader that creates no session receives a full fetch each time', async () => {
   await using w = await fixture()
   w.state.session = 0
   w.answer({ records: BYTES })
@@ -439,7 +440,7 @@ test('a leader that keeps no session gets a full request each time', async () =>
   assert.deepEqual(w.asked(), ['0/0: 0@5', '0/0: 0@6'])
 })
 
-test('after a lost connection all partitions are fetched again in a new session, at growing intervals', async () => {
+test('after a lost connection all partitions are fetched in a new session, with increasing backoff', async () => {
   await using w = await fixture()
   for (let i = 0; i < 3; i++) w.state.answers.push(() => 'hang-up')
   w.fetcher.add(new FollowedLog())
@@ -449,10 +450,10 @@ test('after a lost connection all partitions are fetched again in a new session,
   assert.equal(w.requests.length, 2)
   await w.time.run(5000)
   assert.deepEqual(new Set(w.asked().slice(0, 4)), new Set(['0/0: 0@5']))
-  assert.deepEqual(w.state.refused, [], 'whoever hangs up listens')
+  assert.deepEqual(w.state.refused, [], 'a peer that closes the connection is still listening')
 })
 
-test('a leader that keeps closing the connection is not tried without pause', async () => {
+test('backs off from a leader that keeps closing the connection', async () => {
   await using w = await fixture()
   for (let i = 0; i < 200; i++) w.state.answers.push(() => 'hang-up')
   w.fetcher.add(new FollowedLog())
@@ -460,7 +461,7 @@ test('a leader that keeps closing the connection is not tried without pause', as
   assert.ok(w.requests.length >= 5 && w.requests.length <= 20, `${w.requests.length} in five seconds`)
 })
 
-test('a leader that takes this broker for a client gets a new connection, on which the broker can prove what it is', async () => {
+test('reconnects to a leader that treats this broker as a client, so that the broker can prove its identity', async () => {
   await using w = await fixture()
   w.answer(refusal('TOPIC_AUTHORIZATION_FAILED'))
   w.answer(refusal('NOT_LEADER_OR_FOLLOWER'))
@@ -480,7 +481,7 @@ test('two refused connections in a row are reported once', async () => {
   assert.ok(w.requests.length > 0)
 })
 
-test('a leader without an address is tried until it has one', async () => {
+test('a leader without an address is retried until it has one', async () => {
   await using w = await fixture()
   w.state.address = undefined
   w.fetcher.add(new FollowedLog())
@@ -501,21 +502,21 @@ test('a disposed fetcher sends nothing more and leaves no timer', async () => {
   assert.equal(w.requests.length, count)
 })
 
-test('a leader still gets fetches while all its partitions wait for a throttle', async () => {
+test('a leader still receives fetches while all its partitions are throttled', async () => {
   await using w = await fixture()
   w.quota.configure({ bytesPerSecond: 0, windows: 11, windowMs: 1000 })
   const log = new FollowedLog()
   log.rules = { throttle: { leader: null, follower: '*' } }
   w.fetcher.add(log)
   await w.time.run(10_000)
-  assert.ok(w.fetcher.answers >= 5, `${w.fetcher.answers} answers in ten seconds`)
+  assert.ok(w.fetcher.answers >= 5, `${w.fetcher.answers} responses in ten seconds`)
   assert.ok(
     w.requests.every(({ topics }) => topics.length === 0),
     'and for no partition',
   )
 })
 
-test('a leader is asked all the same while everything that is followed there waits for a slow disk', async () => {
+test('a leader still receives fetches while all its partitions wait for a slow disk', async () => {
   await using w = await fixture()
   const log = new FollowedLog()
   log.gate = deferred<void>().promise
@@ -523,7 +524,7 @@ test('a leader is asked all the same while everything that is followed there wai
   w.fetcher.add(log)
   await w.time.run(10_000)
   assert.deepEqual(log.done, ['append 1 at 5'])
-  assert.ok(w.fetcher.answers >= 5, `${w.fetcher.answers} answers in ten seconds`)
+  assert.ok(w.fetcher.answers >= 5, `${w.fetcher.answers} responses in ten seconds`)
   assert.ok(
     w.requests.slice(1).every(({ topics }) => topics.length === 0),
     'and for no partition',

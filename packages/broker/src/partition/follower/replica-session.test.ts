@@ -16,7 +16,7 @@ const entry = (index: number, fetchOffset: number): SessionEntry => ({
   bytesMax: 1000,
 })
 
-/** The next request, once these were asked for. */
+/** The next request after these entries were set. */
 function asked(session: ReplicaSession, ...entries: readonly SessionEntry[]) {
   for (const entry of entries) session.ask(entry)
   const { sessionEpoch, topics, forgottenTopicsData } = session.next()
@@ -29,7 +29,7 @@ function asked(session: ReplicaSession, ...entries: readonly SessionEntry[]) {
   }
 }
 
-test('the first request names everything, later ones what is new, and who is left out is forgotten', () => {
+test('the first request lists all partitions, later ones only changes, and omitted partitions are forgotten', () => {
   const session = new ReplicaSession()
   assert.deepEqual(asked(session, entry(0, 5), entry(1, 7)), { epoch: 0, named: [[0, 5], [1, 7]], forgotten: [] }) // biome-ignore format: a table
   session.answered(9)
@@ -44,11 +44,11 @@ test('the first request names everything, later ones what is new, and who is lef
   assert.deepEqual(
     asked(session, entry(1, 7)),
     { epoch: 4, named: [], forgotten: [] },
-    'and is back before anybody knows',
+    'and returns before the next request',
   )
 })
 
-test('a session that is lost, or that the leader does not keep, begins anew with everything', () => {
+test('after a lost session, or if the leader creates none, the next request is a full fetch', () => {
   const session = new ReplicaSession()
   asked(session, entry(0, 5))
   session.answered(9)
@@ -58,7 +58,7 @@ test('a session that is lost, or that the leader does not keep, begins anew with
   assert.deepEqual(asked(session), { epoch: 0, named: [[0, 5]], forgotten: [] })
 })
 
-test('an extension names only what the leader does not know, and the next request the rest', () => {
+test('an extension lists only partitions that are new to the leader, and the next request lists the rest', () => {
   const session = new ReplicaSession()
   asked(session, entry(0, 5), entry(1, 7))
   session.answered(9)

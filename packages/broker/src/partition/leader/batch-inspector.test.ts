@@ -49,12 +49,12 @@ function later(inspection: unknown): Promise<InspectedCopy> {
   return inspection
 }
 
-test('a batch without a codec is left to its leader, however large it is', () => {
+test('an uncompressed batch is left to its leader, regardless of size', () => {
   assert.equal(open().begin().inspect(zeros('none', 1_000_000), { rules: RULES }), null)
 })
 
 for (const codec of CODECS.slice(1)) {
-  test(`${codec}: a small batch is inspected at once, and one that unpacks to megabytes in the thread`, async () => {
+  test(`${codec}: a small batch is inspected inline, and one that decompresses to megabytes in the worker`, async () => {
     const { time, begin, payer } = open()
     const inspected = { kind: 'inspected', rewritten: null, maxTimestamp: NOW_MS }
     assert.deepEqual(begin().inspect(zeros(codec, 10_000), { rules: RULES }), inspected)
@@ -62,14 +62,14 @@ for (const codec of CODECS.slice(1)) {
     const large = zeros(codec, 5_000_000)
     const sent = Buffer.from(large.buffer)
     const waiting = later(begin().inspect(large, { rules: RULES }))
-    // The connection reads its next request into this memory.
+    // The connection reads its next request into this buffer.
     large.buffer.fill(0)
     assert.deepEqual(await time.until(waiting), { ...whole(sent), inspection: inspected })
     assert.ok(payer.chargedMs > 0)
   })
 }
 
-test('the thread comes to the same result as the event loop, for good and bad batches and all codecs', async () => {
+test('the worker returns the same result as the event loop, for valid and invalid batches and all codecs', async () => {
   const { time, begin } = open()
   const random = seededRandom('inspections')
   const kinds = new Set<string>()
@@ -91,14 +91,14 @@ test('the thread comes to the same result as the event loop, for good and bad ba
   assert.equal(kinds.size, 5, [...kinds].join())
 })
 
-test('a batch that the topic compresses goes to the thread unless it is tiny', () => {
+test('a batch that the topic compresses goes to the worker unless it is tiny', () => {
   const leader = { rules: { ...RULES, compression: 'gzip' as const } }
   const { begin } = open()
   assert.ok(!(begin().inspect(zeros('none', 1000), leader) instanceof Promise))
   assert.ok(begin().inspect(zeros('none', 100_000), leader) instanceof Promise)
 })
 
-test('many small batches in one turn go to the thread from some batch on, and the next turn has time again', async () => {
+test('small batches go to the worker once the budget of a turn is used, and the next turn has a new budget', async () => {
   const { time, begin } = open()
   const batch = zeros('gzip', 100_000)
   const answers = Array.from({ length: 100 }, () => begin().inspect(batch, { rules: RULES }))
@@ -119,7 +119,7 @@ test('a later batch of the request for the same partition waits too, and one for
   assert.deepEqual(order, ['first', 'second'])
 })
 
-test('requests take turns in the thread, and their copies are part of the memory for requests meanwhile', async () => {
+test('requests share the worker fairly, and their copies are charged to the request memory', async () => {
   const { time, begin, frames } = open()
   const [long, short] = [zeros('zstd', 12_000_000), zeros('zstd', 5_000_000)]
   const order: string[] = []
@@ -131,7 +131,7 @@ test('requests take turns in the thread, and their copies are part of the memory
   assert.deepEqual([order, frames.usedBytes], [['long', 'short', 'long', 'long'], 0])
 })
 
-test('the limit of a request holds over all its jobs', async () => {
+test('the decompression limit of a request applies across all its jobs', async () => {
   const { time, begin } = open()
   const [request, batch] = [begin(), zeros('zstd', 60 * 1024 * 1024)]
   const waiting = Array.from({ length: 10 }, () => later(request.inspect(batch, { rules: RULES })))
@@ -139,7 +139,7 @@ test('the limit of a request holds over all its jobs', async () => {
   assert.deepEqual(kinds, [...Array(8).fill('inspected'), 'refused', 'refused'])
 })
 
-test('batches that turn out corrupt at their end are charged, and let other requests have the thread', async () => {
+test('batches that are corrupt at their end are charged, and yield the worker to other requests', async () => {
   const { time, begin, payer } = open()
   const corrupt = zeros('gzip', 5_000_000)
   corrupt.buffer[corrupt.end - 6]! ^= 0xff
@@ -154,7 +154,7 @@ test('batches that turn out corrupt at their end are charged, and let other requ
   assert.ok(payer.chargedMs >= 3 * 15, `${payer.chargedMs} ms`)
 })
 
-test('without a thread the event loop inspects the batches, the log says so once, and the thread is tried again', async () => {
+test('if the worker fails, the event loop inspects the batches, the failure is logged once, and the worker is retried', async () => {
   let runs = 0
   const threads: Threads = {
     run: () => Promise.reject(new JobError(`Thread ${++runs} has ended`, { code: null })),
@@ -174,7 +174,7 @@ test('without a thread the event loop inspects the batches, the log says so once
   assert.equal(runs, 2)
 })
 
-test('when the broker stops, the producers of waiting batches are told to look for another leader', async () => {
+test('when the broker stops, waiting batches fail so that their producers look for another leader', async () => {
   const logger = new MemoryLogger()
   const { time, begin, inspector, frames } = open({ logger })
   const waiting = later(begin().inspect(zeros('lz4', 5_000_000), { rules: RULES }))

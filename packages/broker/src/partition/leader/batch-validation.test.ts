@@ -37,13 +37,13 @@ const RULES: AppendRules = {
   compressionLevel: undefined,
 }
 
-/** The batch lies somewhere inside a request's bytes. */
+/** The batch is at an arbitrary position inside a request's buffer. */
 function validate(batch: Buffer, rules: Partial<AppendRules> = {}): BatchVerdict {
   const buffer = Buffer.concat([Buffer.alloc(5, 0xee), batch, Buffer.alloc(5, 0xee)])
   return validateBatch({ buffer, at: 5, end: 5 + batch.length, nowMs: NOW_MS }, { ...RULES, ...rules })
 }
 
-/** What is stored of a batch that must be good. */
+/** The stored form of a batch that must be valid. */
 function stored(batch: Buffer, rules: Partial<AppendRules> = {}): Buffer {
   const verdict = validate(batch, rules)
   assert.equal(verdict.kind, 'valid', verdict.kind === 'refused' ? `${verdict.error} ${verdict.message}` : '')
@@ -68,14 +68,14 @@ const sealed =
     sealCrc(batch, 0)
   }
 
-/** Each makes a good batch bad in one way; in Kafka's order of checks. */
+/** Each makes a valid batch invalid in one way, in the order of Kafka's checks. */
 const REFUSALS: readonly (readonly [name: string, error: string, change: Bad, rules?: Partial<AppendRules>])[] = [
   ['a base offset that is not 0', 'INVALID_RECORD', (batch) => void batch.writeInt32BE(1, 4)],
   ['more bytes than max.message.bytes', 'MESSAGE_TOO_LARGE', () => {}, { maxMessageBytes: 70 }],
   ['a wrong checksum', 'CORRUPT_MESSAGE', (batch) => void batch.writeUInt8(batch.at(-1)! ^ 1, batch.length - 1)],
   ['an empty range of offsets', 'INVALID_RECORD', sealed(int32(23, -1))],
   ['no records', 'INVALID_RECORD', sealed(int32(57, 0))],
-  ['another count than offsets', 'INVALID_RECORD', sealed(int32(57, 3))],
+  ['a count that differs from the offset range', 'INVALID_RECORD', sealed(int32(57, 3))],
   ['the control flag', 'INVALID_RECORD', sealed((batch) => void batch.writeUInt16BE(0x20, 21))],
   [
     'a producer id without a sequence',
@@ -93,14 +93,14 @@ const messages: Record<string, RegExp> = {
   'a base offset that is not 0': /base offset/,
   'an empty range of offsets': /offset range/,
   'no records': /invalid record count: 0/,
-  'another count than offsets': /3 records, but spans 2 offsets/,
+  'a count that differs from the offset range': /3 records, but spans 2 offsets/,
   'the control flag': /control records/,
   'a producer id without a sequence': /sequence/,
   'an unknown codec': /unknown compression codec/,
   'a record that is malformed': /Record 0 is malformed/,
 }
 
-test('a bad batch is refused with the error that Kafka gives, and says why', () => {
+test('an invalid batch is rejected with the same error as in Kafka, and a reason', () => {
   for (const [name, error, change, rules] of REFUSALS) {
     const batch = batchOf({ records: [{}, {}] })
     change(batch)
@@ -118,7 +118,7 @@ test('a batch with two faults gets the error that Kafka checks first', () => {
       const [firstName, firstError, firstChange, firstRules] = REFUSALS[first]!
       const [secondName, , secondChange, secondRules] = REFUSALS[second]!
       const batch = batchOf({ records: [{}, {}] })
-      // The later check's fault goes in first, so that a checksum that has to be wrong stays wrong.
+      // Apply the later check's fault first, so that an invalid checksum stays invalid.
       secondChange(batch)
       firstChange(batch)
       const verdict = validate(batch, { ...firstRules, ...secondRules })
@@ -136,13 +136,13 @@ test('a producer may not write transaction markers', () => {
   assert.equal(errorOf(buildEndTransactionBatch(marker)), 'INVALID_RECORD')
 })
 
-test('a batch of exactly max.message.bytes is accepted, and a larger one refused', () => {
+test('a batch of exactly max.message.bytes is accepted, and a larger one is rejected', () => {
   const batch = batchOf()
   assert.equal(errorOf(batch, { maxMessageBytes: batch.length }), 'valid')
   assert.equal(errorOf(batch, { maxMessageBytes: batch.length - 1 }), 'MESSAGE_TOO_LARGE')
 })
 
-test('a batch that is larger than a segment is refused, recompressed or not', () => {
+test('a batch that is larger than a segment is rejected, recompressed or not', () => {
   const batch = batchOf({ records: [{ value: 'v'.repeat(1000) }] })
   assert.equal(errorOf(batch, { segmentBytes: batch.length }), 'valid')
   assert.equal(errorOf(batch, { segmentBytes: batch.length - 1 }), 'RECORD_LIST_TOO_LARGE')
@@ -150,7 +150,7 @@ test('a batch that is larger than a segment is refused, recompressed or not', ()
   assert.equal(errorOf(packed, { compression: 'none', segmentBytes: 500 }), 'RECORD_LIST_TOO_LARGE')
 })
 
-test('a batch that is larger than max.message.bytes after recompression is refused', () => {
+test('a batch that is larger than max.message.bytes after recompression is rejected', () => {
   const packed = batchOf({ codec: 'zstd', records: [{ value: 'v'.repeat(10_000) }] })
   assert.equal(errorOf(packed, { compression: 'none', maxMessageBytes: 5000 }), 'MESSAGE_TOO_LARGE')
   assert.equal(errorOf(packed, { maxMessageBytes: 5000 }), 'valid')
@@ -166,7 +166,7 @@ test('a batch is stored byte for byte if the topic changes nothing', () => {
   }
 })
 
-test('a record of a compressed batch that unpacks to more than max.decompressed.message.bytes is refused and named', () => {
+test('a record that decompresses to more than max.decompressed.message.bytes is rejected and listed in the error', () => {
   const records = [{ value: 'v' }, { value: 'v'.repeat(1000) }]
   const rules = { maxDecompressedMessageBytes: 500 }
   const verdict = validate(batchOf({ codec: 'gzip', records }), rules)
@@ -201,14 +201,14 @@ test('a batch of each codec can be recompressed with each other codec', () => {
   }
 })
 
-test('the topic’s compression level is obeyed', () => {
+test('the topic’s compression level is applied', () => {
   const records = Array.from({ length: 500 }, (_, i) => ({ value: `value ${i * i} of ${i}` }))
   const fast = stored(batchOf({ records }), { compression: 'gzip', compressionLevel: 1 })
   const small = stored(batchOf({ records }), { compression: 'gzip', compressionLevel: 9 })
   assert.ok(small.length < fast.length)
 })
 
-/** A batch whose offsets are 0, 2, 4 …, as old clients compressed them, or that many apart. */
+/** A batch whose offsets are 0, 2, 4 …, as old clients compressed them, or have the given spacing. */
 function gapped(codec: Codec, fields: Omit<TestBatch, 'codec'> = {}, step = 2): Buffer {
   const plain = batchOf(fields)
   const section = Buffer.from(plain.subarray(BATCH_OVERHEAD))
@@ -264,7 +264,7 @@ test('a renumbered batch is validated too', () => {
   assert.equal(compressionOf(batchAttributes(stored(gapped('gzip', { records }), { compression: 'zstd' }), 0)), 4)
 })
 
-test('a compressed batch with a wrong number of records is refused', () => {
+test('a compressed batch with a wrong number of records is rejected', () => {
   for (const codec of CODECS.slice(1)) {
     const fewer = batchOf({ codec, records: [{}, {}] })
     fewer.writeInt32BE(2, 23)
@@ -319,7 +319,7 @@ test('a large record that is accepted uncompressed is accepted compressed too', 
   assert.equal(errorOf(batchOf({ codec: 'zstd', records })), 'MESSAGE_TOO_LARGE')
 })
 
-test('a compacted topic refuses records without a key, and names each', () => {
+test('a compacted topic rejects records without a key, and lists each', () => {
   const batch = batchOf({ records: [{ key: 'k' }, { key: null }, { key: '' }, { key: null }] })
   const verdict = validate(batch, { compacted: true })
   assert.equal(verdict.kind, 'refused')
@@ -332,7 +332,7 @@ test('a compacted topic refuses records without a key, and names each', () => {
   assert.equal(errorOf(batch), 'valid')
 })
 
-test('an error names at most 100 bad records', () => {
+test('an error lists at most 100 invalid records', () => {
   const verdict = validate(batchOf({ records: Array(101).fill({ key: null }) }), { compacted: true })
   assert.equal(verdict.kind === 'refused' && verdict.recordErrors.length, 100)
 })
@@ -369,7 +369,7 @@ test('a record without a timestamp does not hide one that is too old', () => {
   )
 })
 
-test('a bad timestamp wins over a missing key', () => {
+test('an invalid timestamp takes precedence over a missing key', () => {
   const batch = batchOf({ records: [{ key: null }, { timestampMs: 5 }] })
   const verdict = validate(batch, { compacted: true })
   assert.equal(verdict.kind, 'refused')
@@ -395,14 +395,14 @@ test('a LogAppendTime topic sets the broker’s time on every batch', () => {
   }
 })
 
-test('a producer’s LogAppendTime flag is refused where Kafka refuses it, and removed elsewhere', () => {
+test('a producer’s LogAppendTime flag is rejected where Kafka rejects it, and cleared elsewhere', () => {
   const flagged = batchOf({ logAppendTimeMs: NOW_MS })
   assert.equal(errorOf(flagged, { timestampType: 'LogAppendTime' }), 'INVALID_TIMESTAMP')
   assert.equal(errorOf(batchOf({ records: [{ timestampMs: -1 }], logAppendTimeMs: -1 })), 'INVALID_TIMESTAMP')
   assert.equal(isLogAppendTime(batchAttributes(stored(flagged), 0)), false)
 })
 
-test('a wrong largest timestamp in a batch header is corrected', () => {
+test('a wrong maximum timestamp in a batch header is corrected', () => {
   const batch = batchOf({ records: [{ timestampMs: NOW_MS + 5 }, { timestampMs: NOW_MS + 50 }, {}] })
   const lie = Buffer.from(batch)
   lie.writeBigInt64BE(123n, 35)
@@ -410,13 +410,13 @@ test('a wrong largest timestamp in a batch header is corrected', () => {
   assert.deepEqual(stored(lie), batch)
 })
 
-test('a batch with the largest number of records is scanned once, and its fields stay', () => {
+test('a batch with the maximum number of records is scanned once, and its fields are unchanged', () => {
   const records = Array.from({ length: 20_000 }, (_, i) => ({ value: String(i) }))
   const kept = stored(batchOf({ records }))
   assert.equal(batchRecordCount(kept, 0), 20_000)
 })
 
-test('timestamps in nanoseconds are kept to the last digit, also where the batch is written anew', () => {
+test('timestamps in nanoseconds keep their full precision, even if the batch is rewritten', () => {
   const nanoseconds = 1_700_000_000_123_456_789n
   const inNanoseconds = (batch: Buffer): Buffer => {
     batch.writeBigInt64BE(nanoseconds, 27)

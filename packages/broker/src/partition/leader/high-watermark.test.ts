@@ -4,7 +4,7 @@ import { buildEndTransactionBatch } from '@ottla/protocol/records'
 import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import { HighWatermark } from './high-watermark.ts'
 
-test('a replica from which nobody reads forgets a transaction as soon as its end is committed', async () => {
+test('a replica without consumers forgets a transaction as soon as its marker is committed', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const highWatermark = new HighWatermark(log, 0)

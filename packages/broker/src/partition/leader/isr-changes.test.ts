@@ -14,7 +14,7 @@ const WRITTEN = { index: 0, replicas: [1, 2], isr: [1, 2], leader: 1, leaderEpoc
 
 type Answer = (request: AlterPartitions) => Outcome<AlteredPartition[]> | Promise<Outcome<AlteredPartition[]>>
 
-/** Answers in turn, the last one again and again. */
+/** Returns the responses in order, and then repeats the last one. */
 function fixture(...answers: Answer[]) {
   const time = new FakeTime()
   const asked: AlterPartitions[] = []
@@ -55,7 +55,7 @@ const each =
   ({ partitions }) =>
     partitions.map(() => answer)
 
-test('proposals of one turn go in one request', async () => {
+test('proposals of one turn share a request', async () => {
   const w = fixture(each(WRITTEN))
   w.propose(0)
   w.propose(1)
@@ -73,10 +73,10 @@ test('proposals of one turn go in one request', async () => {
     isRepeated: false,
   })
   await w.time.run(10 * RETRY_MS)
-  assert.equal(w.asked.length, 1, 'what was written is told by the image')
+  assert.equal(w.asked.length, 1, 'the image reports the committed change')
 })
 
-test('proposals during a request go with the next one', async () => {
+test('proposals made while a request is in flight go into the next one', async () => {
   const w = fixture(async (request) => {
     await w.time.sleep(30)
     return each(WRITTEN)(request)
@@ -91,7 +91,7 @@ test('proposals during a request go with the next one', async () => {
   assert.deepEqual(w.indexesAsked(), [[0], [1, 2]])
 })
 
-test('a proposal without an answer is repeated until the image has settled it', async () => {
+test('a proposal without a response is retried until the image resolves it', async () => {
   for (const lost of [
     () => new ProtocolError('REQUEST_TIMED_OUT'),
     () => Promise.reject(new Error('The connection was lost')),
@@ -101,7 +101,11 @@ test('a proposal without an answer is repeated until the image has settled it', 
     await w.time.run(2.5 * RETRY_MS)
     assert.deepEqual([w.indexesAsked(), w.withdrawn], [[[0], [0], [0]], []])
     const areRepeated = w.asked.map(({ partitions }) => partitions[0]!.isRepeated)
-    assert.deepEqual(areRepeated, [false, true, true], 'the controller is told that there may be a copy on its way')
+    assert.deepEqual(
+      areRepeated,
+      [false, true, true],
+      'retries are flagged, because an earlier attempt may be in flight',
+    )
     w.current.delete(0)
     await w.time.run(5 * RETRY_MS)
     assert.equal(w.asked.length, 3)
@@ -109,7 +113,7 @@ test('a proposal without an answer is repeated until the image has settled it', 
   }
 })
 
-test('a proposal is withdrawn at once if a replica may not join', async () => {
+test('a proposal is withdrawn immediately if a replica is ineligible', async () => {
   const w = fixture(({ partitions }) => partitions.map(({ index }) => (index === 0 ? 'INELIGIBLE_REPLICA' : WRITTEN)))
   w.propose(0)
   w.propose(1)
@@ -119,10 +123,10 @@ test('a proposal is withdrawn at once if a replica may not join', async () => {
   await w.time.settle()
   w.propose(2)
   await w.time.settle()
-  assert.deepEqual(w.indexesAsked().slice(1), [[0], [2]], 'nobody waits for what is over')
+  assert.deepEqual(w.indexesAsked().slice(1), [[0], [2]], 'resolved proposals are not retried')
 })
 
-test('a proposal stands after any other error, as it may have been written', async () => {
+test('a proposal stays pending after any other error, because it may have been committed', async () => {
   const errors: ErrorName[] = ['INVALID_UPDATE_VERSION', 'NOT_CONTROLLER', 'FENCED_LEADER_EPOCH', 'UNKNOWN_TOPIC_ID']
   for (const error of errors) {
     const w = fixture(each(error), each(WRITTEN))
@@ -132,7 +136,7 @@ test('a proposal stands after any other error, as it may have been written', asy
   }
 })
 
-test('a request holds a bounded number of partitions, the rest comes with the next', async () => {
+test('a request holds a bounded number of partitions, and the rest go into the next', async () => {
   const w = fixture(each(WRITTEN))
   for (let index = 0; index < 5001; index++) w.propose(index)
   await w.time.settle()

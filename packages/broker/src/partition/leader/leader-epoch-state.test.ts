@@ -17,7 +17,7 @@ function fetched(of: LeaderTerm, replicaId: number, fetchOffset: number, leaderE
   return of.observeFetch({ replicaId, brokerEpoch, fetchOffset, logStartOffset: 0, leaderEndOffset, nowMs })
 }
 
-test('written batches with acks 0 and 1 count at once, but not behind an unsynced acks=all batch', () => {
+test('written batches with acks 0 and 1 are committed immediately, but not after an unsynced acks=all batch', () => {
   const rows: [writtenOffset: number, syncedOffset: number, firstUnsyncedAcksAll: number, expected: number][] = [
     [0, 0, Infinity, 0],
     [10, 0, Infinity, 10],
@@ -33,7 +33,7 @@ test('written batches with acks 0 and 1 count at once, but not behind an unsynce
   }
 })
 
-test('min.insync.replicas is capped at the number of replicas, without those that a reassignment adds', () => {
+test('min.insync.replicas is capped at the number of replicas, excluding those that a reassignment adds', () => {
   const rows: [replicas: number[], addingReplicas: number[], isr: number[], expected: boolean][] = [
     [[1], [], [1], false],
     [[1, 2, 3], [], [1], true],
@@ -48,7 +48,7 @@ test('min.insync.replicas is capped at the number of replicas, without those tha
   }
 })
 
-test('the high watermark is the offset that all in-sync replicas have synced, and unknown until each has fetched in this term', () => {
+test('the high watermark is the lowest fsynced offset in the ISR, and unknown until each member has fetched in this epoch', () => {
   const leader = term([1, 2, 3])
   assert.equal(leader.highWatermark(written(100), 1), -1)
   fetched(leader, 2, 70)
@@ -60,7 +60,7 @@ test('the high watermark is the offset that all in-sync replicas have synced, an
   assert.equal(leader.highWatermark({ writtenOffset: 100, syncedOffset: 50, firstUnsyncedAcksAll: 60 }, 1), 60)
 })
 
-test('records of earlier terms count once they are synced, whatever their acks', () => {
+test('records of earlier epochs are committed only once they are fsynced, regardless of their acks', () => {
   const leader = term([1], { epochStartOffset: 50 })
   const progress = { writtenOffset: 60, firstUnsyncedAcksAll: Infinity }
   assert.equal(leader.highWatermark({ ...progress, syncedOffset: 40 }, 1), 40)
@@ -68,7 +68,7 @@ test('records of earlier terms count once they are synced, whatever their acks',
   assert.equal(leader.highWatermark({ ...progress, syncedOffset: 50 }, 1), 60)
 })
 
-test('replicas outside the in-sync set do not hold up the high watermark', () => {
+test('replicas outside the ISR do not block the high watermark', () => {
   const leader = term([1, 2])
   fetched(leader, 2, 70)
   fetched(leader, 3, 5)
@@ -81,20 +81,20 @@ test('the high watermark waits for a joining follower that is alive and keeps up
     leader.endOfJoiners({ brokers, nowMs, lagMaxMs: 1000 })
   assert.equal(leader.isAnyOutOfSync, true)
   fetched(leader, 3, 60, 100, 0)
-  assert.equal(joined(0), Infinity, 'it has much to fetch')
+  assert.equal(joined(0), Infinity, 'it has a large backlog')
   fetched(leader, 3, 99, 110, 10)
-  assert.equal(joined(10), Infinity, 'it has less than there was when it fetched last')
+  assert.equal(joined(10), Infinity, 'it is behind the log end at its previous fetch')
   fetched(leader, 3, 110, 120, 20)
-  assert.equal(joined(20), 110, 'it had all 10 ms ago')
+  assert.equal(joined(20), 110, 'it was caught up 10 ms ago')
   assert.equal(joined(1010), 110)
-  assert.equal(joined(1011), Infinity, 'it has had too little for too long')
+  assert.equal(joined(1011), Infinity, 'it has lagged for too long')
   assert.equal(joined(20, { eligibleEpoch: () => null }), Infinity, 'fenced')
-  assert.equal(joined(20, { eligibleEpoch: () => 99 }), Infinity, 'started anew meanwhile')
+  assert.equal(joined(20, { eligibleEpoch: () => 99 }), Infinity, 'it has restarted')
   leader.update(set([1, 2, 3], 1), 30)
-  assert.equal(joined(30), Infinity, 'is in the set')
+  assert.equal(joined(30), Infinity, 'it is in the ISR')
 })
 
-test('the high watermark does not wait for a follower that has lost its log and copies it anew', () => {
+test('the high watermark does not wait for a follower that has lost its log and fetches it again', () => {
   const leader = term([1, 2])
   fetched(leader, 3, 100, 100, 0)
   const joined = (nowMs: number) => leader.endOfJoiners({ brokers: alive, nowMs, lagMaxMs: 1000 })
@@ -110,7 +110,7 @@ test('the high watermark does not wait for a restarted or removed follower befor
   leader.update(set([1, 2], 1), 10)
   assert.equal(joined(10), Infinity)
   fetched(leader, 3, 100, 500, 20)
-  assert.equal(joined(20), Infinity, 'what it had before counts for nothing')
+  assert.equal(joined(20), Infinity, 'its earlier progress is ignored')
   fetched(leader, 3, 500, 510, 30)
   assert.equal(joined(30), 500)
   const anew = { replicaId: 3, brokerEpoch: 20, logStartOffset: 0, nowMs: 40 }
@@ -118,13 +118,13 @@ test('the high watermark does not wait for a restarted or removed follower befor
   assert.equal(leader.endOfJoiners({ brokers: { eligibleEpoch: () => 20 }, nowMs: 40, lagMaxMs: 1000 }), Infinity)
 })
 
-test('the high watermark does not move while fewer than min.insync.replicas replicas are in sync', () => {
+test('the high watermark does not advance while the ISR is below min.insync.replicas', () => {
   const leader = term([1])
   assert.equal(leader.highWatermark(written(100), 2), -1)
   assert.equal(leader.highWatermark(written(100), 1), 100)
 })
 
-test('while there are eligible leader replicas nothing is committed, even if this broker’s min.insync.replicas allows it', () => {
+test('nothing is committed while the ELR is not empty, even if this broker’s min.insync.replicas allows it', () => {
   const leader = term([1])
   leader.update({ ...set([1], 1), elr: [2] }, 0)
   assert.deepEqual([leader.isUnderMinIsr(1), leader.highWatermark(written(100), 1)], [true, -1])
@@ -134,7 +134,7 @@ test('while there are eligible leader replicas nothing is committed, even if thi
   assert.deepEqual([leader.isUnderMinIsr(1), leader.highWatermark(written(100), 1)], [false, 100])
 })
 
-test('a follower may join if it is alive and has everything committed and the start of this epoch', () => {
+test('a follower may join if it is alive, and has reached the high watermark and the start of this epoch', () => {
   const leader = term([1, 2], { epochStartOffset: 80 })
   fetched(leader, 3, 70)
   assert.equal(leader.mayJoin(3, own(60), alive), false, 'the epoch begins at 80')
@@ -142,9 +142,9 @@ test('a follower may join if it is alive and has everything committed and the st
   assert.equal(leader.mayJoin(3, own(90), alive), false, '90 is committed')
   fetched(leader, 3, 95)
   assert.equal(leader.mayJoin(3, own(90), { eligibleEpoch: () => null }), false, 'fenced')
-  assert.equal(leader.mayJoin(3, own(90), { eligibleEpoch: () => 99 }), false, 'started anew meanwhile')
+  assert.equal(leader.mayJoin(3, own(90), { eligibleEpoch: () => 99 }), false, 'it has restarted')
   assert.equal(leader.mayJoin(3, own(90), alive), true)
-  assert.equal(leader.mayJoin(2, own(0), alive), false, 'is in the set')
+  assert.equal(leader.mayJoin(2, own(0), alive), false, 'it is in the ISR')
   assert.equal(leader.mayJoin(3, own(90, 40), alive), false, 'it still has records that are deleted on the leader')
 })
 
@@ -178,7 +178,7 @@ test('the high watermark waits for a joining follower from its proposal on, and 
   assert.equal(leaving.highWatermark(written(100), 1), 100)
 })
 
-test('a newer partition epoch settles the one open proposal', () => {
+test('a newer partition epoch clears the pending proposal', () => {
   const leader = term([1])
   fetched(leader, 2, 100)
   fetched(leader, 3, 100)
@@ -186,34 +186,34 @@ test('a newer partition epoch settles the one open proposal', () => {
   assert.equal(leader.mayJoin(3, own(0), alive), false)
   assert.equal(leader.proposeWithoutLate({ leaderEndOffset: 500, nowMs: 1e9, lagMaxMs: 1 }), null)
   leader.update(set([1], 0), 0)
-  assert.equal(leader.hasProposal, true, 'the same epoch says nothing of it')
+  assert.equal(leader.hasProposal, true, 'the same epoch does not clear it')
   leader.update(set([1, 2], 1), 0)
   assert.equal(leader.hasProposal, false)
   assert.equal(leader.mayJoin(3, own(0), alive), true)
 })
 
-test('a follower is late if it has not caught up for too long, but not if it keeps up with a growing log', () => {
+test('a follower lags if it has not caught up for too long, but not if it keeps up with a growing log', () => {
   const leader = term([1, 2, 3])
   fetched(leader, 2, 100, 100, 1000)
   fetched(leader, 2, 100, 150, 2000)
   fetched(leader, 2, 150, 200, 3000)
   fetched(leader, 3, 10, 200, 3000)
   const at = (nowMs: number) => ({ leaderEndOffset: 200, nowMs, lagMaxMs: 2500 })
-  // At 3000 it had what there was at 2000, so it was caught up at 2000.
+  // At 3000 it had reached the log end of 2000, so it was caught up at 2000.
   assert.deepEqual(
     leader.proposeWithoutLate(at(4000))?.isr.map(({ id }) => id),
     [1, 2],
   )
 })
 
-test('a follower that has everything is never late, however long nothing was written', () => {
+test('a caught-up follower never lags, however long the partition is idle', () => {
   const leader = term([1, 2, 3])
   fetched(leader, 2, 200, 200, 0)
   fetched(leader, 3, 200, 200, 0)
   assert.equal(leader.proposeWithoutLate({ leaderEndOffset: 200, nowMs: 1e9, lagMaxMs: 1 }), null)
 })
 
-test('a follower that has everything counts as caught up by fetches that do not name the partition', () => {
+test('a follower stays caught up through incremental fetches that omit the partition', () => {
   const leader = term([1, 2, 3])
   const fetch = { brokerEpoch: 13, fetchOffset: 200, logStartOffset: 0, leaderEndOffset: 200, nowMs: 0 }
   const [fetchesOn, hasStopped] = [0, 0].map((ms) => ({ caughtUpMs: ms, sentAfterMs: ms }))
@@ -225,13 +225,13 @@ test('a follower that has everything counts as caught up by fetches that do not 
   const proposal = leader.proposeWithoutLate({ ...appended, nowMs: 1e9 + 1000 })
   assert.deepEqual(proposal!.isr.map(({ id }) => id), [1, 2]) // biome-ignore format: short
   leader.withdraw(proposal!)
-  // What it was known for then counts on once it has named the partition without having everything.
+  // That caught-up time still applies after it has listed the partition with an offset below the log end.
   leader.observeFetch({ ...fetch, replicaId: 2, leaderEndOffset: 201, nowMs: 1e9 + 1000 })
   const later = leader.proposeWithoutLate({ ...appended, nowMs: 1e9 + 1000 })
   assert.deepEqual(later!.isr.map(({ id }) => id), [1, 2]) // biome-ignore format: short
 })
 
-test('a fetch of an earlier process, or of a broker that is no replica, is refused (KIP-903)', () => {
+test('a fetch from an earlier incarnation, or from a broker that is not a replica, is rejected (KIP-903)', () => {
   const leader = term([1, 2, 3])
   const fetch = { replicaId: 2, fetchOffset: 50, logStartOffset: 0, leaderEndOffset: 100, nowMs: 0 }
   assert.notEqual(leader.observeFetch({ ...fetch, brokerEpoch: 20 }), 'refused')
@@ -240,18 +240,18 @@ test('a fetch of an earlier process, or of a broker that is no replica, is refus
   assert.equal(fetched(leader, 9, 100), 'refused')
 })
 
-test('replicas come and go with the assignment', () => {
+test('followers are added and removed with the assignment', () => {
   const leader = term([1, 2, 3])
   fetched(leader, 3, 100)
   leader.update({ replicas: [1, 2, 4], isr: [1, 2], partitionEpoch: 1 }, 500)
   assert.equal(fetched(leader, 3, 100), 'refused')
   assert.equal(fetched(leader, 4, 20), 'moved')
-  assert.equal(fetched(leader, 4, 20), 'as before', 'nobody has to be woken for it')
+  assert.equal(fetched(leader, 4, 20), 'as before', 'no waiter has to be woken')
 })
 
 test('in-sync followers that have an offset are listed, the most advanced first', () => {
   const leader = term([1, 2, 3])
-  assert.deepEqual(leader.followersWith(0), [], 'nobody has told anything in this term')
+  assert.deepEqual(leader.followersWith(0), [], 'no follower has fetched in this epoch')
   fetched(leader, 2, 70)
   fetched(leader, 3, 40)
   assert.deepEqual(
@@ -262,12 +262,12 @@ test('in-sync followers that have an offset are listed, the most advanced first'
   leader.observeFetch(start)
   assert.deepEqual([leader.followersWith(39), leader.followersWith(50)], [[3], [2]])
   fetched(leader, 3, 70)
-  assert.deepEqual(leader.followersWith(50), [3, 2], 'of equals the larger id, as in Kafka')
+  assert.deepEqual(leader.followersWith(50), [3, 2], 'ties go to the higher id, as in Kafka')
   leader.update(set([1, 2], 1), 0)
-  assert.deepEqual(leader.followersWith(50), [2], 'who is not in sync may lag for good')
+  assert.deepEqual(leader.followersWith(50), [2], 'an out-of-sync follower may lag indefinitely')
 })
 
-test('the low watermark is the lowest log start of all replicas that are live or may lead, and unknown until each has fetched', () => {
+test('the low watermark is the lowest log start of all live or electable replicas, and unknown until each has fetched', () => {
   const leader = term([1, 2, 3])
   const start = (replicaId: number, logStartOffset: number) =>
     leader.observeFetch({ replicaId, brokerEpoch: 20, fetchOffset: 70, logStartOffset, leaderEndOffset: 100, nowMs: 0 })
@@ -280,17 +280,17 @@ test('the low watermark is the lowest log start of all replicas that are live or
   leader.update({ ...set([1, 2], 1), elr: [3] }, 0)
   assert.equal(leader.lowWatermark(50, without3), 30, 'replica 3 can be elected when it is back')
   leader.update({ ...set([1, 2], 2), lastKnownElr: [3] }, 0)
-  assert.equal(leader.lowWatermark(50, without3), 30, 'also if it is in doubt')
+  assert.equal(leader.lowWatermark(50, without3), 30, 'even if it is in doubt')
   leader.update(set([1, 2], 3), 0)
   assert.equal(leader.lowWatermark(50, without3), 40)
 })
 
-test('a leader is followed while all other in-sync replicas fetch, also if they do not name the partition', () => {
+test('a leader is followed while all other in-sync replicas fetch, even if their fetches omit the partition', () => {
   const leader = term([1, 2, 3])
   const fetch = { brokerEpoch: 13, fetchOffset: 200, logStartOffset: 0, leaderEndOffset: 200, nowMs: 5_000 }
   const rests = { caughtUpMs: 0, sentAfterMs: 0 }
   leader.observeFetch({ ...fetch, replicaId: 2, claim: rests })
-  assert.equal(leader.isFollowed(5_500), false, 'only one has asked')
+  assert.equal(leader.isFollowed(5_500), false, 'only one has fetched')
   leader.observeFetch({ ...fetch, replicaId: 3 })
   assert.equal(leader.isFollowed(5_500), true)
   leader.observeFetch({ ...fetch, replicaId: 3, nowMs: 9_000 })
@@ -313,7 +313,7 @@ test('only fetches that follow a later response confirm that the broker was the 
   assert.deepEqual([leader.wasLeaderAt(299), leader.wasLeaderAt(300)], [true, false])
 })
 
-test('a follower out of sync is catching up until it has got no further for an hour', () => {
+test('an out-of-sync follower is catching up until it has made no progress for an hour', () => {
   const leader = term([1, 2])
   const hourMs = 60 * 60 * 1000
   fetched(leader, 3, 0)

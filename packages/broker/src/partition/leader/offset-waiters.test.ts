@@ -38,7 +38,7 @@ test('each wait ends at its own deadline, with one timer for all', async () => {
   wait('long', 1, 500)
   wait('short', 2, 100)
   wait('middle', 3, 300)
-  assert.equal(time.pendingTimers <= 2, true, 'a cancelled one may still lie there')
+  assert.equal(time.pendingTimers <= 2, true, 'a cancelled timer may still be queued')
   await time.run(99)
   assert.deepEqual(outcomes, [])
   await time.run(1)
@@ -64,7 +64,7 @@ test('a wait with a timeout of 0 fails soon, unless the offset passes first', as
   assert.equal(outcomes.at(-1), 'first passed')
 })
 
-test('waits for one offset and time share a promise', () => {
+test('waits for the same offset and deadline share a promise', () => {
   const { waiters } = fixture()
   assert.equal(waiters.wait(4, 1000), waiters.wait(4, 1000))
   assert.notEqual(waiters.wait(4, 1000), waiters.wait(4, 2000))
@@ -90,7 +90,7 @@ test('waiters need ascending offsets', () => {
   assert.throws(() => void waiters.wait(4, 1000), /ascending offset order/)
 })
 
-test('the queue does not grow with waiters that have ended', async () => {
+test('completed waiters do not accumulate in the queue', async () => {
   const { time, waiters } = fixture()
   const waits: Promise<void>[] = []
   for (let offset = 1; offset <= 5000; offset++) {

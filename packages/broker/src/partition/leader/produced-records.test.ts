@@ -32,10 +32,10 @@ test('only exactly one complete batch of magic 2 is accepted', () => {
     ['a batch and a few bytes', Buffer.concat([batch, Buffer.alloc(10)]), `0..${batch.length}`],
     ['message set version 0', withByte(16, 0), 'INVALID_RECORD'],
     ['message set version 1', withByte(16, 1), 'INVALID_RECORD'],
-    ['a version that is not known', withByte(16, 3), 'CORRUPT_MESSAGE'],
+    ['an unknown version', withByte(16, 3), 'CORRUPT_MESSAGE'],
     ['a negative version', withByte(16, -1), 'CORRUPT_MESSAGE'],
     ['a negative length', withLength(-1), 'CORRUPT_MESSAGE'],
-    ['a length of nearly nothing', withLength(13), 'CORRUPT_MESSAGE'],
+    ['a length below the smallest record', withLength(13), 'CORRUPT_MESSAGE'],
     ['a length below the header', withLength(40), 'CORRUPT_MESSAGE'],
     ['an absurd length', withLength(0x7fff_ffff), 'INVALID_RECORD'],
   ]
@@ -49,7 +49,7 @@ test('zstd is accepted from the request version that allows it, and this is chec
   assert.equal(outcome(Buffer.concat([batch, batch]), false), 'UNSUPPORTED_COMPRESSION_TYPE')
 })
 
-test('a cut-off batch or a changed header byte causes no other error than Kafka’s', () => {
+test('a truncated batch or a changed header byte causes only the errors that Kafka returns', () => {
   const batch = batchOf()
   for (let end = 0; end < batch.length; end++) outcome(batch.subarray(0, end))
   for (let at = 0; at < 61; at++) for (const value of [-128, -1, 0, 127]) outcome(withByte(at, value))

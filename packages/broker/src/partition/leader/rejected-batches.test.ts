@@ -11,7 +11,7 @@ function batch(baseSequence: number, { producerId = 5, producerEpoch = 0 } = {})
   return batchOf({ producerId, producerEpoch, baseSequence })
 }
 
-test('later batches wait for the first that was rejected, and for no others', () => {
+test('later batches are blocked only by the first rejected batch', () => {
   const rejected = new RejectedBatches(CLOCK)
   for (const sequence of [1, 0, 2]) rejected.add(sequenceOf(batch(sequence), 0), 'KAFKA_STORAGE_ERROR')
   assert.equal(rejected.isOvertakenBy(batch(1), 0, UNKNOWN), true)
@@ -20,25 +20,25 @@ test('later batches wait for the first that was rejected, and for no others', ()
   assert.equal(rejected.isOvertakenBy(batch(1), 0, UNKNOWN), false)
 })
 
-test('a producer that has given the batch up goes on with its next epoch', () => {
+test('a producer that has abandoned the batch continues with its next epoch', () => {
   const rejected = new RejectedBatches(CLOCK)
   rejected.add(sequenceOf(batch(0), 0), 'KAFKA_STORAGE_ERROR')
   assert.equal(rejected.isOvertakenBy(batch(4, { producerEpoch: 1 }), 0, UNKNOWN), false)
 })
 
-test('the log itself checks the sequences of a producer that it knows', () => {
+test('the log itself checks the sequences of a known producer', () => {
   const rejected = new RejectedBatches(CLOCK)
   rejected.add(sequenceOf(batch(7), 0), 'KAFKA_STORAGE_ERROR')
   assert.equal(rejected.isOvertakenBy(batch(8), 0, KNOWN), false)
 })
 
-test('batches without a producer id are never held up', () => {
+test('batches without a producer id are never blocked', () => {
   const rejected = new RejectedBatches(CLOCK)
   rejected.add(sequenceOf(batchOf(), 0), 'KAFKA_STORAGE_ERROR')
   assert.equal(rejected.isOvertakenBy(batchOf(), 0, UNKNOWN), false)
 })
 
-test('a batch that is rejected for its content holds up no other', () => {
+test('a batch that is rejected for its content blocks no other', () => {
   const rejected = new RejectedBatches(CLOCK)
   rejected.add(sequenceOf(batch(0), 0), 'INVALID_RECORD')
   assert.equal(rejected.isOvertakenBy(batch(1), 0, UNKNOWN), false)

@@ -6,7 +6,7 @@ import { TransactionGuards } from './transaction-guards.ts'
 
 const PRODUCER = { producerId: 7, raisesEpoch: true, lowestSequence: 0 }
 
-test('a producer keeps its guard until its transaction ends, whatever arrives late from producers before it', async () => {
+test('a producer keeps its guard until its transaction ends, despite late requests from its predecessors', async () => {
   await eachSeed({ file: import.meta.url, count: 100 }, (seed) => {
     const random = seededRandom(seed)
     const guards = new TransactionGuards()

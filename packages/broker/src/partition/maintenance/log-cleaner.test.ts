@@ -39,7 +39,7 @@ class Fixture {
   readonly disk = new MemoryDisk({ random: seededRandom(1), clock: this.time })
   readonly logger = new MemoryLogger()
   readonly settings: { readonly [name: string]: string }
-  /** Changed while the cleaner runs. */
+  /** The test changes this while the cleaner runs. */
   dynamic: { readonly [name: string]: string } = {}
   directory!: LogDirectory
   partitions!: Partitions
@@ -95,7 +95,7 @@ class Fixture {
     this.partitions.publish({ ...emptyImage, topicsById, topicsByName }, brokerConfig(this.settings))
   }
 
-  /** `isClean`: the next start opens no log before it is used. */
+  /** With `isClean`, the next start opens no log before it is used. */
   async stop({ isClean = false } = {}): Promise<void> {
     await this.until(this.cleaner[Symbol.asyncDispose]())
     await this.until(this.partitions[Symbol.asyncDispose]())
@@ -111,7 +111,7 @@ class Fixture {
     return this.partitions.find(name.padEnd(22, 'x'), 0)!
   }
 
-  /** Each a batch of its own, about four to a segment. */
+  /** Each record is a separate batch, about four to a segment. */
   async write(name: string, texts: readonly string[], timestampMs = this.time.wallMs()): Promise<void> {
     const { log } = this.find(name)
     for (const text of texts) {
@@ -130,7 +130,7 @@ class Fixture {
     return batches.flatMap((batch) => readRecords(batch)).map(({ key }) => String(key))
   }
 
-  /** What is on the disk in sealed segments and what the log's end is. */
+  /** The contents of the sealed segments on disk, and the log end offset. */
   bytes(name: string): number {
     return this.find(name).log.bytes
   }
@@ -140,7 +140,7 @@ class Fixture {
     return this.disk.exists(path) ? String(this.disk.readFile(path)) : ''
   }
 
-  /** Stopped while another runs, the high watermark follows the written. */
+  /** Runs one backoff interval, then a complete cleaning round. */
   async round(): Promise<void> {
     await this.time.run(BACKOFF_MS)
     await this.until(this.cleaner.clean())
@@ -151,7 +151,7 @@ function times(count: number, text: string): string[] {
   return Array.from({ length: count }, (_, index) => `${text}${index}`)
 }
 
-test('a log that is dirty enough is compacted, and the checkpoint in Kafka’s form says how far', async () => {
+test('a log that is dirty enough is compacted, and the checkpoint records the offset in Kafka’s format', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('t', {})])
   await fixture.write('t', times(20, 'a='))
@@ -165,7 +165,7 @@ test('a log that is dirty enough is compacted, and the checkpoint in Kafka’s f
   await fixture.stop()
 })
 
-test('a log that is not dirty enough waits, and the next compaction continues at the checkpoint, also after a restart', async () => {
+test('a log that is not dirty enough waits, and the next compaction continues at the checkpoint, even after a restart', async () => {
   const fixture = new Fixture()
   const topics = [topic('t', { 'min.cleanable.dirty.ratio': '0.5' })]
   await fixture.start(topics)
@@ -218,7 +218,7 @@ test('records younger than min.compaction.lag.ms are not compacted', async () =>
   await fixture.stop()
 })
 
-test('records without a timestamp are as young as their segment’s last change', async () => {
+test('records without a timestamp use their segment’s modification time', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('t', { 'min.compaction.lag.ms': '60000', 'max.compaction.lag.ms': '70000000' })])
   await fixture.write('t', times(8, 'a='), -1)
@@ -230,7 +230,7 @@ test('records without a timestamp are as young as their segment’s last change'
   await fixture.stop()
 })
 
-test('a record from the future holds up compaction no longer than min.compaction.lag.ms', async () => {
+test('a record with a future timestamp blocks compaction no longer than min.compaction.lag.ms', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('t', { 'min.compaction.lag.ms': '60000', 'max.compaction.lag.ms': '70000000' })])
   await fixture.write('t', times(8, 'a='), NOW_MS + 1e12)
@@ -243,7 +243,7 @@ test('a record from the future holds up compaction no longer than min.compaction
   await fixture.stop()
 })
 
-test('a record that has waited for max.compaction.lag.ms is compacted, out of the active segment too', async () => {
+test('a record that has waited for max.compaction.lag.ms is compacted, even in the active segment', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('t', { 'max.compaction.lag.ms': '60000', 'min.cleanable.dirty.ratio': '1' })])
   const { log } = fixture.find('t')
@@ -265,7 +265,7 @@ function replicated(isr: number[], partitionEpoch: number): TopicImage {
   return topic('t', KEEPING, { ...ALONE, replicas: [1, 2], isr, partitionEpoch })
 }
 
-test('a tombstone goes after its horizon only while all replicas are in sync, also one that is being added', async () => {
+test('an expired tombstone is removed only while all replicas are in sync, including one that is being added', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('t', KEEPING)])
   await fixture.write('t', ['a=1', 'a='])
@@ -284,7 +284,7 @@ test('a tombstone goes after its horizon only while all replicas are in sync, al
   await fixture.stop()
 })
 
-test('a tombstone does not wait longer than three days for an absent replica, and that is noted before it goes', async () => {
+test('a tombstone is retained for an absent replica for at most three days, and its removal is recorded first', async () => {
   const fixture = new Fixture({ 'log.cleaner.backoff.ms': '7200000' })
   await fixture.start([topic('t', KEEPING)])
   const cleanBehind = async (record: string) => {
@@ -309,7 +309,7 @@ test('a tombstone does not wait longer than three days for an absent replica, an
   await fixture.stop()
 })
 
-test('a log that cannot be compacted is reported and left alone, and others are still compacted', async () => {
+test('an uncleanable log is reported and skipped, and others are still compacted', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('broken', {}), topic('whole', {})])
   await fixture.write('broken', times(8, 'a='))
@@ -320,13 +320,13 @@ test('a log that cannot be compacted is reported and left alone, and others are 
   await fixture.round()
   await fixture.round()
   assert.equal(fixture.cleaner.uncleanableCount, 1)
-  assert.equal(fixture.cleaner.failures.value, 1, 'it is not tried again')
+  assert.equal(fixture.cleaner.failures.value, 1, 'it is not retried')
   assert.equal(fixture.checkpoint(), '0\n1\nwhole 0 8\n')
   assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'error' && fields['topic'] === 'broken'))
   await fixture.stop()
 })
 
-test('after a compaction that failed on a full disk, the log is tried again', async () => {
+test('a compaction that failed on a full disk is retried', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('t', {})])
   await fixture.write('t', times(8, 'a='))
@@ -357,7 +357,7 @@ test('a topic can be deleted while it is compacted, and a new topic of the same 
   await fixture.stop()
 })
 
-test('a topic that is not compacted any more keeps all records, also if its compaction is under way', async () => {
+test('a topic that is no longer compacted keeps all records, even if its compaction is in progress', async () => {
   const fixture = new Fixture({ 'log.cleaner.io.max.bytes.per.second': '1000' })
   await fixture.start([topic('t', {})])
   await fixture.write('t', times(40, 'a='))
@@ -403,7 +403,7 @@ test('compaction reads no faster than log.cleaner.io.max.bytes.per.second', asyn
 })
 
 for (const factor of ['90', '1', '0', '-1', '1000']) {
-  test(`log.cleaner.io.buffer.load.factor=${factor} ends no compaction`, async () => {
+  test(`log.cleaner.io.buffer.load.factor=${factor} does not break compaction`, async () => {
     const fixture = new Fixture({ 'log.cleaner.io.buffer.load.factor': factor })
     await fixture.start([topic('t', {})])
     await fixture.write('t', times(40, 'a='))
@@ -438,7 +438,7 @@ test('log.cleaner.threads=0 pauses a running cleaner, and 1 lets it continue', a
   await fixture.stop()
 })
 
-test('a log that is truncated while the cleaner looks at others is not compacted in that round', async () => {
+test('a log that is truncated while the cleaner examines others is not compacted in that round', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('t', {})])
   await fixture.write('t', ['a=1', 'b=1', 'c=1', 'd=1', 'e=1', 'f=1', 'g=1', 'h=1'])
@@ -465,11 +465,11 @@ test('a log that is truncated while the cleaner looks at others is not compacted
   await fixture.until(fixture.cleanerOf(() => all.splice(0)).clean())
   await fixture.round()
   const offsets = (await fixture.until(readBatches(log))).filter((batch) => batch.readInt32BE(57) > 0)
-  assert.equal(Number(offsets[0]!.readBigInt64BE(0)), 4, 'of the key a the newest record alone is left')
+  assert.equal(Number(offsets[0]!.readBigInt64BE(0)), 4, 'only the newest record of key a is left')
   await fixture.stop()
 })
 
-test('producers are read only of logs with a sealed segment, and other work runs in between', async () => {
+test('producer state is read only for logs with a sealed segment, and the cleaner yields in between', async () => {
   const fixture = new Fixture()
   const names = times(4, 'long').concat(times(4, 'short'))
   const topics = names.map((name) => topic(name, { 'min.cleanable.dirty.ratio': '1' }))

@@ -7,7 +7,7 @@ import { idOf, NOW_MS, PartitionsFixture } from '../../testing/partitions-fixtur
 
 const INTERVAL_MS = 300_000
 const DELAY_MS = 60_000
-/** One batch of the tests fills a segment, more or less. */
+/** One test batch roughly fills a segment. */
 const SMALL_SEGMENTS = { 'internal.segment.bytes': '200' }
 const ONE_HOUR = { ...SMALL_SEGMENTS, 'retention.ms': '3600000' }
 
@@ -47,21 +47,21 @@ test('segments older than retention.ms are renamed at the next check, and delete
   assert.deepEqual(deletionLines(one), [['Deleted segments due to retention.ms', 3, 0, 3]])
   await one.time.run(DELAY_MS)
   assert.deepEqual(segmentsOf(one), ['3.log', '4.log'])
-  // The rest is as old when twelve more checks have come.
+  // The remaining records expire after twelve more checks.
   await one.time.run(13 * INTERVAL_MS)
   assert.deepEqual([partition.logStartOffset, partition.logEndOffset, partition.log.bytes], [5, 5, 0])
-  assert.deepEqual(segmentsOf(one), ['5.log'], 'the active segment was sealed, and went as well')
+  assert.deepEqual(segmentsOf(one), ['5.log'], 'the active segment was rolled, and deleted too')
   assert.equal(one.partitions.retention.deletedSegments.time.value, 5)
   assert.deepEqual(
     [one.partitions.removalCount, partition.log.leaderEpochs.entries],
     [0, [{ epoch: 0, startOffset: 5 }]],
   )
   await one.append(partition)
-  assert.deepEqual([partition.logStartOffset, partition.logEndOffset], [5, 6], 'offsets go on')
+  assert.deepEqual([partition.logStartOffset, partition.logEndOffset], [5, 6], 'offsets continue')
   partition.log.verify()
 })
 
-test('a timestamp in the future that keeps old records is told once', async () => {
+test('a future timestamp that blocks retention is logged once', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: ONE_HOUR }])
   one.partitions.keepRetention(one.config)
@@ -76,7 +76,7 @@ test('a timestamp in the future that keeps old records is told once', async () =
   assert.equal(one.find('T').logStartOffset, 0)
 })
 
-test('producers that have written nothing for a day are forgotten', async () => {
+test('producers that have written nothing for a day expire', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   one.partitions.keepRetention(one.config)
@@ -95,13 +95,13 @@ test('the oldest segments are deleted if a log has more than retention.bytes', a
   const partition = one.find('T')
   const segmentBytes = partition.log.bytes / 6
   await one.time.run(30_000)
-  assert.equal(partition.log.bytes, 3 * segmentBytes, 'the last that has 400 bytes or more')
+  assert.equal(partition.log.bytes, 3 * segmentBytes, 'the shortest suffix with at least 400 bytes')
   assert.equal(partition.logStartOffset, 3)
   assert.equal(one.partitions.retention.deletedSegments.size.value, 3)
   assert.equal(one.partitions.retention.deletedBytes.value, 3 * segmentBytes)
 })
 
-test('the next check obeys changed settings of the topic and of the broker', async () => {
+test('the next check applies changed topic and broker settings', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: SMALL_SEGMENTS }])
   one.partitions.keepRetention(one.config)
@@ -118,7 +118,7 @@ test('the next check obeys changed settings of the topic and of the broker', asy
   assert.equal(one.find('T').logStartOffset, 5)
 })
 
-test('a limit that is taken back while segments are deleted by it deletes no more of them', async () => {
+test('reverting a limit stops the deletions that it has started', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '1' } }])
   await fill(one, 6, { ageMs: 1000 })
@@ -147,7 +147,7 @@ test('without the delete policy, only segments below the log start are deleted',
   }
 })
 
-test('DeleteRecords moves the log start at once, and the segments below it are deleted later', async () => {
+test('DeleteRecords advances the log start immediately, and the segments below it are deleted later', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: SMALL_SEGMENTS }])
   await fill(one, 60)
@@ -159,7 +159,7 @@ test('DeleteRecords moves the log start at once, and the segments below it are d
   assert.deepEqual(segmentsOf(one), ['55.log', '56.log', '57.log', '58.log', '59.log'])
 })
 
-test('the largest offset of several DeleteRecords in one turn wins, also after a crash', async () => {
+test('the highest offset of several DeleteRecords in one turn wins, even after a crash', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   for (let batch = 0; batch < 10; batch++) await one.append(one.find('T'))
@@ -194,13 +194,13 @@ test('retention deletes no uncommitted records', async () => {
   assert.deepEqual([partition.highWatermark, partition.logEndOffset], [2, 3])
   one.partitions.keepRetention(one.config)
   await one.time.run(30_000)
-  assert.equal(partition.logStartOffset, 1, 'the segment behind the second one is not durable')
+  assert.equal(partition.logStartOffset, 1, 'the segment after the second one is not durable')
   one.disk.releaseSyncs()
   await one.time.run(INTERVAL_MS)
   assert.equal(partition.logStartOffset, 3)
 })
 
-test('records without timestamps are as old as the last change of their file', async () => {
+test('records without timestamps use the modification time of their file', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: ONE_HOUR }])
   const partition = one.find('T')
@@ -247,7 +247,7 @@ test('a partly written index does not make a segment older than it is', async ()
   await one.open(topics)
   one.partitions.keepRetention(one.config)
   const { totalBytes, usableBytes } = one.disk.space('/data')
-  // Room for its first entry.
+  // Leave space for the first index entry.
   one.disk.capacityBytes = totalBytes - usableBytes + 12
   await one.time.run(30_000)
   one.disk.capacityBytes = totalBytes
@@ -255,7 +255,7 @@ test('a partly written index does not make a segment older than it is', async ()
   assert.equal(one.find('T').logStartOffset, 0)
 })
 
-test('files that could not be removed are removed at the next start, also after a clean stop', async () => {
+test('files that could not be removed are removed at the next start, even after a clean shutdown', async () => {
   const one = new PartitionsFixture()
   const topics = [{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }]
   await one.open(topics)
@@ -307,7 +307,7 @@ test('a check of many logs handles a few of them in a turn, and writes a bounded
   await one.stop()
 })
 
-test('on a full disk old segments are deleted, and the log stays online; the newest one waits for room', async () => {
+test('on a full disk old segments are deleted and the log stays online; the active segment waits for free space', async () => {
   const one = new PartitionsFixture()
   const topics = [{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }]
   await one.open(topics)
@@ -319,14 +319,14 @@ test('on a full disk old segments are deleted, and the log stays online; the new
   assert.deepEqual([partition.isOffline, partition.logStartOffset, segmentsOf(one)], [false, 3, ['3.log']])
   one.disk.crash()
   await one.open(topics)
-  assert.equal(one.find('T').logStartOffset, 3, 'though no checkpoint says so')
+  assert.equal(one.find('T').logStartOffset, 3, 'although no checkpoint records it')
   one.partitions.keepRetention(one.config)
   one.disk.capacityBytes = Number.MAX_SAFE_INTEGER
   await one.time.run(30_000)
   assert.deepEqual([one.find('T').logStartOffset, one.find('T').log.bytes], [4, 0])
 })
 
-test('a log that has filled its disk loses its old segments while it is offline, and comes back by that', async () => {
+test('retention deletes old segments of a log that is offline on a full disk, which brings it back online', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: { 'internal.segment.bytes': '300000', 'retention.ms': '3600000' } }])
   const partition = one.find('T')
@@ -346,7 +346,7 @@ test('a log that has filled its disk loses its old segments while it is offline,
   opened.log.verify()
 })
 
-test('DeleteRecords on a full disk deletes whole segments, and the rest when there is room', async () => {
+test('DeleteRecords on a full disk deletes whole segments, and the rest when there is free space', async () => {
   const one = new PartitionsFixture()
   const configs = { 'internal.segment.bytes': '1000' }
   await one.open([{ id: 'T', configs }])
@@ -361,7 +361,7 @@ test('DeleteRecords on a full disk deletes whole segments, and the rest when the
   assert.equal(await one.until(one.partitions.deleteRecords(partition, third! + 1)), third! + 1)
 })
 
-test('a start that DeleteRecords has moved into a segment stays after a crash, whatever retention deletes', async () => {
+test('a log start that DeleteRecords has moved into a segment survives a crash, whatever retention deletes', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const one = new PartitionsFixture({ seed: `${seed}` })
     const topics = [{ id: 'T', configs: { 'internal.segment.bytes': '1000', 'retention.bytes': '2000' } }]
@@ -378,7 +378,7 @@ test('a start that DeleteRecords has moved into a segment stays after a crash, w
   }
 })
 
-test('the start of a log that is being truncated is not moved later, when a checkpoint without it is written', async () => {
+test('a start offset that is requested during a truncation is not applied after a checkpoint that lacks it', async () => {
   const one = new PartitionsFixture({ syncDelaysMs: [] })
   const U = { id: 'U', name: 'u' }
   await one.open([{ id: 'T', replicas: [2, 1], isr: [2] }, U])
@@ -400,7 +400,7 @@ test('the start of a log that is being truncated is not moved later, when a chec
   assert.deepEqual([followed.logStartOffset, led.logStartOffset], [0, 2])
 })
 
-test('a check skips logs that are offline or cannot lose a segment, and checks the others', async () => {
+test('a check skips logs that are offline or cannot delete a segment, and checks the others', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', partitions: 4, configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }])
   for (let index = 0; index < 4; index++) await fill(one, 2, { index, ageMs: 5 })

@@ -1,4 +1,4 @@
-/** Files that are taken away from a broker that runs, and what it does at its next start. */
+/** Files that are removed while a broker is running, and its behaviour at the next start. */
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,19 +9,19 @@ import { RETRY_MS_MAX } from '../storage/offline-logs.ts'
 const SEGMENT = '00000000000000000000.log'
 const SOON_MS = 3000
 
-/** What takes the files of partition t-0 away. */
+/** The ways to remove the files of partition t-0. */
 const LOSSES: Readonly<Record<string, (one: PartitionsFixture) => Promise<void> | void>> = {
   'its directory': (one) => one.disk.removeTree('/data/t-0'),
-  'its directory, made again empty': async (one) => {
+  'its directory, recreated empty': async (one) => {
     await one.disk.removeTree('/data/t-0')
     one.disk.makeDirectory('/data/t-0')
   },
-  'its directory, by another name': (one) => one.disk.rename('/data/t-0', '/data/old'),
+  'its directory, by a rename': (one) => one.disk.rename('/data/t-0', '/data/old'),
   'its segment': (one) => one.disk.remove(`/data/t-0/${SEGMENT}`),
   "its segment's bytes": (one) => one.disk.open(`/data/t-0/${SEGMENT}`).truncate(0),
 }
 
-/** Its controller takes every report of failed logs into `told`. */
+/** The controller records every report of failed logs in `told`. */
 async function open(topics: readonly TestTopic[], told: FailedLog[] = []): Promise<PartitionsFixture> {
   const one = new PartitionsFixture()
   const { controller, ...cluster } = one.cluster
@@ -36,7 +36,7 @@ async function open(topics: readonly TestTopic[], told: FailedLog[] = []): Promi
   return one
 }
 
-/** What was told as an error, with the paths that it names. */
+/** The logged errors, with the paths that they mention. */
 function errors(one: PartitionsFixture): string[] {
   const causes = (error: unknown): string => (error instanceof Error ? `${error.message} ${causes(error.cause)}` : '')
   return one.logger.lines
@@ -63,7 +63,7 @@ for (const [what, take] of Object.entries(LOSSES)) {
   })
 }
 
-test('an idle partition that has lost its files is noticed too', async () => {
+test('the loss of an idle partition’s files is also detected', async () => {
   const one = await open([{ id: 'T' }])
   await one.time.run(10 * SOON_MS)
   await one.disk.removeTree('/data/t-0')
@@ -71,7 +71,7 @@ test('an idle partition that has lost its files is noticed too', async () => {
   assert.equal(one.partitions.isOffline(idOf('T'), 0), true)
 })
 
-test('a partition whose files are put back is served again, with all acknowledged records', async () => {
+test('a partition whose files are restored is served again, with all acknowledged records', async () => {
   const one = await open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 3 })
   one.disk.rename('/data/t-0', '/data/old')
@@ -83,7 +83,7 @@ test('a partition whose files are put back is served again, with all acknowledge
   await one.append(one.find('T'))
 })
 
-test('a single replica whose files are gone at a start continues with an empty log, and the broker reports it', async () => {
+test('a sole replica whose files are missing at startup continues with an empty log, and the broker reports it', async () => {
   for (const take of [LOSSES['its directory']!, LOSSES['its segment']!]) {
     const one = await open([{ id: 'T' }])
     await one.append(one.find('T'), { count: 3 })
@@ -112,7 +112,7 @@ test('a replica that lost its files starts with an empty log once it is no longe
   assert.equal(one.find('T').logEndOffset, 0)
 })
 
-test('an in-sync replica whose files are gone at a start does not continue with an empty log', async () => {
+test('an in-sync replica whose files are missing at startup does not continue with an empty log', async () => {
   const told: FailedLog[] = []
   const one = await open([{ id: 'T' }], told)
   await one.append(one.find('T'), { count: 3 })
@@ -123,13 +123,13 @@ test('an in-sync replica whose files are gone at a start does not continue with 
   assert.equal(one.partitions.find(idOf('T'), 0), undefined)
   await one.time.run(RETRY_MS_MAX)
   assert.deepEqual(told[0], { topicId: idOf('T'), index: 0, failedEpoch: -1, isLost: true, knownEpoch: 0 })
-  assert.equal(errors(one).length, 1, 'it is told once')
+  assert.equal(errors(one).length, 1, 'it is logged once')
   one.publish([{ id: 'T', replicas: [2, 1], isr: [2], leaderEpoch: 1 }])
   await one.time.run(RETRY_MS_MAX)
   assert.equal(one.find('T').logEndOffset, 0)
 })
 
-test('a replica that lacks durable records at a start is not taken into use while it could be elected instead of others', async () => {
+test('a replica that lacks durable records at startup stays offline while it could be elected instead of others', async () => {
   const path = `/data/t-0/${SEGMENT}`
   for (const isEmpty of [true, false]) {
     const told: FailedLog[] = []
@@ -149,7 +149,7 @@ test('a replica that lacks durable records at a start is not taken into use whil
   }
 })
 
-test('what is left of a damaged log goes on at once if no other replica has more', async () => {
+test('the remainder of a corrupt log goes online immediately if no other replica has more', async () => {
   const one = await open([{ id: 'T' }])
   for (let i = 0; i < 2; i++) await one.append(one.find('T'), { count: 2 })
   await one.until(one.partitions.health.checkpoint())
@@ -160,7 +160,7 @@ test('what is left of a damaged log goes on at once if no other replica has more
   assert.equal(one.find('T').logEndOffset, 2)
 })
 
-test('a topic that was made anew has lost nothing, although a full disk has kept the checkpoints of the deleted one', async () => {
+test('a recreated topic has lost nothing, although a full disk has kept the checkpoints of the deleted one', async () => {
   const told: FailedLog[] = []
   const one = await open([{ id: 'T' }], told)
   await one.append(one.find('T'), { count: 3 })
@@ -187,7 +187,7 @@ test('a broker stops within seconds after all its log directories were emptied',
   }
 })
 
-test('each second a bounded number of partitions is checked, and each has its turn', async () => {
+test('a bounded number of partitions is checked each second, and all are checked eventually', async () => {
   const one = await open([{ id: 'T', partitions: 1200 }])
   const stat = one.disk.stat.bind(one.disk)
   let looks = 0
@@ -202,7 +202,7 @@ test('each second a bounded number of partitions is checked, and each has its tu
   assert.equal(one.partitions.isOffline(idOf('T'), 1199), true)
 })
 
-test('a broker stops if its metadata were removed, even if other log directories still work', async () => {
+test('a broker stops if its metadata was removed, even if other log directories still work', async () => {
   const one = new PartitionsFixture({ paths: ['/first', '/second'] })
   await one.open([{ id: 'T' }])
   for (const directory of one.directories) directory.identify({ clusterId: 'c', nodeId: 1 })

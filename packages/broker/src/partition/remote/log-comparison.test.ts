@@ -6,14 +6,14 @@ import { LogComparison } from './log-comparison.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import type { TieredPartition } from './remote-records.ts'
 
-/** Offset 0 is of epoch 0, and offsets 1 and 2 are of epoch 1. */
+/** Offset 0 has epoch 0, and offsets 1 and 2 have epoch 1. */
 const UPLOADED = {
   startOffset: 0,
   endOffset: 3,
   epochs: [0, 1].map((epoch) => ({ epoch, startOffset: epoch })),
 } as unknown as RemoteSegment
 
-/** Elects a replica whose high watermark lags, as after a crash. `epochs`: of its records. */
+/** Elects a replica whose high watermark lags, as after a crash. `epochs` are the leader epochs of its records. */
 async function compare(epochs: readonly number[]) {
   const fixture = new LogFixture({})
   const log = await fixture.finished(fixture.open())
@@ -28,7 +28,7 @@ test('records that a later leader has replaced yield to the manifest', async () 
   assert.deepEqual(await compare([0, 0, 0]), { kind: 'manifest ahead' })
 })
 
-test('records of a later leader stay, also if they follow records of an earlier one', async () => {
+test('records of a later leader are kept, even if they follow records of an earlier one', async () => {
   assert.deepEqual(await compare([0, 2]), { kind: 'conflict', offset: 1 })
   assert.deepEqual(await compare([0, 0, 0, 2]), { kind: 'conflict', offset: 1 })
 })

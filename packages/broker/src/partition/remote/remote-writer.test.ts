@@ -1,4 +1,4 @@
-/** Leaders of one partition that share an object store, of which some do not know yet that they were replaced. */
+/** Leaders of one partition that share an object store, some of which do not know yet that they were replaced. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'
@@ -25,7 +25,7 @@ const RULES = {
   retention: ENDLESS,
 }
 
-/** A broker that believes to lead the partition, with a log of its own. */
+/** A broker that considers itself the partition's leader, with its own log. */
 async function leader(
   objects: ObjectStore,
   { leaderEpoch, segments, segmentBytes = 100 }: { leaderEpoch: number; segments: number; segmentBytes?: number },
@@ -87,7 +87,7 @@ async function namesIn(objects: ObjectStore): Promise<string[]> {
   return (await objects.list(PREFIX)).map(({ key }) => key.slice(PREFIX.length))
 }
 
-test('a leader that was replaced changes nothing, whether it has looked before or not', async () => {
+test('a deposed leader changes nothing, whether or not it has read the manifest before', async () => {
   const objects = new MemoryObjectStore()
   const [old, late, current] = [
     await leader(objects, { leaderEpoch: 3, segments: 2 }),
@@ -106,7 +106,7 @@ test('a leader that was replaced changes nothing, whether it has looked before o
   await current.run()
 })
 
-test('what earlier leaders have left over is quarantined for three days, and objects of later leaders stay', async () => {
+test('orphaned objects of earlier leaders are quarantined for three days, and objects of later leaders are kept', async () => {
   const objects = new MemoryObjectStore()
   const [early, later] = [3, 9].map((leaderEpoch) =>
     objectName({ firstOffset: 7, leaderEpoch, random: 'x', kind: 'segment' }),
@@ -162,7 +162,7 @@ test('a read continues in the log if retention moves its start while the manifes
   lease.release()
 })
 
-test('a write whose answer was lost is not repeated, and its objects stay', async () => {
+test('a write whose response was lost is not retried, and its objects are kept', async () => {
   const objects = new MemoryObjectStore()
   let isLost = true
   const put: ObjectStore['put'] = async (key, source, options) => {
@@ -187,7 +187,7 @@ test('a write whose answer was lost is not repeated, and its objects stay', asyn
   assert.equal((await namesIn(objects)).length, 4)
 })
 
-test('a leader with an empty log takes over no segments that were deleted while the store had no room for a manifest', async () => {
+test('a leader with an empty log does not adopt segments that were deleted while the store was too full for a manifest', async () => {
   const objects = new MemoryObjectStore()
   const earlier = await leader(objects, { leaderEpoch: 1, segments: 3 })
   await earlier.run()
@@ -207,7 +207,7 @@ async function appendOne({ fixture, remote: { partition } }: Awaited<ReturnType<
   Object.assign(partition, { lastStableOffset: logEndOffset, highWatermark: logEndOffset })
 }
 
-/** A leader with three uploaded segments, which its log no longer has. `older`: the manifest when it listed the first one. */
+/** A leader with three uploaded segments, which its log no longer has. `older` is the manifest that listed only the first. */
 async function uploaded(objects: ObjectStore) {
   const current = await leader(objects, { leaderEpoch: 1, segments: 1 })
   await current.run()
@@ -275,7 +275,7 @@ test('a segment is uploaded once while only the manifest fails, and the retries 
   assert.deepEqual([puts.segments, (await manifestIn(objects)).segments.length], [1, 1])
 })
 
-test('uploads that time out although they arrive use one key', async () => {
+test('uploads that time out although they succeed reuse one key', async () => {
   const objects = new MemoryObjectStore()
   const { run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
   const put = objects.put.bind(objects)
@@ -326,7 +326,7 @@ test('a reader does not wait for a slow store, and finds the records with its ne
   second.release()
 })
 
-test('a copy of an earlier term is not named after another leader may have removed it', async () => {
+test('an upload from an earlier epoch is not listed after another leader may have removed it', async () => {
   const objects = new MemoryObjectStore()
   const answer = deferred<void>()
   const late = new Proxy(objects, {
@@ -355,7 +355,7 @@ test('a copy of an earlier term is not named after another leader may have remov
   assert.ok(!names.includes(MANIFEST_NAME), 'no manifest lists the copy')
 })
 
-test('what was aborted is known for records of several objects and of the log', async () => {
+test('aborted transactions are found for records that span several objects and the log', async () => {
   const { fixture, remote, run } = await leader(new MemoryObjectStore(), { leaderEpoch: 1, segments: 0 })
   const { log } = remote.partition
   for (const producerId of [1, 2, 3]) {
@@ -375,7 +375,7 @@ test('what was aborted is known for records of several objects and of the log', 
   assert.deepEqual(await aborted(0, 1), [])
 })
 
-test('retention.bytes counts records once that two leaders have copied in different segments', async () => {
+test('retention.bytes counts records once even if two leaders uploaded them in different segments', async () => {
   const objects = new MemoryObjectStore()
   const first = await leader(objects, { leaderEpoch: 3, segments: 3 })
   await first.run()
@@ -400,7 +400,7 @@ test('retention.bytes counts records once that two leaders have copied in differ
   )
 })
 
-test('while the object store does not say what it has, old timestamps behind newer ones delete nothing', async () => {
+test('while the manifest is unreadable, time-based retention does not delete old records that follow newer ones', async () => {
   const objects = new MemoryObjectStore()
   const { fixture, remote, run } = await leader(objects, { leaderEpoch: 3, segments: 3 })
   await run()
@@ -415,7 +415,7 @@ test('while the object store does not say what it has, old timestamps behind new
   await assert.rejects(run(), ObjectStoreError)
 })
 
-test('a segment that is damaged on the disk of the leader does not take the place of the other replicas', async () => {
+test('a segment that is corrupt on the leader’s disk does not replace the copies of other replicas', async () => {
   const objects = new MemoryObjectStore()
   const { fixture, run } = await leader(objects, { leaderEpoch: 3, segments: 3 })
   const file = fixture.disk.open(`${DIRECTORY}/${'1'.padStart(20, '0')}.log`)
@@ -429,7 +429,7 @@ test('a segment that is damaged on the disk of the leader does not take the plac
   )
 })
 
-/** Refuses objects once it has so many bytes. */
+/** Rejects objects once the store has reached this size. */
 function smallStore(bytesMax: number) {
   const objects = new MemoryObjectStore()
   const room = { bytesMax }
@@ -444,7 +444,7 @@ function smallStore(bytesMax: number) {
   return { objects, room }
 }
 
-test('a full store takes the rest when it has room again, and can be read meanwhile, also by a new leader', async () => {
+test('uploads resume when a full store has space again, and it stays readable meanwhile, even for a new leader', async () => {
   const { objects, room } = smallStore(1000)
   const { fixture, remote, run, read } = await leader(objects, { leaderEpoch: 1, segments: 6 })
   const full = { name: 'ObjectStoreError', failure: 'full' }
@@ -467,7 +467,7 @@ test('a full store takes the rest when it has room again, and can be read meanwh
   assert.deepEqual([leaderEpoch, segments.length], [2, 6])
 })
 
-test('what retention deletes makes room in a store that is too full for a new manifest', async () => {
+test('retention frees space in a store that is too full for a new manifest', async () => {
   const { objects, room } = smallStore(10_000)
   const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 4 })
   await run()
@@ -481,7 +481,7 @@ test('what retention deletes makes room in a store that is too full for a new ma
   const whileNeeded = await namesIn(objects)
   assert.ok(
     names.every((name) => whileNeeded.includes(name)),
-    'another replica may lead, and begin with the records',
+    'another replica may be elected, and start with these records',
   )
   Object.assign(remote.partition, { lowWatermark: 2 })
   await assert.rejects(run(), { failure: 'full' })
@@ -496,7 +496,7 @@ test('what retention deletes makes room in a store that is too full for a new ma
   )
 })
 
-test('a new leader makes room for its manifest with what has expired, by the limit of bytes or of time', async () => {
+test('a new leader frees space for its manifest by deleting segments that have expired by size or by time', async () => {
   for (const expires of [{ retentionBytes: 200 }, { retentionMs: 1000 }]) {
     const { objects, room } = smallStore(10_000)
     const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 4 })
@@ -519,7 +519,7 @@ test('a new leader makes room for its manifest with what has expired, by the lim
   }
 })
 
-test('the newest record by time is known where an unclean election has cut off a newer one, and after DeleteRecords', async () => {
+test('the maximum timestamp is correct after an unclean election has truncated a newer record, and after DeleteRecords', async () => {
   const objects = new MemoryObjectStore()
   const segmentBytes = 200
   const first = await leader(objects, { leaderEpoch: 3, segments: -1, segmentBytes })

@@ -17,7 +17,7 @@ function fixture() {
     state.writes++
     return await store.put(...request)
   }
-  /** `registered`: the incarnations in the metadata of this process. */
+  /** `registered` lists the incarnations in this process's metadata. */
   const start = (incarnation: string, registered = [incarnation], session = { isLive: () => true }): StoreLease => {
     const brokers = () => new Map(registered.map((one, id) => [id, { incarnation: one }]))
     const image = () => ({ clusterId: 'c', brokers: brokers(), sessions: state.sessions }) as unknown as MetadataImage
@@ -34,7 +34,7 @@ function fixture() {
   return { store, logger, state, start, run }
 }
 
-test('a member admits a new process of its cluster at once, and one of them renews the lease', async () => {
+test('a member admits a new process of its cluster immediately, and one of them renews the lease', async () => {
   const { start, run, state, store } = fixture()
   const registered = ['first-secret']
   const first = start('first-secret', registered)
@@ -83,7 +83,7 @@ test('a process with stale metadata does not release the lease of others', async
 })
 
 for (const how of ['clean shutdown', 'crash']) {
-  test(`a copy that has seen one write of the original does not take over at its ${how}`, async () => {
+  test(`a clone that has seen one write of the original does not take over at its ${how}`, async () => {
     const { start, run } = fixture()
     const [original, copy] = [start('original'), start('copy')]
     await run(how === 'crash' ? 40 : 10, [original, copy])
@@ -101,7 +101,7 @@ test('a process that has seen a late write of its predecessor acquires the lease
   assert.deepEqual([await run(350, [after]), await run(20, [after])], [[false], [true]])
 })
 
-test('a copy never acquires the lease, also when the original stops later', async () => {
+test('a clone never acquires the lease, even if the original stops later', async () => {
   const { start, run, logger, store } = fixture()
   // The snapshot has the registrations of the original.
   const [original, copy] = [start('original'), start('copy', ['copy', 'original'])]
@@ -121,7 +121,7 @@ test('a process without a session does not renew the lease, and loses it to its 
   assert.deepEqual(await run(130, [old, start('new')]), [false, true])
 })
 
-test('a corrupt lease expires, and a full store does not block the deletions that make room', async () => {
+test('a corrupt lease expires, and a full store does not block the deletions that free space', async () => {
   const { start, run, store, state } = fixture()
   await store.put(KEY, bytesSource(Buffer.from('{')))
   state.isFull = true
@@ -130,7 +130,7 @@ test('a corrupt lease expires, and a full store does not block the deletions tha
 })
 
 for (const isRunning of [false, true]) {
-  test(`rollbacks of the store are no renewals, and hide none: the writer ${isRunning ? 'is running' : 'has crashed'}`, async () => {
+  test(`rollbacks of the store neither fake nor hide renewals: the writer ${isRunning ? 'is running' : 'has crashed'}`, async () => {
     const { start, run, store } = fixture()
     const [before, after] = [start('before'), start('after')]
     const older: Buffer[] = []

@@ -55,7 +55,7 @@ test('logs that fail in one turn are reported together, with the broker’s curr
   w.reports[Symbol.dispose]()
 })
 
-test('a report is repeated until the image shows that no other broker is concerned', async () => {
+test('a report is resent until the image shows that no other broker is affected', async () => {
   const w = fixture()
   w.state.outcome = new ProtocolError('REQUEST_TIMED_OUT')
   w.fail(0)
@@ -64,7 +64,7 @@ test('a report is repeated until the image shows that no other broker is concern
   w.state.image = clusterImage([{ leader: 2, isr: [2, 3], leaderEpoch: 5 }])
   await w.time.run(5 * AGAIN_MS)
   assert.equal(w.told.length, 3)
-  // It was elected although its log is offline: nobody else knew.
+  // The replica was elected although its log is offline, because no other broker knew.
   w.state.image = clusterImage([{ leader: 1, isr: [1], leaderEpoch: 6 }])
   await w.time.run(AGAIN_MS)
   assert.equal(w.told.length, 4)
@@ -78,13 +78,13 @@ test('a report is repeated until the image shows that no other broker is concern
   w.reports[Symbol.dispose]()
 })
 
-test('files that are gone are told once for a replica in no set, and as long as it may lead', async () => {
+test('lost files are reported once for a replica outside the ISR, and repeatedly while it is electable', async () => {
   const w = fixture()
   const outside = { leader: 2, isr: [2, 3], leaderEpoch: 5 }
   w.state.image = clusterImage([outside])
   w.fail(0)
   await w.time.run(AGAIN_MS)
-  assert.deepEqual(w.told, [], 'its files are there')
+  assert.deepEqual(w.told, [], 'its files exist')
   w.state.isLost = true
   w.state.outcome = new ProtocolError('REQUEST_TIMED_OUT')
   await w.time.run(AGAIN_MS)
@@ -97,7 +97,7 @@ test('files that are gone are told once for a replica in no set, and as long as 
   await w.time.run(2 * AGAIN_MS)
   assert.equal(w.told.length, 4)
   w.reports.logOpened(TOPIC_ID, 0)
-  assert.equal(w.reports.isLossTold(TOPIC_ID, 0), false, 'the next loss is another one')
+  assert.equal(w.reports.isLossTold(TOPIC_ID, 0), false, 'a later loss is reported again')
   w.reports[Symbol.dispose]()
 })
 
@@ -112,7 +112,7 @@ test('partitions with a single replica, and deleted ones, are not reported', asy
   assert.equal(w.time.pendingTimers, 0)
 })
 
-test('thousands of logs without another leader do not keep others out of the report', async () => {
+test('thousands of logs without an alternative leader do not crowd others out of the report', async () => {
   const w = fixture()
   w.state.image = clusterImage([{ isr: [1] }, {}])
   w.fail(...Array<number>(6000).fill(0), 1)
@@ -121,7 +121,7 @@ test('thousands of logs without another leader do not keep others out of the rep
   w.reports[Symbol.dispose]()
 })
 
-test('a report is repeated if the controller disappears before it answers', async () => {
+test('a report is resent if the controller disappears before it responds', async () => {
   const w = fixture()
   w.state.error = new Error('The broker is stopping')
   w.fail(0)

@@ -21,7 +21,7 @@ import {
   SilentLeaderWatch,
 } from './replica-fetchers.ts'
 
-/** In one second the way carries so many bytes, and all small answers. */
+/** The network's bandwidth per second. Small responses are not limited. */
 const BYTES_PER_SECOND = 10_000
 
 function slow(network: Network, timers: Timers): Network {
@@ -53,7 +53,7 @@ function slowed(connection: Connection, timers: Timers): Connection {
   })
 }
 
-/** Once. */
+/** Applies only once. */
 function withRecords(state: { records: Buffer | null }) {
   const row = { partitionIndex: 0, errorCode: 0, highWatermark: 0, logStartOffset: 0, abortedTransactions: null }
   const partitions = [{ ...row, records: state.records }]
@@ -61,7 +61,7 @@ function withRecords(state: { records: Buffer | null }) {
   return { sessionId: 7, responses: [{ topic: '', topicId: TOPIC_ID, partitions }] }
 }
 
-/** The fetchers of broker 1, which follows one partition at broker 2, and what they tell of that one. */
+/** The fetchers of broker 1, which follows one partition from broker 2, and their reports about that leader. */
 async function fixture(settings: { readonly [name: string]: string }) {
   const image = { ...LEADER, replicas: [1, 2], isr: [1, 2], leader: 2 }
   const { partition, log } = await FetchFixture.open({ image })
@@ -107,14 +107,14 @@ async function fixture(settings: { readonly [name: string]: string }) {
   }
 }
 
-test('a quiet leader gets a fetch every second and is not silent, however long a fetch may wait', async () => {
+test('an idle leader receives a fetch every second and is not reported, however long a fetch may wait', async () => {
   await using w = await fixture({ 'replica.fetch.wait.max.ms': '20000' })
   await w.time.run(30_000)
   assert.deepEqual(w.told, [])
   assert.ok(w.state.fetches >= 30, `${w.state.fetches} fetches in thirty seconds`)
 })
 
-test('a silent leader counts as heard as soon as it answers', async () => {
+test('an unresponsive leader is reported as recovered as soon as it responds', async () => {
   for (const [sessionMs, transferMs] of [
     [3000, 0],
     [9000, 2000],
@@ -129,7 +129,7 @@ test('a silent leader counts as heard as soon as it answers', async () => {
   }
 })
 
-test('a leader is not silent while a long response arrives', async () => {
+test('a leader is not unresponsive while a large response is arriving', async () => {
   await using w = await fixture({})
   const records = testBatch({ valueBytes: 20 * BYTES_PER_SECOND })
   assignOffset(records, 0, 0, 0)
@@ -145,7 +145,7 @@ function looks(watch: SilentLeaderWatch, count: number, answers = 0): SilenceCha
   return Array.from({ length: count }, () => watch.look(leader(answers)))
 }
 
-test('a leader is silent before a session has passed without an answer, and for as long as there is none', () => {
+test('a leader is reported within one session timeout without a response, and for as long as there is none', () => {
   const watch = new SilentLeaderWatch()
   const all = looks(watch, LOOKS_PER_SESSION + 2)
   assert.deepEqual(all.slice(0, 8), Array(8).fill(NOTHING))
@@ -155,7 +155,7 @@ test('a leader is silent before a session has passed without an answer, and for 
   )
 })
 
-test('each connection to a silent leader gets as much time for an answer as the first had', () => {
+test('each new connection to an unresponsive leader gets as much time to respond as the first', () => {
   const all = looks(new SilentLeaderWatch(), 30)
   assert.deepEqual(
     all.flatMap(({ stuck }, at) => (stuck.length > 0 ? [at] : [])),
@@ -163,7 +163,7 @@ test('each connection to a silent leader gets as much time for an answer as the 
   )
 })
 
-test('each answer restarts the count, and is reported if the leader was silent', () => {
+test('each response restarts the count, and is reported if the leader was unresponsive', () => {
   const watch = new SilentLeaderWatch()
   looks(watch, 8)
   assert.deepEqual(watch.look(leader(1)), NOTHING)
@@ -172,7 +172,7 @@ test('each answer restarts the count, and is reported if the leader was silent',
   assert.deepEqual(watch.look(leader(2)), NOTHING)
 })
 
-test('a leader without followed partitions is not silent, and a silent one is reported as heard when it is no longer followed', () => {
+test('a leader without followed partitions is not unresponsive, and is reported as recovered when it is no longer followed', () => {
   const watch = new SilentLeaderWatch()
   for (let i = 0; i < 20; i++) assert.deepEqual(watch.look(leader(0, 0)), NOTHING)
   looks(watch, 9)

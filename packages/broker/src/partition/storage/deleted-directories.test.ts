@@ -1,4 +1,4 @@
-/** Deleted partitions give their room back, whatever the disk, or somebody by hand, does to one of them. */
+/** Deleted partitions free their disk space, despite disk errors or manual changes to one of them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { idOf, PartitionsFixture } from '../../testing/partitions-fixture.ts'
@@ -27,7 +27,7 @@ test('a directory that cannot be renamed does not stop the removal of others, an
   assert.equal(one.time.pendingTimers, 0)
 })
 
-test('a directory that was removed by hand is not an error, and does not stop the removal of others', async () => {
+test('a directory that was removed manually is not an error, and does not stop the removal of others', async () => {
   const one = new PartitionsFixture()
   await one.open([T])
   await one.disk.removeTree('/data/t-0')
@@ -53,7 +53,7 @@ test('a directory that could not be renamed is left alone once a topic of the sa
   await one.append(one.find('V'))
 })
 
-test('a directory is not renamed again while a topic of the same name, on a slow disk, looks for its place', async () => {
+test('a rename is not retried while a topic of the same name is being placed on a slow disk', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }, U])
   one.disk.failNext({ operation: 'rename', path: '/data/t-0', code: 'EIO' })
@@ -70,7 +70,7 @@ test('a directory is not renamed again while a topic of the same name, on a slow
   assert.deepEqual(one.names(), ['t-0', 't-0.#-stray', 'u-0'])
 })
 
-test('a topic whose log could not be opened frees its disk space when it is deleted or moved away', async () => {
+test('a topic whose log could not be opened frees its disk space when it is deleted or reassigned', async () => {
   for (const next of [[U], [{ id: 'T', replicas: [2] }, U]]) {
     const one = new PartitionsFixture()
     await one.open([{ id: 'T' }, U])
@@ -155,7 +155,7 @@ test('a broker starts although a partition that belongs to no topic cannot be re
   assert.deepEqual(one.names(), ['t-0', 'u-0'])
 })
 
-test('a directory is renamed when no checkpoint tells of its partition, and a topic of the same name waits for that', async () => {
+test('a directory is renamed once no checkpoint lists its partition, and a topic of the same name waits for that', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 3 })

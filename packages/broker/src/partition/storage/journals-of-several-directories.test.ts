@@ -6,7 +6,7 @@ import { PartitionsFixture } from '../../testing/partitions-fixture.ts'
 const T = { id: 'T' }
 const PATHS = ['/a', '/b']
 
-/** Starts with journals, also after a crash. */
+/** Starts with journals enabled, including after a crash. */
 async function start(one: PartitionsFixture): Promise<void> {
   one.start()
   await one.openJournals()
@@ -28,12 +28,12 @@ test('a partition that was moved to another log directory after a power failure 
   }
 })
 
-test('a topic that was deleted does not come back in one of the same name in another log directory', async () => {
+test('records of a deleted topic do not reappear in a topic of the same name in another log directory', async () => {
   for (let seed = 0; seed < 5; seed++) {
     const one = new PartitionsFixture({ paths: PATHS, seed: `deleted ${seed}` })
     await start(one)
     for (let i = 0; i < 5; i++) await one.append(one.find('T'))
-    // The next partition of this name begins in the other log directory.
+    // The next partition with this name is placed in the other log directory.
     one.publish([{ id: 'U', name: 'u' }])
     one.publish([{ id: 'U', name: 'u' }, { id: 'V' }])
     await one.until(one.partitions.opened())
@@ -48,7 +48,7 @@ test('a topic that was deleted does not come back in one of the same name in ano
   }
 })
 
-test('a disk that fails takes neither the records of its journal nor those of another disk', async () => {
+test('a disk failure loses neither the records in its journal nor those on another disk', async () => {
   for (const operation of ['write', 'sync'] as const) {
     const one = new PartitionsFixture({ paths: PATHS, seed: operation })
     const topics = [{ id: 'T', partitions: 4 }]

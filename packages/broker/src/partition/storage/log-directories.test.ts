@@ -21,7 +21,7 @@ function owner(changes: Partial<typeof OWNER> = {}) {
   return { ...OWNER, ...changes }
 }
 
-test('a directory is refused while another broker runs on it, and accepted afterwards', () => {
+test('a directory is rejected while another broker runs on it, and accepted afterwards', () => {
   const disk = crashableDisk()
   const first = open(disk)
   assert.throws(() => open(disk), {
@@ -32,7 +32,7 @@ test('a directory is refused while another broker runs on it, and accepted after
   open(disk)[Symbol.dispose]()
 })
 
-test('a directory tells whether its file system ignores the case of names', () => {
+test('detects whether the file system is case-insensitive', () => {
   class CaselessDisk extends MemoryDisk {
     override exists(path: string): boolean {
       return super.exists(path.toLowerCase())
@@ -54,7 +54,7 @@ test('a directory that cannot be read is left unlocked', () => {
   open(disk)[Symbol.dispose]()
 })
 
-test('meta.properties is written once, in Kafka’s form, and checked at each start', () => {
+test('meta.properties is written once, in Kafka’s format, and checked at each start', () => {
   const disk = crashableDisk()
   const directory = open(disk)
   directory.identify(owner())
@@ -82,7 +82,7 @@ test('the owner of a directory can be checked before meta.properties is written,
   assert.throws(() => directory.checkOwner(owner({ clusterId: '' })), /the metadata store has no cluster yet/)
 })
 
-test('the broker.id of an older Kafka’s directory counts as its node id', () => {
+test('the broker.id in an older Kafka’s directory is used as its node id', () => {
   const disk = crashableDisk()
   const directory = open(disk)
   const lines = (id: number) => Buffer.from(`#Tue\nversion=0\ncluster.id=${OWNER.clusterId}\nbroker.id=${id}\n`)
@@ -101,7 +101,7 @@ test('a new data directory survives a power failure with all its parents', () =>
   }
 })
 
-test('a clean stop writes a marker with the broker epoch, and the next start removes it', () => {
+test('a clean shutdown writes a marker with the broker epoch, and the next start removes it', () => {
   const disk = crashableDisk()
   const first = open(disk)
   assert.equal(first.wasCleanlyStopped, false)
@@ -113,10 +113,10 @@ test('a clean stop writes a marker with the broker epoch, and the next start rem
   assert.equal(second.wasCleanlyStopped, true)
   second.beginUse()
   assert.equal(disk.exists(MARKER), false)
-  assert.equal(second.wasCleanlyStopped, true, 'it is about the stop before this start')
+  assert.equal(second.wasCleanlyStopped, true, 'it refers to the shutdown before this start')
 })
 
-/** A life after an orderly stop: what it got to before the machine crashed at that operation. */
+/** One run after a clean shutdown: returns how far it got before the machine crashed at the given operation. */
 function liveUntil(disk: MemoryDisk, operation: number): { working: boolean; ending: boolean } {
   const reached = { working: false, ending: false }
   disk.crashAtOperation(disk.operations + operation)
@@ -179,7 +179,7 @@ test('a directory whose space cannot be measured reports it as unknown', () => {
   assert.deepEqual(directory.space(), { totalBytes: -1, usableBytes: -1 })
 })
 
-test('the epoch of a clean stop is known if all used directories agree on it', () => {
+test('the epoch of a clean shutdown is known if all used directories agree on it', () => {
   const disk = crashableDisk()
   const stopped = (epochs: { readonly [path: string]: number | 'none' | 'empty' | 'new' }): number | null => {
     const directories = Object.entries(epochs).map(([path, epoch]) => {
@@ -224,10 +224,10 @@ test('a killed process has lost nothing that it wrote, as long as the machine wa
   const stopping = lives({ bootId: 'second', brokerEpoch: 9 })
   stopping.endUse(9)
   stopping[Symbol.dispose]()
-  assert.deepEqual([asked('second'), asked('third')], [9, 9], 'a clean stop outlives the machine')
+  assert.deepEqual([asked('second'), asked('third')], [9, 9], 'a clean shutdown survives a reboot')
 })
 
-test('the generation of the data survives a power failure, and an unfinished one leaves the last', async () => {
+test('the data generation survives a power failure, and an interrupted write keeps the previous one', async () => {
   for (let operation = 1; operation <= 8; operation++) {
     const disk = crashableDisk(operation)
     const first = open(disk)
@@ -244,7 +244,7 @@ test('the generation of the data survives a power failure, and an unfinished one
   }
 })
 
-test('a directory on a full disk can be used, and its process counts as one that may have lost records', () => {
+test('a directory on a full disk can be used, and its process is assumed to have possibly lost records', () => {
   const disk = crashableDisk()
   const before = open(disk)
   before.identify(owner())

@@ -1,4 +1,4 @@
-/** Versions that know no journal, and Apache Kafka, do not use a log directory that may need its journal. */
+/** Apache Kafka, and versions without a journal, must not use a log directory that may need its journal. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'
@@ -30,7 +30,7 @@ class Fixture {
     return directory
   }
 
-  /** A batch that only the journal has. */
+  /** A batch that exists only in the journal. */
   async append({ journal }: LogDirectory): Promise<void> {
     this.disk.makeDirectory('/data/t-0')
     this.disk.replaceFile(SEGMENT, BATCH)
@@ -61,7 +61,7 @@ class Fixture {
   }
 }
 
-test('a directory has another node id for older versions from the first journaled batch until a clean stop', async () => {
+test('older versions see a different node id from the first journaled batch until a clean shutdown', async () => {
   const fixture = new Fixture()
   const first = await fixture.start()
   const plain = fixture.disk.readFile(META).toString()
@@ -78,7 +78,7 @@ test('a directory has another node id for older versions from the first journale
   assert.equal(fixture.disk.readFile(META).toString(), plain)
 })
 
-test('a start without a journal restores the last one, and admits older versions at once', async () => {
+test('a start with the journal disabled replays the last one, and admits older versions immediately', async () => {
   const fixture = new Fixture()
   await fixture.append(await fixture.start())
   fixture.disk.crash()
@@ -88,7 +88,7 @@ test('a start without a journal restores the last one, and admits older versions
 })
 
 for (const how of ['crash', 'clean shutdown']) {
-  test(`a journal is set aside if an older release was made to use the logs since, until its ${how}`, async () => {
+  test(`a journal is set aside if an older release has since been forced to use the logs, until its ${how}`, async () => {
     const fixture = new Fixture()
     await fixture.append(await fixture.start())
     fixture.disk.crash()

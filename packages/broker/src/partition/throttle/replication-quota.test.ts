@@ -28,14 +28,14 @@ test('unused credit is kept for the configured number of windows', () => {
   assert.equal(quota.availableBytes(2000), 1000)
 })
 
-test('negative credit is paid back, however long that takes', () => {
+test('negative credit is repaid, however long that takes', () => {
   const quota = quotaOf({ windows: 2 })
   quota.record(10_000, 0)
   for (const atMs of [1000, 2000, 5000, 9000]) assert.ok(quota.availableBytes(atMs) <= 0, `${atMs}`)
   assert.ok(quota.availableBytes(9001) > 0)
 })
 
-test('the reported wait ends when bytes may be moved again', () => {
+test('the reported wait ends when bytes may be transferred again', () => {
   const quota = quotaOf()
   quota.record(4321, 100)
   const waitMs = quota.waitMs(200)
@@ -44,7 +44,7 @@ test('the reported wait ends when bytes may be moved again', () => {
   assert.equal(quota.waitMs(200 + waitMs), 0)
 })
 
-test('at a rate of 0 nothing is moved, and a higher rate counts from its change on', () => {
+test('at a rate of 0 nothing is transferred, and a higher rate applies from the time of the change', () => {
   const quota = quotaOf({ bytesPerSecond: 0 })
   assert.deepEqual([quota.availableBytes(1_000_000), quota.waitMs(1_000_000)], [0, Number.POSITIVE_INFINITY])
   quota.configure(SETTINGS)
@@ -59,7 +59,7 @@ test('without a rate nothing is throttled', () => {
   assert.equal(quota.throttledBytes.value, 1e12)
 })
 
-/** Moves a batch whenever something may be moved, as those who use a quota do. */
+/** Transfers a batch whenever the quota allows, as its callers do. */
 function greedy(settings: typeof SETTINGS, options: { batchBytes: number; stepMs: number; forMs: number }): number {
   const quota = quotaOf(settings)
   for (let nowMs = 0; nowMs < options.forMs; nowMs += options.stepMs)

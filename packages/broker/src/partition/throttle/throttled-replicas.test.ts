@@ -17,7 +17,7 @@ function partition(items: readonly string[], joining?: number): ThrottledPartiti
   }
 }
 
-test('a follower that is about to join the in-sync set is not throttled, as producers may wait for it', () => {
+test('a follower that is about to join the ISR is not throttled, because producers may wait for it', () => {
   const one = partition(['*'], 4)
   assert.deepEqual([isSendingThrottled(one, 4), isFetchingThrottled(one, 4)], [false, false])
   assert.deepEqual([isSendingThrottled(one, 5), isFetchingThrottled(one, 5)], [true, true])
