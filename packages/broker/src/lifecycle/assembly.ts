@@ -164,8 +164,8 @@ export async function assemble(
         reportFailedLogs: (failed) => forwarding.client.reportFailedLogs(failed),
       },
       onRefused: (id) => void revocation.connectionRefused(id),
-      onSilent: (id) => silentLeaders.report(id),
-      onHeard: (id) => silentLeaders.withdraw(id),
+      onUnresponsive: (id) => silentLeaders.report(id),
+      onResponsive: (id) => silentLeaders.withdraw(id),
     },
     onOpened: (partition) => {
       handling.groups.opened(partition)

@@ -2,11 +2,11 @@
 
 import type { Sample } from '@ottla/base/metrics'
 import type { Partition } from '../partition/partition.ts'
-import type { RemoteFigures } from '../partition/remote/remote-records.ts'
+import type { RemoteMetrics } from '../partition/remote/remote-records.ts'
 import type { ObjectRemoteStorage } from '../partition/remote-storage.ts'
 import { metric } from './definitions.ts'
 
-type Figure = keyof RemoteFigures
+type Figure = keyof RemoteMetrics
 
 type SharedObjects = ObjectRemoteStorage['sharedObjects']
 
@@ -44,7 +44,7 @@ function writerMetrics(writer: SharedObjects['writer']): string {
 
 /** Empty on a broker without tiered topics. */
 export function remoteMetrics(partitions: Iterable<Partition>): string {
-  const topics = new Map<string, RemoteFigures[]>()
+  const topics = new Map<string, RemoteMetrics[]>()
   for (const { topicName, remote } of partitions) {
     if (remote === null) continue
     const figures = topics.get(topicName) ?? []

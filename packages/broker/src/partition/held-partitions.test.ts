@@ -175,27 +175,27 @@ test('a copy of a compacted log remembers after a restart that it may lack tombs
   await one.open([topic])
   await append(0)
   await restart()
-  assert.equal(one.find('T').removedDeletions.endOffset, 4, 'without a checkpoint, the log may lack any tombstone')
+  assert.equal(one.find('T').removedTombstones.endOffset, 4, 'without a checkpoint, the log may lack any tombstone')
   assert.equal(one.find('T').followerRole.fetchPosition.cleanOffset, 0)
   await one.until(one.find('T').followerRole.resetTo({ startOffset: 0, endOffset: 20 }))
   await append(0)
   await one.until(one.partitions.health.checkpoint())
   await restart()
-  assert.equal(one.find('T').removedDeletions.endOffset, 9)
+  assert.equal(one.find('T').removedTombstones.endOffset, 9)
   assert.equal(one.find('T').followerRole.fetchPosition.cleanOffset, 9)
   one.publish([{ ...topic, replicas: [1, 2], isr: [1], leaderEpoch: 1 }])
-  assert.equal(one.find('T').removedDeletions.endOffset, 4, 'it leads before the copy is complete')
+  assert.equal(one.find('T').removedTombstones.endOffset, 4, 'it leads before the copy is complete')
 })
 
 test('truncation lowers the tombstone bounds to the log end', async () => {
   const { one } = await follower({ highWatermark: 10 })
-  one.find('T').removedDeletions.removedBelow(10)
+  one.find('T').removedTombstones.removedBelow(10)
   await one.until(one.find('T').followerRole.truncateToShared({ epoch: 0, endOffset: 4 }))
-  assert.equal(one.find('T').removedDeletions.endOffset, 4)
+  assert.equal(one.find('T').removedTombstones.endOffset, 4)
   await one.until(one.partitions.health.checkpoint())
   one.disk.crash()
   await one.open([FOLLOWED])
-  assert.equal(one.find('T').removedDeletions.endOffset, 4)
+  assert.equal(one.find('T').removedTombstones.endOffset, 4)
 })
 
 test('a log that an earlier version has compacted may lack all tombstones below the cleaner offset', async () => {
@@ -204,7 +204,7 @@ test('a log that an earlier version has compacted may lack all tombstones below 
   await one.until(one.partitions.health.checkpoint())
   one.disk.crash()
   await one.open([FOLLOWED])
-  assert.equal(one.find('T').removedDeletions.endOffset, 7)
+  assert.equal(one.find('T').removedTombstones.endOffset, 7)
 })
 
 test('the truncations of one turn share the checkpoint writes', async () => {

@@ -36,9 +36,9 @@ export function noteOffsets({ partition, directory }: Held): void {
     checkpoints.noteRemoteStart({ topic: topicName, partition: index }, partition.logStartOffset)
   }
   checkpoints.highWatermarks.set(topicName, index, partition.highWatermark)
-  if (partition.removedDeletions.endOffset > 0) {
-    checkpoints.removedDeletions.set(topicName, index, partition.removedDeletions.endOffset)
-    checkpoints.cleanOffsets.set(topicName, index, partition.removedDeletions.cleanOffset)
+  if (partition.removedTombstones.endOffset > 0) {
+    checkpoints.removedTombstones.set(topicName, index, partition.removedTombstones.endOffset)
+    checkpoints.cleanOffsets.set(topicName, index, partition.removedTombstones.cleanOffset)
   }
 }
 
@@ -71,7 +71,7 @@ export function durableEndOf({ partition: { topicName, index }, directory }: Hel
 
 /** See `LogDirectoryCheckpoints.lower`. */
 export function lowerCheckpoints({ partition, directory }: Held, offset: number): Promise<void> {
-  partition.removedDeletions.logEndsAt(offset)
+  partition.removedTombstones.logEndsAt(offset)
   const { remoteStarts } = directory.checkpoints
   const { topicName: topic, index, log } = partition
   // Without tiering, the partition starts wherever the truncated log does. Tiering may be enabled before the next checkpoint, and the

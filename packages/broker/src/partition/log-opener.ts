@@ -64,7 +64,7 @@ export interface LogOpenerHost {
   /** See `Partitions`. */
   readonly isLost: (topicId: Uuid, index: number) => boolean
   /** See `FailedLogReports`. */
-  readonly isLossTold: (topicId: Uuid, index: number) => boolean
+  readonly isLossReported: (topicId: Uuid, index: number) => boolean
   /** Called when the log is open. It replaces the failed log, if any. */
   readonly hold: (held: Held) => Promise<void>
   readonly discard: (held: readonly Held[]) => Promise<void>
@@ -118,7 +118,7 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /** Whether the log is not open because it has lost durable records. */
-  isCut(topicId: Uuid, index: number): boolean {
+  hasLostRecords(topicId: Uuid, index: number): boolean {
     return this.#cut.has(keyOf(topicId, index))
   }
 
@@ -267,7 +267,7 @@ export class LogOpener implements AsyncDisposable {
 
   #mayStartEmpty({ topic, image }: Replica): boolean {
     const { brokerId } = this.#options
-    return mayStartEmpty(image, { brokerId, isTold: this.#host.isLossTold(topic.id, image.index) })
+    return mayStartEmpty(image, { brokerId, isTold: this.#host.isLossReported(topic.id, image.index) })
   }
 
   /** Whether the partition's only records may be in a log directory that was missing at startup. */
@@ -296,7 +296,7 @@ export class LogOpener implements AsyncDisposable {
         mayStartEmpty: this.#mayStartEmpty(replica),
       }))
     const path = `${directory.path}/${directoryName(partitionName)}`
-    const { recoveryPoints, logStarts, highWatermarks, cleanerOffsets, removedDeletions, cleanOffsets, remoteStarts } =
+    const { recoveryPoints, logStarts, highWatermarks, cleanerOffsets, removedTombstones, cleanOffsets, remoteStarts } =
       directory.checkpoints
     const failed = held?.partition
     // Two logs of one directory are never open together. Until the failed log is closed, a truncation may still lower the checkpoints.
@@ -324,10 +324,10 @@ export class LogOpener implements AsyncDisposable {
       highWatermark: failed?.highWatermark ?? highWatermark,
       // A log that was created after the last checkpoint may be a copy that lacks any tombstone. Versions that did not record this offset
       // may have removed tombstones from everything that they compacted.
-      removedDeletionsEnd:
-        failed?.removedDeletions.endOffset ??
-        (highWatermark > 0 ? (removedDeletions.get(topic.name, image.index) ?? compactedOffset) : undefined),
-      cleanOffset: failed?.removedDeletions.cleanOffset ?? cleanOffsets.get(topic.name, image.index),
+      removedTombstonesEnd:
+        failed?.removedTombstones.endOffset ??
+        (highWatermark > 0 ? (removedTombstones.get(topic.name, image.index) ?? compactedOffset) : undefined),
+      cleanOffset: failed?.removedTombstones.cleanOffset ?? cleanOffsets.get(topic.name, image.index),
       saveCleanOffset: (offset) => {
         cleanOffsets.set(topic.name, image.index, offset)
         return cleanOffsets.flush()
@@ -361,7 +361,7 @@ export class LogOpener implements AsyncDisposable {
     })
     try {
       if (recalled === null) {
-        this.#refuseCut(replica, { partition, directory, segmentJitter }, failed ? keptOffsetOf(failed) : 0)
+        this.#assertNoLostRecords(replica, { partition, directory, segmentJitter }, failed ? keptOffsetOf(failed) : 0)
         await settleOpened(disk, { partition, directory, segmentJitter })
       }
     } catch (error) {
@@ -378,7 +378,7 @@ export class LogOpener implements AsyncDisposable {
    * the loss, or immediately if no other replica has the records. `keptOffset` comes from the failed log that this one replaces: the
    * checkpoints lag behind it, and without an unclean shutdown no election compares the logs.
    */
-  #refuseCut(replica: Replica, held: Held, keptOffset: number): void {
+  #assertNoLostRecords(replica: Replica, held: Held, keptOffset: number): void {
     const { logStartOffset, logEndOffset } = held.partition.log
     const durableEnd = Math.max(durableEndOf(held), keptOffset)
     const key = keyOfReplica(replica)

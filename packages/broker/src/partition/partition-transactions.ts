@@ -91,7 +91,7 @@ export class PartitionTransactions {
    */
   async whenSafe(): Promise<void> {
     const { leaderRole, log } = this.#partition
-    await leaderRole!.whenRepeatedIsSafe(log.logEndOffset - 1, MARKER_TIMEOUT_MS)
+    await leaderRole!.whenDuplicateIsSafe(log.logEndOffset - 1, MARKER_TIMEOUT_MS)
   }
 
   /** Logs only once the abort is committed: a deposed leader lacks markers that its successor has, and its own appends are truncated. */

@@ -426,11 +426,11 @@ test('the epoch in which a log failed is remembered through role changes', async
 test('an out-of-sync follower restarts its log if it may have missed removed tombstones', async () => {
   const image = { ...LEADER, replicas: [1, 2, 3, 4], isr: [1, 2], elr: [4] }
   const { partition } = await PartitionFixture.open({ image })
-  partition.removedDeletions.removedBelow(50)
+  partition.removedTombstones.removedBelow(50)
   const old = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, cleanOffset: 10 }
-  assert.ok(partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 3, brokerEpoch: 1 }, old))
-  assert.ok(!partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 2, brokerEpoch: 1 }, old), 'it is in sync')
-  assert.ok(!partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 4, brokerEpoch: 1 }, old), 'it may be elected')
+  assert.ok(partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 3, brokerEpoch: 1 }, old))
+  assert.ok(!partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 2, brokerEpoch: 1 }, old), 'it is in sync')
+  assert.ok(!partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 4, brokerEpoch: 1 }, old), 'it may be elected')
   for (const [why, position] of [
     ['it has the tombstones', { fetchOffset: 50 }],
     ['it is empty', { logStartOffset: 40 }],
@@ -438,7 +438,7 @@ test('an out-of-sync follower restarts its log if it may have missed removed tom
     ['its version cannot report that it is a copy, and would restart indefinitely', { cleanOffset: -1 }],
   ] as const) {
     assert.ok(
-      !partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 3, brokerEpoch: 1 }, { ...old, ...position }),
+      !partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 3, brokerEpoch: 1 }, { ...old, ...position }),
       why,
     )
   }
@@ -446,9 +446,9 @@ test('an out-of-sync follower restarts its log if it may have missed removed tom
 
 test('a replica in doubt that has all committed records does not copy the log again, because it may be elected', async () => {
   const { partition } = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2], lastKnownElr: [2] } })
-  partition.removedDeletions.removedBelow(50)
+  partition.removedTombstones.removedBelow(50)
   const position = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, cleanOffset: 10 }
-  assert.ok(!partition.leaderRole!.hasRemovedDeletionsOf({ replicaId: 2, brokerEpoch: 1 }, position))
+  assert.ok(!partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 2, brokerEpoch: 1 }, position))
 })
 
 test('a partition is offline if its new log failed before the partition was constructed', async () => {

@@ -24,7 +24,7 @@ import { PartitionReads } from './partition-reads.ts'
 import { PartitionTransactions } from './partition-transactions.ts'
 import type { History, RemoteRecords, RemoteStorage, TieredPartition } from './remote/remote-records.ts'
 import { LeadingEpochs, NEVER_FAILED } from './storage/leading-epochs.ts'
-import { RemovedDeletions } from './storage/removed-tombstones.ts'
+import { RemovedTombstones } from './storage/removed-tombstones.ts'
 import type { TruncatedRecords } from './storage/truncated-records.ts'
 import { unlessFailing } from './storage/unless-failing.ts'
 import type { PartitionRules } from './topic-rules.ts'
@@ -41,9 +41,9 @@ export interface PartitionOptions {
   readonly scratch: Scratch
   /** The last high watermark that this replica knew. Default: the log start offset. */
   readonly highWatermark?: number
-  /** See `DeletionBounds.endOffset`. Default: the end of the log. */
-  readonly removedDeletionsEnd?: number | undefined
-  /** See `DeletionBounds`. Default: 0. */
+  /** See `TombstoneBounds.endOffset`. Default: the end of the log. */
+  readonly removedTombstonesEnd?: number | undefined
+  /** See `TombstoneBounds`. Default: 0. */
   readonly cleanOffset?: number | undefined
   /** Resolves when the new value is durable. Rejects with DiskError. */
   readonly saveCleanOffset: (offset: number) => Promise<void>
@@ -89,7 +89,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly transactions: PartitionTransactions
   readonly waiters = new FetchWaiters()
   readonly epochs: LeadingEpochs
-  readonly removedDeletions: RemovedDeletions
+  readonly removedTombstones: RemovedTombstones
   readonly #localBrokerId: number
   readonly #clock: Clock
   readonly #timers: Timers
@@ -108,7 +108,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   #leader: LeaderRole | null = null
   /** Set while this broker is not the leader. */
   #follower: FollowerRole | null = null
-  readonly #followerWork: FollowerWork = { underWay: null, recoveredEpoch: null }
+  readonly #followerWork: FollowerWork = { inFlight: null, recoveredEpoch: null }
   /** Whether the log was intact when it was opened, and the replica has been in the ISR or the ELR since. */
   #isIntact: boolean
   readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']
@@ -150,8 +150,8 @@ export class Partition implements FollowedPartition, TieredPartition {
     const isAlone = options.image.replicas.length === 1
     const failed = options.failedEpoch ?? NEVER_FAILED
     this.epochs = new LeadingEpochs(options.image, { ofLog: log.leaderEpochs, failed })
-    const { removedDeletionsEnd: endOffset = log.logEndOffset, cleanOffset = 0 } = options
-    this.removedDeletions = new RemovedDeletions({ endOffset, cleanOffset })
+    const { removedTombstonesEnd: endOffset = log.logEndOffset, cleanOffset = 0 } = options
+    this.removedTombstones = new RemovedTombstones({ endOffset, cleanOffset })
     this.#saveCleanOffset = options.saveCleanOffset
     this.#truncatedRecords = options.truncatedRecords
     const known = Math.max(options.highWatermark ?? 0, log.logStartOffset)
@@ -297,7 +297,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#follower = null
     this.#followerWork.recoveredEpoch ??= this.#isIntact ? -1 : this.leaderEpoch
     // The copy from another log may have ended early. The records from here on have all their tombstones.
-    this.removedDeletions.logEndsAt(this.#log.logEndOffset)
+    this.removedTombstones.logEndsAt(this.#log.logEndOffset)
     if (this.#leader === null) {
       this.#prepareComparison()
       this.#leader = this.#newLeader()
@@ -343,7 +343,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       image: this.#image,
       rules: this.#rules,
       log: this.#log,
-      removedDeletions: this.removedDeletions,
+      removedTombstones: this.removedTombstones,
       logStartOffset: () => this.logStartOffset,
       highWatermark: this.#highWatermark,
       fetches: this.waiters,
@@ -359,7 +359,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   /** See `TieredPartition`. */
-  async beginBehind(history: History): Promise<void> {
+  async restartAfter(history: History): Promise<void> {
     await this.#log.changes.truncateFullyAndStartAt(history.startOffset, history)
     this.#truncated()
   }
@@ -376,7 +376,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   #followerHost(): FollowerHost {
-    const { topicId, topicName, index, leaderEpoch, removedDeletions } = this
+    const { topicId, topicName, index, leaderEpoch, removedTombstones } = this
     const start = (): number => this.logStartOffset
     const highWatermark = this.#highWatermark
     const rules = (): PartitionRules => this.#rules
@@ -405,7 +405,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       get rules() {
         return rules()
       },
-      removedDeletions,
+      removedTombstones,
       saveCleanOffset: this.#saveCleanOffset,
       truncatedRecords: this.#truncatedRecords,
       follows: (role) => this.#follower === role && !this.#isResigned,

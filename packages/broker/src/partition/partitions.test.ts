@@ -147,16 +147,20 @@ test('a replica that copies a log lacks the same tombstones, even after a crash 
   // A reopened log leads only in a later epoch.
   one.publish([{ id: 'T', configs, replicas: [1, 2], isr: [1], leaderEpoch: 2 }])
   const leader = one.find('T')
-  assert.equal(leader.removedDeletions.endOffset, 5)
-  const { cleanOffset } = one.partitions.deletionBoundsOf(leader)
+  assert.equal(leader.removedTombstones.endOffset, 5)
+  const { cleanOffset } = one.partitions.tombstoneBoundsOf(leader)
   assert.equal(cleanOffset, 0, 'nothing was compacted')
   const copy = { logStartOffset: 0, fetchOffset: 3, lastFetchedEpoch: 0, cleanOffset }
   const replica = { replicaId: 2, brokerEpoch: 7 }
-  assert.equal(leader.leaderRole!.hasRemovedDeletionsOf(replica, copy), true, 'its records are from another log')
-  leader.removedDeletions.copyBegins(replica)
-  assert.equal(leader.leaderRole!.hasRemovedDeletionsOf(replica, copy), false, 'it would restart indefinitely')
-  leader.removedDeletions.removedBelow(4)
-  assert.equal(leader.leaderRole!.hasRemovedDeletionsOf(replica, copy), true, 'a tombstone was removed during the copy')
+  assert.equal(leader.leaderRole!.hasRemovedTombstonesOf(replica, copy), true, 'its records are from another log')
+  leader.removedTombstones.copyBegins(replica)
+  assert.equal(leader.leaderRole!.hasRemovedTombstonesOf(replica, copy), false, 'it would restart indefinitely')
+  leader.removedTombstones.removedBelow(4)
+  assert.equal(
+    leader.leaderRole!.hasRemovedTombstonesOf(replica, copy),
+    true,
+    'a tombstone was removed during the copy',
+  )
 })
 
 test('a topic may be deleted and recreated while its log is being opened', async () => {

@@ -22,7 +22,7 @@ import { type ClusterPorts, Replication } from './replication/replication.ts'
 import type { LogDirectory } from './storage/log-directories.ts'
 import { MissingDirectories } from './storage/missing-directories.ts'
 import { type GonePartition, PartitionDirectories } from './storage/partition-directories.ts'
-import type { DeletionBounds } from './storage/removed-tombstones.ts'
+import type { TombstoneBounds } from './storage/removed-tombstones.ts'
 import { TopicSettings } from './topic-settings.ts'
 
 export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
@@ -80,7 +80,7 @@ export class Partitions implements AsyncDisposable {
       replicaOf: (topicId, index) => this.#replicaOf(topicId, index),
       heldAt: (topicId, index) => this.#held.get(topicId)?.[index],
       isLost: (topicId, index) => this.isLost(topicId, index),
-      isLossTold: (topicId, index) => this.#replication.failedLogReports.isLossTold(topicId, index),
+      isLossReported: (topicId, index) => this.#replication.failedLogReports.isLossReported(topicId, index),
       hold: (one) => this.#hold(one),
       discard: (gone) => this.#discard(gone),
       discardUnopened: (topic, indexes) => this.#discardUnopened(topic, indexes),
@@ -120,7 +120,7 @@ export class Partitions implements AsyncDisposable {
 
   /** Whether the log is offline because its files, or some of its durable records, are lost. The log that replaces it lacks them. */
   isLost(topicId: string, index: number): boolean {
-    if (this.#opener.isCut(topicId, index)) return true
+    if (this.#opener.hasLostRecords(topicId, index)) return true
     const held = this.#held.get(topicId)?.[index]
     if (held !== undefined)
       return held.partition.isOffline && lostFileOf(held.partition.log, this.#options.disk) !== null
@@ -219,9 +219,9 @@ export class Partitions implements AsyncDisposable {
   }
 
   /** The bounds for a copy of the log that starts now. Below the cleaner's offset, tombstones may be removed during the copy. */
-  deletionBoundsOf(partition: Partition): DeletionBounds {
+  tombstoneBoundsOf(partition: Partition): TombstoneBounds {
     const compactedOffset = this.checkpointsOf(partition).cleanerOffsets.get(partition.topicName, partition.index) ?? 0
-    const { endOffset, cleanOffset } = partition.removedDeletions
+    const { endOffset, cleanOffset } = partition.removedTombstones
     return { endOffset: Math.max(compactedOffset, endOffset), cleanOffset: Math.max(compactedOffset, cleanOffset) }
   }
 

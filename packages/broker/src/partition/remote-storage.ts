@@ -103,7 +103,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       opened: new OpenedSegments(chunks),
       readShared: (object, into, position) => this.#shared.read(object.key, into, position),
       isSharedCached: (place) => this.#shared.isCached(place),
-      distrustShared: () => this.#shared.distrustKept(),
+      distrustShared: () => this.#shared.dropCache(),
       deletedShared: this.#shared.deleted,
       clusterId: () => options.image().clusterId,
       chapterSegments: () =>

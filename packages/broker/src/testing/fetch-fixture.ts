@@ -107,7 +107,7 @@ export class FetchFixture {
     const { time } = this.log
     this.#image = this.#imageOf(options.image ?? LEADER)
     const partitions = {
-      deletionBoundsOf: () => ({ endOffset: 0, cleanOffset: 0 }),
+      tombstoneBoundsOf: () => ({ endOffset: 0, cleanOffset: 0 }),
       find: () => {
         this.looks++
         return this.isHere ? this.partition : undefined

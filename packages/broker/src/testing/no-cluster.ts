@@ -16,8 +16,8 @@ export function noCluster(): ClusterPorts {
     session: LIVE_SESSION,
     controller: { alterPartitions: unexpected, reportFailedLogs: unexpected },
     onRefused: unexpected,
-    onSilent: unexpected,
-    onHeard: unexpected,
+    onUnresponsive: unexpected,
+    onResponsive: unexpected,
   }
 }
 

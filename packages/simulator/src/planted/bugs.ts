@@ -92,11 +92,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
       {
         file: FOLLOWER_ROLE,
-        from: '  async settled(): Promise<void> {\n    const { log } = this.#host\n    await this.#host.work.underWay',
+        from: '  async settled(): Promise<void> {\n    const { log } = this.#host\n    await this.#host.work.inFlight',
         to: `  cut = false
   async settled(): Promise<void> {
     const { log } = this.#host
-    await this.#host.work.underWay
+    await this.#host.work.inFlight
     await log.whenSynced()
     if (!this.cut) await this.#alone(() => this.#truncateTo(this.#host.highWatermark))
     this.cut = true`,
@@ -300,7 +300,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: LEADER_APPENDS,
-        from: 'whenSafe: acks === -1 ? this.#leader.whenRepeatedIsSafe(batch.lastOffset, timeoutMs) : whenWritten,',
+        from: 'whenSafe: acks === -1 ? this.#leader.whenDuplicateIsSafe(batch.lastOffset, timeoutMs) : whenWritten,',
         to: 'whenSafe: null,',
       },
     ],
@@ -648,7 +648,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
       {
         file: LEADER_ROLE,
-        from: 'return this.#removedDeletions.areMissedBy(replica, position) || this.#hasMissedMarker(position)',
+        from: 'return this.#removedTombstones.areMissedBy(replica, position) || this.#hasMissedMarker(position)',
         to: 'return false',
       },
     ],

@@ -183,7 +183,7 @@ export class LogDirectoryCheckpoints {
   readonly logStarts: OffsetCheckpoint
   readonly highWatermarks: OffsetCheckpoint
   readonly cleanerOffsets: OffsetCheckpoint
-  readonly removedDeletions: OffsetCheckpoint
+  readonly removedTombstones: OffsetCheckpoint
   readonly cleanOffsets: OffsetCheckpoint
   readonly remoteStarts: OffsetCheckpoint
 
@@ -192,7 +192,7 @@ export class LogDirectoryCheckpoints {
     this.logStarts = OffsetCheckpoint.load(ports, logDirectory, LOG_START_NAME)
     this.highWatermarks = OffsetCheckpoint.load(ports, logDirectory, HIGH_WATERMARK_NAME)
     this.cleanerOffsets = OffsetCheckpoint.load(ports, logDirectory, CLEANER_OFFSET_NAME)
-    this.removedDeletions = OffsetCheckpoint.load(ports, logDirectory, REMOVED_DELETIONS_NAME)
+    this.removedTombstones = OffsetCheckpoint.load(ports, logDirectory, REMOVED_DELETIONS_NAME)
     this.cleanOffsets = OffsetCheckpoint.load(ports, logDirectory, CLEAN_OFFSET_NAME)
     this.remoteStarts = OffsetCheckpoint.load(ports, logDirectory, REMOTE_START_NAME)
   }
@@ -245,7 +245,7 @@ export class LogDirectoryCheckpoints {
   async flush(): Promise<void> {
     // Flush this before the high watermarks: a log without a checkpointed high watermark is treated as a replica that may lack any
     // tombstone (log-opener.ts).
-    await this.removedDeletions.flush()
+    await this.removedTombstones.flush()
     const outcomes = await Promise.allSettled(this.#all().map((checkpoint) => checkpoint.flush()))
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
   }
@@ -253,7 +253,7 @@ export class LogDirectoryCheckpoints {
   #all(): OffsetCheckpoint[] {
     return [
       ...[this.recoveryPoints, this.logStarts, this.highWatermarks],
-      ...[this.cleanerOffsets, this.removedDeletions, this.cleanOffsets, this.remoteStarts],
+      ...[this.cleanerOffsets, this.removedTombstones, this.cleanOffsets, this.remoteStarts],
     ]
   }
 }

@@ -25,10 +25,10 @@ export function planAlterPartitions(
     const partition = changes.get(topic.id, wanted.index)
     if (partition === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
     const refusal = check(image, partition, wanted, leader)
-    const isRefusedForGood = refusal === 'INELIGIBLE_REPLICA' && wanted.isRepeated === true
-    if (refusal !== null && !isRefusedForGood) return refusal
+    const isRetryRejected = refusal === 'INELIGIBLE_REPLICA' && wanted.isRepeated === true
+    if (refusal !== null && !isRetryRejected) return refusal
     // An earlier attempt may arrive when the replica is eligible again, but the leader may have committed records without it by then.
-    const next = isRefusedForGood
+    const next = isRetryRejected
       ? withoutEarlierRequests(partition)
       : changePartition(partition, { isr: wanted.isr.map(({ id }) => id) }, rulesOf(topic))
     changes.set(topic.id, next)

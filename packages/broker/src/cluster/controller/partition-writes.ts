@@ -43,8 +43,11 @@ function assertNext({ brokers }: MetadataImage, before: PartitionImage, next: Pa
   if (next === before) return
   assert(next.index === before.index, 'A partition keeps its place in its document')
   assert(next.partitionEpoch > before.partitionEpoch, 'Each change of a partition raises its epoch')
-  const isLedAnew = next.leader !== before.leader
-  assert(next.leaderEpoch >= before.leaderEpoch + (isLedAnew ? 1 : 0), 'Each new leader has a higher leader epoch')
+  const isLeaderChanged = next.leader !== before.leader
+  assert(
+    next.leaderEpoch >= before.leaderEpoch + (isLeaderChanged ? 1 : 0),
+    'Each new leader has a higher leader epoch',
+  )
   const areKnown = next.replicas.every((id) => brokers.has(id) || before.replicas.includes(id))
   assert(areKnown, 'Only registered brokers get new replicas')
 }

@@ -65,7 +65,7 @@ interface Peer {
 export class PeerNetwork implements Network {
   readonly #options: PeerNetworkOptions
   /** The last authentication failure, by peer broker id. */
-  readonly #refused = new Map<number, { readonly error: LoginRefused; readonly atMs: number }>()
+  readonly #refused = new Map<number, { readonly error: CredentialsRejected; readonly atMs: number }>()
 
   constructor(options: PeerNetworkOptions) {
     this.#options = options
@@ -132,7 +132,7 @@ export class PeerNetwork implements Network {
       await logIn(requests, login, random)
       this.#refused.delete(id)
     } catch (error) {
-      if (!(error instanceof LoginRefused)) throw error
+      if (!(error instanceof CredentialsRejected)) throw error
       if (!this.#refused.has(id))
         logger.error(error.message, { event: 'broker.peer-authentication-failed', brokerId: id })
       this.#refused.set(id, { error, atMs: clock.monotonicMs() })
@@ -156,14 +156,14 @@ async function introduce(requests: OpeningRequests, proof: Buffer): Promise<void
 }
 
 /** The peer rejected the credentials, so retries fail in the same way until an operator changes them. */
-class LoginRefused extends NetworkError {}
+class CredentialsRejected extends NetworkError {}
 
-/** Authenticates on a peer's SASL listener. Rejects with LoginRefused, or with NetworkError if there is no response. */
+/** Authenticates on a peer's SASL listener. Rejects with CredentialsRejected, or with NetworkError if there is no response. */
 async function logIn(requests: OpeningRequests, login: BrokerLogin, random: Random): Promise<void> {
   const { mechanism, username, password } = login
-  const refused = (why: string): LoginRefused => {
+  const refused = (why: string): CredentialsRejected => {
     const { message, code } = requests.refusal(why)
-    return new LoginRefused(message, code)
+    return new CredentialsRejected(message, code)
   }
   const { errorCode, mechanisms } = await requests.ask(SaslHandshake, 1, { mechanism })
   if (errorCode !== 0) {

@@ -17,7 +17,7 @@ import {
   silentReportKey,
 } from '@ottla/metadata'
 import { clusterImage } from '../../testing/plan-image.ts'
-import { planSilentLeader, SilentLeaders } from './unresponsive-leaders.ts'
+import { planUnresponsiveLeader, SilentLeaders } from './unresponsive-leaders.ts'
 
 /** Only pending promise callbacks matter here. */
 const time = new FakeTime()
@@ -45,7 +45,7 @@ class Fixture {
   }
 
   get deleted(): readonly string[] | null {
-    return planSilentLeader(this.image, 1)?.deletes ?? null
+    return planUnresponsiveLeader(this.image, 1)?.deletes ?? null
   }
 }
 
@@ -62,7 +62,7 @@ test('a revocation compares the session, the controller epoch and the reports th
   fixture.put(CONTROLLER_KEY, encodeController(1))
   fixture.says(2, 1)
   fixture.says(3, 1)
-  const { ifRevision, deletes } = planSilentLeader(fixture.image, 1)!
+  const { ifRevision, deletes } = planUnresponsiveLeader(fixture.image, 1)!
   const { sessions, silentReports, controllerEpoch } = fixture.image
   assert.deepEqual(ifRevision, [
     { key: sessionKey(1), revision: sessions.get(1)!.revision },

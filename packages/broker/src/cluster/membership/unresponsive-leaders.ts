@@ -37,7 +37,7 @@ export class SilentLeaders {
   /** The leaders that currently do not respond to this broker. */
   readonly #silent = new Set<number>()
   /** The leaders whose report is being written or removed. */
-  readonly #underWay = new Set<number>()
+  readonly #inFlight = new Set<number>()
   /** The revision of the session key that this broker last tried to revoke, by leader. */
   readonly #revoked = new Map<number, number>()
 
@@ -83,7 +83,7 @@ export class SilentLeaders {
         continue
       }
       if (this.#revoked.get(leaderId) === session.revision) continue
-      const ends = planSilentLeader(image, leaderId)
+      const ends = planUnresponsiveLeader(image, leaderId)
       if (ends === null) continue
       this.#revoked.set(leaderId, session.revision)
       this.#options.logger.warn(
@@ -100,10 +100,10 @@ export class SilentLeaders {
 
   /** One write at a time for each leader. Otherwise each call would add a write while the store is slow. */
   async #write(leaderId: number, request: CommitRequest): Promise<void> {
-    if (this.#underWay.has(leaderId)) return
-    this.#underWay.add(leaderId)
+    if (this.#inFlight.has(leaderId)) return
+    this.#inFlight.add(leaderId)
     await this.#commit(leaderId, request)
-    this.#underWay.delete(leaderId)
+    this.#inFlight.delete(leaderId)
   }
 
   /** Returns false if the commit failed or its outcome is unknown. The next call or image retries it if it is still needed. */
@@ -126,7 +126,7 @@ export class SilentLeaders {
 }
 
 /** Plans the revocation of the leader's session; null if too few of its followers have reported it. */
-export function planSilentLeader(image: MetadataImage, leaderId: number): CommitRequest | null {
+export function planUnresponsiveLeader(image: MetadataImage, leaderId: number): CommitRequest | null {
   const session = image.sessions.get(leaderId)
   if (session === undefined) return null
   const followers = followersOf(image, leaderId)

@@ -6,7 +6,7 @@
  * fetches do not arrive, the clients rediscover the coordinator.
  */
 import { type Clock, PerTurnQueue, type Timer, type Timers } from '@ottla/base/time'
-import { SILENT_FOLLOWER_MS } from '../../partition/leader/leader-epoch-state.ts'
+import { UNRESPONSIVE_FOLLOWER_MS } from '../../partition/leader/leader-epoch-state.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { PARKED_STEPS_MAX, rejectAnswers } from './parked-answers.ts'
 import type { Answer } from './state-machine.ts'
@@ -62,7 +62,7 @@ export class CommittedAnswers {
 
   readonly #check = (): void => {
     this.#timer = null
-    const lateMs = this.#options.clock.monotonicMs() - SILENT_FOLLOWER_MS
+    const lateMs = this.#options.clock.monotonicMs() - UNRESPONSIVE_FOLLOWER_MS
     const waiting = this.#doubtful
     this.#doubtful = []
     const sure: Answer[] = []

@@ -158,18 +158,18 @@ test('a follower of an idle partition is not lagging at the next append, unless 
       await time.run(60_000)
       if (fetchesOn) await fetch()
     }
-    fixture.partition.leaderRole!.dropLateFollowers(LAG_MAX_MS)
+    fixture.partition.leaderRole!.dropLaggingFollowers(LAG_MAX_MS)
     assert.deepEqual(fixture.proposed, [], 'a caught-up follower is in sync')
     // Check right after the append, before and after it is written: the follower has had no chance to fetch it yet.
     const { partition } = fixture
     const appended = fixture.append(10)
-    partition.leaderRole!.dropLateFollowers(LAG_MAX_MS)
+    partition.leaderRole!.dropLaggingFollowers(LAG_MAX_MS)
     await appended
-    partition.leaderRole!.dropLateFollowers(LAG_MAX_MS)
+    partition.leaderRole!.dropLaggingFollowers(LAG_MAX_MS)
     assert.deepEqual(fixture.proposed, fetchesOn ? [] : [inSync])
     if (!fetchesOn) continue
     await time.run(LAG_MAX_MS + 1)
-    partition.leaderRole!.dropLateFollowers(LAG_MAX_MS)
+    partition.leaderRole!.dropLaggingFollowers(LAG_MAX_MS)
     assert.deepEqual(fixture.proposed, [[1]], 'the follower is lagging once it has not fetched the record for too long')
   }
 })

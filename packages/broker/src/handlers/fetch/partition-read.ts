@@ -12,7 +12,7 @@ import { type AbortedTransaction, EMPTY_LEASE, forClients, type ReadLease, type 
 import type { ReadRequest } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { Reader } from '../../partition/partition-reads.ts'
-import type { DeletionBounds } from '../../partition/storage/removed-tombstones.ts'
+import type { TombstoneBounds } from '../../partition/storage/removed-tombstones.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { SessionStart } from '../fetch-session/fetch-sessions.ts'
 import type { FetchPartition, FetchReader, SessionPartition } from '../fetch-session/session-partitions.ts'
@@ -76,14 +76,14 @@ function readForFollower(
 ): Reading {
   const { fetchOffset, logStartOffset, cleanOffset } = target.asked
   const isCopying = fetchOffset === logStartOffset || fetchOffset < cleanOffset
-  const bounds = isCopying ? fetch.parts.partitions.deletionBoundsOf(found) : null
+  const bounds = isCopying ? fetch.parts.partitions.tombstoneBoundsOf(found) : null
   const { recoveredEpoch } = found
   const reading = readFound(fetch, found, target, bytesLeft)
   if (reading instanceof Promise) return reading.then((result) => describeLog(result, bounds, recoveredEpoch))
   return describeLog(reading, bounds, recoveredEpoch)
 }
 
-function describeLog(result: PartitionResult, bounds: DeletionBounds | null, recoveredEpoch: number): PartitionResult {
+function describeLog(result: PartitionResult, bounds: TombstoneBounds | null, recoveredEpoch: number): PartitionResult {
   const { response } = result
   if (recoveredEpoch > 0) response.recoveredEpoch = recoveredEpoch
   if (bounds === null) return result
@@ -129,7 +129,7 @@ function confirmSynced(fetch: PartitionFetch, found: Partition, target: SessionP
   const { follower } = fetch.request
   if (follower === null || fetch.isObserved) return
   const { fetchOffset, logStartOffset } = target.asked
-  if (fetchOffset === logStartOffset) found.removedDeletions.copyBegins(follower)
+  if (fetchOffset === logStartOffset) found.removedTombstones.copyBegins(follower)
   const { sentAfterMs } = fetch.request.session.partitions
   found.leaderRole?.observeFollower({ ...follower, fetchOffset, logStartOffset, sentAfterMs, claim: target })
 }
@@ -303,7 +303,7 @@ function check(fetch: PartitionFetch, partition: Partition, asked: FetchPartitio
   if (!partition.log.isUsable || partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const { follower } = fetch.request
   if (follower === null) return awaitsComparison(partition, asked) ? 'NOT_LEADER_OR_FOLLOWER' : null
-  return partition.leaderRole!.hasRemovedDeletionsOf(follower, asked) ? 'OFFSET_OUT_OF_RANGE' : null
+  return partition.leaderRole!.hasRemovedTombstonesOf(follower, asked) ? 'OFFSET_OUT_OF_RANGE' : null
 }
 
 /**

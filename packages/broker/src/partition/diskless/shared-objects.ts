@@ -131,7 +131,7 @@ export class SharedObjects implements AsyncDisposable {
   }
 
   /** Drops the cache because it is corrupt. Later reads go to the object store. */
-  distrustKept(): void {
+  dropCache(): void {
     this.#cache.forget()
   }
 

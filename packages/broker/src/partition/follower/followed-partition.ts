@@ -64,7 +64,7 @@ export interface FetchPosition {
   /** −1 if the epoch of the last record is not known. */
   readonly lastFetchedEpoch: number
   readonly logStartOffset: number
-  /** See `DeletionBounds`. −1 if the topic is not compacted, and from versions that do not report it. */
+  /** See `TombstoneBounds`. −1 if the topic is not compacted, and from versions that do not report it. */
   readonly cleanOffset: number
   /** The first offset of the oldest open transaction. Missing or −1 if there is none, or if the log cannot lack markers. */
   readonly firstOpenOffset?: number
@@ -74,7 +74,7 @@ export interface LeaderMarks extends LeaderHistory {
   readonly highWatermark: number
   readonly logStartOffset: number
   /**
-   * The `DeletionBounds` of the leader's log: its `endOffset` and its `cleanOffset`. Sent only to a follower whose log is empty, or ends
+   * The `TombstoneBounds` of the leader's log: its `endOffset` and its `cleanOffset`. Sent only to a follower whose log is empty, or ends
    * below its own `cleanOffset`. Otherwise −1, as from versions that do not report them.
    */
   readonly compactedOffset?: number

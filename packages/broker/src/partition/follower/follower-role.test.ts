@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { assignOffset, sealCrc } from '@ottla/protocol/records'
 import { DEFAULT_LOG_SETTINGS } from '@ottla/storage'
 import { LogFixture, readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
-import { RemovedDeletions } from '../storage/removed-tombstones.ts'
+import { RemovedTombstones } from '../storage/removed-tombstones.ts'
 import { TruncatedRecords } from '../storage/truncated-records.ts'
 import { type FollowerHost, FollowerRole } from './follower-role.ts'
 
@@ -23,7 +23,7 @@ async function fixture(options: { writeCaching?: boolean; rules?: Partial<Follow
     index: 0,
     log,
     logger: parts.logger,
-    work: { underWay: null, recoveredEpoch: null },
+    work: { inFlight: null, recoveredEpoch: null },
     highWatermark: 0,
     leaderEpoch: 5,
     advanceHighWatermark: (offset) => {
@@ -40,7 +40,7 @@ async function fixture(options: { writeCaching?: boolean; rules?: Partial<Follow
     historyBelow: () => null,
     leaderStartsAt: () => {},
     rules: { compacted: false, isMirror: false, mayLoseRecords: false, ...options.rules },
-    removedDeletions: new RemovedDeletions({ endOffset: 0, cleanOffset: 0 }),
+    removedTombstones: new RemovedTombstones({ endOffset: 0, cleanOffset: 0 }),
     saveCleanOffset: async (offset) => void told.push(`clean ${offset}`),
     truncatedRecords: new TruncatedRecords(parts, '/data'),
     follows: () => follows.is,
@@ -130,7 +130,7 @@ test('an empty log adopts both bounds of its leader, and the safe value for one 
     const marks = { highWatermark: 16, logStartOffset: 0 }
     await parts.finished(role.appendFetched([fetched(0, 4, 0)], { ...marks, ...reported }))
     await parts.finished(role.appendFetched([fetched(4, 4, 0)], marks))
-    assert.deepEqual([host.removedDeletions.endOffset, role.fetchPosition.cleanOffset], bounds)
+    assert.deepEqual([host.removedTombstones.endOffset, role.fetchPosition.cleanOffset], bounds)
   }
 })
 

@@ -19,7 +19,7 @@ import {
   nextBatchAt,
 } from '@ottla/protocol/records'
 import type { History } from '../remote/remote-records.ts'
-import type { RemovedDeletions } from '../storage/removed-tombstones.ts'
+import type { RemovedTombstones } from '../storage/removed-tombstones.ts'
 import { unlessFailing } from '../storage/unless-failing.ts'
 import type { FetchPosition, FollowingLog, LeaderMarks, LeaderRange, SharedEnd } from './followed-partition.ts'
 import { lossOf, saveLostRecords, type TruncatingReplica, type Truncation } from './lost-records.ts'
@@ -43,7 +43,7 @@ export interface FollowerHost extends WithProbes, TruncatingReplica {
   truncated(): void
   /** Advances the log start offset. When it resolves, the new start is durable and the segments below it may be deleted. */
   advanceLogStart(offset: number): Promise<void>
-  readonly removedDeletions: RemovedDeletions
+  readonly removedTombstones: RemovedTombstones
   /** Resolves when the new value is durable. Rejects with DiskError. */
   saveCleanOffset(offset: number): Promise<void>
   /** Whether the partition still has this role. */
@@ -53,7 +53,7 @@ export interface FollowerHost extends WithProbes, TruncatingReplica {
 /** State that belongs to the partition and outlives the role. */
 export interface FollowerWork {
   /** A truncation or log start change in progress, for this role or an earlier one. Never rejects. */
-  underWay: Promise<void> | null
+  inFlight: Promise<void> | null
   /** See lost-records.ts. Null until the log has caught up with a leader, or has led. */
   recoveredEpoch: number | null
 }
@@ -71,23 +71,23 @@ export class FollowerRole implements FollowingLog {
 
   get isSettled(): boolean {
     const { log, work } = this.#host
-    return work.underWay === null && (log.isCaching ? log.writtenOffset : log.syncedOffset) === log.logEndOffset
+    return work.inFlight === null && (log.isCaching ? log.writtenOffset : log.syncedOffset) === log.logEndOffset
   }
 
   async settled(): Promise<void> {
     const { log } = this.#host
-    await this.#host.work.underWay
+    await this.#host.work.inFlight
     await (log.isCaching ? log.whenWritten() : log.whenSynced())
   }
 
   /** Requires `isSettled`, so that the log end offset is also the fsynced offset. */
   get fetchPosition(): FetchPosition {
-    const { log, logStartOffset, removedDeletions, rules } = this.#host
+    const { log, logStartOffset, removedTombstones, rules } = this.#host
     const fetchOffset = log.logEndOffset
     const lastFetchedEpoch = fetchOffset > 0 ? log.leaderEpochs.epochAt(fetchOffset - 1) : -1
-    const cleanOffset = rules.compacted ? removedDeletions.cleanOffset : -1
+    const cleanOffset = rules.compacted ? removedTombstones.cleanOffset : -1
     const position = { fetchOffset, lastFetchedEpoch, logStartOffset, cleanOffset }
-    if (!rules.compacted || removedDeletions.endOffset === 0) return position
+    if (!rules.compacted || removedTombstones.endOffset === 0) return position
     const firstOpenOffset = unlessFailing(() => log.producers.firstUnstableOffset) ?? Infinity
     return firstOpenOffset < fetchOffset ? { ...position, firstOpenOffset } : position
   }
@@ -95,7 +95,7 @@ export class FollowerRole implements FollowingLog {
   async appendFetched(records: readonly Buffer[], leader: LeaderMarks): Promise<void> {
     const { log, probes } = this.#host
     // Dropped records are fetched again, from the log's new end. A fetch session reports a new log start offset only once.
-    const isDropped = this.#host.work.underWay !== null || probes?.buggify('follower.response-dropped')
+    const isDropped = this.#host.work.inFlight !== null || probes?.buggify('follower.response-dropped')
     if (isDropped && records.length > 0) return
     const wasEmpty = log.logStartOffset === log.logEndOffset
     if (!wasEmpty && this.#isCleanerThan(leader)) return this.#alone(() => this.#lowerCleanOffset(leader.cleanOffset!))
@@ -118,7 +118,7 @@ export class FollowerRole implements FollowingLog {
    */
   #beginCopy({ highWatermark, compactedOffset = -1, cleanOffset = -1 }: LeaderMarks): void {
     if (!this.#host.rules.compacted) return
-    this.#host.removedDeletions.copiedFrom({
+    this.#host.removedTombstones.copiedFrom({
       endOffset: compactedOffset >= 0 ? compactedOffset : highWatermark,
       cleanOffset: cleanOffset >= 0 ? cleanOffset : Math.max(0, compactedOffset),
     })
@@ -126,17 +126,17 @@ export class FollowerRole implements FollowingLog {
 
   /** Whether the copy continues from a leader that has compacted less than the leader from which it started. */
   #isCleanerThan({ cleanOffset = -1 }: LeaderMarks): boolean {
-    const { log, removedDeletions } = this.#host
-    return cleanOffset >= 0 && Math.max(cleanOffset, log.logEndOffset) < removedDeletions.cleanOffset
+    const { log, removedTombstones } = this.#host
+    return cleanOffset >= 0 && Math.max(cleanOffset, log.logEndOffset) < removedTombstones.cleanOffset
   }
 
   /** The lower value must be durable before records of that leader are appended. They are fetched again. */
   async #lowerCleanOffset(cleanOffset: number): Promise<void> {
-    const { removedDeletions } = this.#host
-    const { endOffset, cleanOffset: before } = removedDeletions
-    removedDeletions.copiedFrom({ endOffset, cleanOffset })
+    const { removedTombstones } = this.#host
+    const { endOffset, cleanOffset: before } = removedTombstones
+    removedTombstones.copiedFrom({ endOffset, cleanOffset })
     await this.#host.saveCleanOffset(cleanOffset).catch((error: unknown) => {
-      if (this.#host.follows(this)) removedDeletions.copiedFrom({ endOffset, cleanOffset: before })
+      if (this.#host.follows(this)) removedTombstones.copiedFrom({ endOffset, cleanOffset: before })
       throw error
     })
   }
@@ -187,13 +187,13 @@ export class FollowerRole implements FollowingLog {
   /** Serializes changes. Skips the change if the partition has another role by then. */
   async #alone(change: () => Promise<void>): Promise<void> {
     const { work } = this.#host
-    while (work.underWay !== null) await work.underWay
+    while (work.inFlight !== null) await work.inFlight
     if (!this.#host.follows(this)) return
     const done = change()
     const ended = () => {
-      work.underWay = null
+      work.inFlight = null
     }
-    work.underWay = done.then(ended, ended)
+    work.inFlight = done.then(ended, ended)
     await done
   }
 

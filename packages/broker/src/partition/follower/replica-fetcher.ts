@@ -53,7 +53,7 @@ type PartitionAnswer = FetchAnswer['responses'][number]['partitions'][number]
 /** The first version with topic ids, the broker's epoch, and the follower's high watermark. */
 const FETCH_VERSION_MIN = 17
 /** How long the next fetch waits for the appends of the previous one. A slower partition is omitted from it. */
-const SYNC_PATIENCE_MS = 10
+const SYNC_WAIT_MS = 10
 /** The maximum wait of a fetch that omits a partition and cannot be extended. That partition will soon be ready again. */
 const INCOMPLETE_WAIT_MS = 5
 /** The minimum interval between two requests that extend a fetch, so that partitions which are fsynced one by one share requests. */
@@ -403,7 +403,7 @@ export class ReplicaFetcher implements AsyncDisposable {
 
   async #waitBriefly(all: Promise<unknown>): Promise<void> {
     const enough = deferred<void>()
-    const timer = this.#options.timers.after(SYNC_PATIENCE_MS, enough.resolve)
+    const timer = this.#options.timers.after(SYNC_WAIT_MS, enough.resolve)
     await Promise.race([all, enough.promise])
     timer.cancel()
   }

@@ -49,7 +49,7 @@ export class Acknowledgements {
    * Resolves when a duplicate batch with `acks=all` can be acknowledged; null if it already can. The original may have had different
    * `acks`, so it can be visible before it is durable.
    */
-  whenRepeatedIsSafe(
+  whenDuplicateIsSafe(
     batch: { lastOffset: number; timeoutMs: number },
     log: Log,
     highWatermark: number,

@@ -38,7 +38,7 @@ interface AppendingLeader {
   readonly isUnderMinIsr: boolean
   readonly isOver: boolean
   appended(request: AppendRequest, baseOffset: number): Promise<void> | null
-  whenRepeatedIsSafe(lastOffset: number, timeoutMs: number): Promise<void> | null
+  whenDuplicateIsSafe(lastOffset: number, timeoutMs: number): Promise<void> | null
 }
 
 export interface LeaderAppendsOptions {
@@ -222,7 +222,7 @@ export class LeaderAppends {
       kind: 'appended',
       baseOffset: batch.baseOffset,
       logAppendTimeMs: this.#leader.rules.timestampType === 'LogAppendTime' ? batch.appendTimeMs : -1,
-      whenSafe: acks === -1 ? this.#leader.whenRepeatedIsSafe(batch.lastOffset, timeoutMs) : whenWritten,
+      whenSafe: acks === -1 ? this.#leader.whenDuplicateIsSafe(batch.lastOffset, timeoutMs) : whenWritten,
     }
   }
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { countedEnd, type KnownBrokers, LeaderTerm } from './leader-epoch-state.ts'
+import { countedEnd, type KnownBrokers, LeaderEpochState } from './leader-epoch-state.ts'
 
 const LEADER = 1
 const set = (isr: readonly number[], partitionEpoch = 0) => ({ replicas: [1, 2, 3], isr, partitionEpoch })
@@ -9,10 +9,16 @@ const own = (highWatermark: number, logStartOffset = 0) => ({ highWatermark, log
 const alive = { eligibleEpoch: (id: number) => 10 + id }
 
 function term(isr: readonly number[], { epochStartOffset = 0 } = {}) {
-  return new LeaderTerm(set(isr), { localId: LEADER, localBrokerEpoch: 11, epochStartOffset, nowMs: 0 })
+  return new LeaderEpochState(set(isr), { localId: LEADER, localBrokerEpoch: 11, epochStartOffset, nowMs: 0 })
 }
 
-function fetched(of: LeaderTerm, replicaId: number, fetchOffset: number, leaderEndOffset = 100, nowMs = 0): string {
+function fetched(
+  of: LeaderEpochState,
+  replicaId: number,
+  fetchOffset: number,
+  leaderEndOffset = 100,
+  nowMs = 0,
+): string {
   const brokerEpoch = 10 + replicaId
   return of.observeFetch({ replicaId, brokerEpoch, fetchOffset, logStartOffset: 0, leaderEndOffset, nowMs })
 }
@@ -170,7 +176,7 @@ test('the high watermark waits for a joining follower from its proposal on, and 
   fetched(leaving, 3, 60, 100, 1000)
   const late = { leaderEndOffset: 100, nowMs: 2000, lagMaxMs: 1500 }
   assert.deepEqual(
-    leaving.proposeWithoutLate(late)?.isr.map(({ id }) => id),
+    leaving.proposeWithoutLagging(late)?.isr.map(({ id }) => id),
     [1, 2],
   )
   assert.equal(leaving.highWatermark(written(100), 1), 60)
@@ -184,7 +190,7 @@ test('a newer partition epoch clears the pending proposal', () => {
   fetched(leader, 3, 100)
   leader.proposeWith(2)
   assert.equal(leader.mayJoin(3, own(0), alive), false)
-  assert.equal(leader.proposeWithoutLate({ leaderEndOffset: 500, nowMs: 1e9, lagMaxMs: 1 }), null)
+  assert.equal(leader.proposeWithoutLagging({ leaderEndOffset: 500, nowMs: 1e9, lagMaxMs: 1 }), null)
   leader.update(set([1], 0), 0)
   assert.equal(leader.hasProposal, true, 'the same epoch does not clear it')
   leader.update(set([1, 2], 1), 0)
@@ -201,7 +207,7 @@ test('a follower lags if it has not caught up for too long, but not if it keeps 
   const at = (nowMs: number) => ({ leaderEndOffset: 200, nowMs, lagMaxMs: 2500 })
   // At 3000 it had reached the log end of 2000, so it was caught up at 2000.
   assert.deepEqual(
-    leader.proposeWithoutLate(at(4000))?.isr.map(({ id }) => id),
+    leader.proposeWithoutLagging(at(4000))?.isr.map(({ id }) => id),
     [1, 2],
   )
 })
@@ -210,7 +216,7 @@ test('a caught-up follower never lags, however long the partition is idle', () =
   const leader = term([1, 2, 3])
   fetched(leader, 2, 200, 200, 0)
   fetched(leader, 3, 200, 200, 0)
-  assert.equal(leader.proposeWithoutLate({ leaderEndOffset: 200, nowMs: 1e9, lagMaxMs: 1 }), null)
+  assert.equal(leader.proposeWithoutLagging({ leaderEndOffset: 200, nowMs: 1e9, lagMaxMs: 1 }), null)
 })
 
 test('a follower stays caught up through incremental fetches that omit the partition', () => {
@@ -222,12 +228,12 @@ test('a follower stays caught up through incremental fetches that omit the parti
   fetchesOn!.caughtUpMs = 1e9
   const appended = { leaderEndOffset: 201, lagMaxMs: 1000 }
   assert.deepEqual(leader.followersWith(0), [2, 3])
-  const proposal = leader.proposeWithoutLate({ ...appended, nowMs: 1e9 + 1000 })
+  const proposal = leader.proposeWithoutLagging({ ...appended, nowMs: 1e9 + 1000 })
   assert.deepEqual(proposal!.isr.map(({ id }) => id), [1, 2]) // biome-ignore format: short
   leader.withdraw(proposal!)
   // That caught-up time still applies after it has listed the partition with an offset below the log end.
   leader.observeFetch({ ...fetch, replicaId: 2, leaderEndOffset: 201, nowMs: 1e9 + 1000 })
-  const later = leader.proposeWithoutLate({ ...appended, nowMs: 1e9 + 1000 })
+  const later = leader.proposeWithoutLagging({ ...appended, nowMs: 1e9 + 1000 })
   assert.deepEqual(later!.isr.map(({ id }) => id), [1, 2]) // biome-ignore format: short
 })
 

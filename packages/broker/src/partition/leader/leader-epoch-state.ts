@@ -116,14 +116,14 @@ export interface KnownBrokers {
  * A follower that has not fetched for this long is considered unresponsive. Followers fetch at least twice in this time, even without new
  * records.
  */
-export const SILENT_FOLLOWER_MS = 1000
+export const UNRESPONSIVE_FOLLOWER_MS = 1000
 /** An out-of-sync follower that has made no progress for this long is considered absent. */
 const CATCH_UP_PAUSE_MS_MAX = 60 * 60 * 1000
 
 /** Shared by all partitions with a single replica. */
 const NO_FOLLOWERS: ReadonlyMap<number, Follower> = new Map()
 
-export class LeaderTerm {
+export class LeaderEpochState {
   readonly #localId: number
   readonly #localBrokerEpoch: number
   readonly #epochStartOffset: number
@@ -208,12 +208,12 @@ export class LeaderTerm {
 
   /** Whether the ISR has followers, and all of them are fetching. A follower that knows of a newer leader fetches from that one instead. */
   isFollowed(nowMs: number): boolean {
-    return !this.isAloneInSync && this.silentFollowers(nowMs).length === 0
+    return !this.isAloneInSync && this.unresponsiveFollowers(nowMs).length === 0
   }
 
   /** In-sync followers that have not fetched for a second. */
-  silentFollowers(nowMs: number): number[] {
-    return this.#set.isr.filter((id) => !this.#hasAskedSince(id, nowMs - SILENT_FOLLOWER_MS))
+  unresponsiveFollowers(nowMs: number): number[] {
+    return this.#set.isr.filter((id) => !this.#hasAskedSince(id, nowMs - UNRESPONSIVE_FOLLOWER_MS))
   }
 
   /**
@@ -344,7 +344,7 @@ export class LeaderTerm {
    * Proposes shrinking the ISR by the followers that have not caught up for longer than `replica.lag.time.max.ms`. Returns null if there is
    * no such follower, or a proposal is pending.
    */
-  proposeWithoutLate(options: { leaderEndOffset: number; nowMs: number; lagMaxMs: number }): IsrProposal | null {
+  proposeWithoutLagging(options: { leaderEndOffset: number; nowMs: number; lagMaxMs: number }): IsrProposal | null {
     if (this.#proposal !== null) return null
     const inTime = this.#set.isr.filter((id) => id === this.#localId || !this.#isLate(id, options))
     return inTime.length === this.#set.isr.length ? null : this.#propose(inTime)

@@ -12,14 +12,14 @@ import type { PartitionImage, Uuid } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import type { Log } from '@ottla/storage'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
-import type { CopiedRange, RemovedDeletions, ReplicaProcess } from '../storage/removed-tombstones.ts'
+import type { CopiedRange, RemovedTombstones, ReplicaProcess } from '../storage/removed-tombstones.ts'
 import { unlessFailing } from '../storage/unless-failing.ts'
 import { Acknowledgements } from './acknowledgements.ts'
 import type { FetchWaiters } from './fetch-waiters.ts'
 import type { HighWatermark } from './high-watermark.ts'
 import type { ProposedIsr } from './isr-changes.ts'
 import { LeaderAppends, type LeaderAppendsOptions, type LeaderRules } from './leader-appends.ts'
-import { type IsrProposal, type JoiningRules, type KnownBrokers, LeaderTerm } from './leader-epoch-state.ts'
+import { type IsrProposal, type JoiningRules, type KnownBrokers, LeaderEpochState } from './leader-epoch-state.ts'
 import type { AppendRequest, FollowerProgress } from './partition-requests.ts'
 
 /** What the leader of a partition needs from the cluster. */
@@ -38,7 +38,7 @@ export interface LeaderRoleOptions extends LeaderAppendsOptions {
   readonly localBrokerId: number
   readonly image: PartitionImage
   readonly rules: LeaderRules
-  readonly removedDeletions: RemovedDeletions
+  readonly removedTombstones: RemovedTombstones
   /** The partition's start offset. With tiered storage it may be below the local log start offset. */
   readonly logStartOffset: () => number
   readonly highWatermark: HighWatermark
@@ -57,11 +57,11 @@ export class LeaderRole {
   readonly #fetches: FetchWaiters
   readonly #cluster: LeaderCluster
   readonly #clock: Clock
-  readonly #removedDeletions: RemovedDeletions
+  readonly #removedTombstones: RemovedTombstones
   readonly #acknowledgements: Acknowledgements
   #image: PartitionImage
   #rules: LeaderRules
-  #term: LeaderTerm
+  #term: LeaderEpochState
   /** The promise of this turn's write, to which `advance` is already attached. */
   #watchedWrite: Promise<void> | null = null
   /** This broker no longer hosts the partition. */
@@ -78,7 +78,7 @@ export class LeaderRole {
     this.#fetches = options.fetches
     this.#cluster = options.cluster
     this.#clock = options.clock
-    this.#removedDeletions = options.removedDeletions
+    this.#removedTombstones = options.removedTombstones
     this.appends = new LeaderAppends(this, options)
     this.#acknowledgements = new Acknowledgements(options)
     this.#image = options.image
@@ -96,14 +96,14 @@ export class LeaderRole {
     this.#term = this.#newTerm()
   }
 
-  #newTerm(): LeaderTerm {
+  #newTerm(): LeaderEpochState {
     const log = this.#log
     // The batches of a mirror keep the epochs that they have in the source cluster, which are lower.
     if (!this.#rules.isMirror) log.leaderEpochs.assign(this.#image.leaderEpoch, log.logEndOffset)
     // Records of earlier epochs can be committed only once they are fsynced, regardless of their `acks`.
     const isAllSynced = log.syncedOffset === log.logEndOffset
     if (!isAllSynced && log.isUsable) log.startSync()
-    return new LeaderTerm(this.#image, {
+    return new LeaderEpochState(this.#image, {
       localId: this.#localBrokerId,
       localBrokerEpoch: this.#cluster.session.epoch,
       epochStartOffset: log.logEndOffset,
@@ -141,16 +141,16 @@ export class LeaderRole {
 
   /**
    * Whether this broker led the partition at a time of the monotonic clock. Without a session it knows this only once all
-   * replicas that could lead have confirmed it: see `LeaderTerm.wasLeaderAt`.
+   * replicas that could lead have confirmed it: see `LeaderEpochState.wasLeaderAt`.
    */
   wasLeaderAt(ms: number): boolean {
     return this.#term.isAlone || this.#cluster.session.isLive || this.#term.wasLeaderAt(ms)
   }
 
   /** In-sync followers that have not fetched for a second, while records wait to be committed. */
-  get silentFollowers(): readonly number[] {
+  get unresponsiveFollowers(): readonly number[] {
     if (this.#highWatermark.offset === this.#log.logEndOffset) return []
-    return this.#term.silentFollowers(this.#clock.monotonicMs())
+    return this.#term.unresponsiveFollowers(this.#clock.monotonicMs())
   }
 
   /** Whether some records from before the election are not yet known to be committed. */
@@ -196,8 +196,8 @@ export class LeaderRole {
   }
 
   /** Resolves when the already appended records up to `lastOffset` satisfy `acks=all`; null if they already do. */
-  whenRepeatedIsSafe(lastOffset: number, timeoutMs: number): Promise<void> | null {
-    return this.#acknowledgements.whenRepeatedIsSafe({ lastOffset, timeoutMs }, this.#log, this.#highWatermark.offset)
+  whenDuplicateIsSafe(lastOffset: number, timeoutMs: number): Promise<void> | null {
+    return this.#acknowledgements.whenDuplicateIsSafe({ lastOffset, timeoutMs }, this.#log, this.#highWatermark.offset)
   }
 
   /** Must be called for each appended batch. Settles when the batch satisfies its `acks`; null if the sender does not wait. */
@@ -312,12 +312,12 @@ export class LeaderRole {
    * ISR and ELR members have all committed records, and so all tombstones. They must not restart their logs, because they may be elected at
    * any time.
    */
-  hasRemovedDeletionsOf(replica: ReplicaProcess, position: CopiedRange): boolean {
+  hasRemovedTombstonesOf(replica: ReplicaProcess, position: CopiedRange): boolean {
     const { lastKnownElr = [] } = this.#image
     if (isTrusted(this.#image, replica.replicaId)) return false
     // The same holds for a replica in doubt that has lost nothing.
     if (lastKnownElr.includes(replica.replicaId) && position.fetchOffset >= this.#highWatermark.offset) return false
-    return this.#removedDeletions.areMissedBy(replica, position) || this.#hasMissedMarker(position)
+    return this.#removedTombstones.areMissedBy(replica, position) || this.#hasMissedMarker(position)
   }
 
   /**
@@ -325,7 +325,7 @@ export class LeaderRole {
    * which transactions are open at the follower's offset.
    */
   #hasMissedMarker({ fetchOffset, firstOpenOffset = -1 }: CopiedRange): boolean {
-    if (firstOpenOffset < 0 || firstOpenOffset >= this.#removedDeletions.endOffset) return false
+    if (firstOpenOffset < 0 || firstOpenOffset >= this.#removedTombstones.endOffset) return false
     if (fetchOffset < this.joinOffset) return false
     return firstOpenOffset < (unlessFailing(() => this.#log.producers.firstOpenOffsetAt(fetchOffset)) ?? -1)
   }
@@ -336,11 +336,11 @@ export class LeaderRole {
   }
 
   /** Proposes removing any lagging followers from the ISR. */
-  dropLateFollowers(configuredLagMs: number): void {
+  dropLaggingFollowers(configuredLagMs: number): void {
     const { probes } = this.#cluster
     const lagMaxMs = probes?.buggify('isr.no-lag-allowed') ? 0 : configuredLagMs
     const nowMs = this.#clock.monotonicMs()
-    const proposal = this.#term.proposeWithoutLate({ leaderEndOffset: this.#log.logEndOffset, nowMs, lagMaxMs })
+    const proposal = this.#term.proposeWithoutLagging({ leaderEndOffset: this.#log.logEndOffset, nowMs, lagMaxMs })
     if (!proposal) return
     probes?.reach('isr.shrink-proposed')
     this.#propose(proposal)

@@ -228,28 +228,28 @@ export class LogCleaner implements AsyncDisposable {
       nextDirtyOffset,
       ...stats,
     })
-    this.#tellKept(partition, stats.deletionsKept)
-    const { removedDeletions, cleanerOffsets } = this.#options.partitions.checkpointsOf(partition)
+    this.#logRetainedTombstones(partition, stats.deletionsKept)
+    const { removedTombstones, cleanerOffsets } = this.#options.partitions.checkpointsOf(partition)
     // A compacted log without an entry would be attributed to an earlier version, and assumed to lack any tombstone.
-    removedDeletions.set(topic, index, partition.removedDeletions.endOffset)
+    removedTombstones.set(topic, index, partition.removedTombstones.endOffset)
     cleanerOffsets.set(topic, index, nextDirtyOffset)
     // The partition may be deleted meanwhile. If the second checkpoint is lost, the log is compacted once more.
-    await removedDeletions.flush()
+    await removedTombstones.flush()
     await cleanerOffsets.flush()
     return true
   }
 
   /** Durably records that tombstones below `endOffset` are removed. Rejects with DiskError. */
   async #noteRemoved(partition: Partition, endOffset: number): Promise<void> {
-    const { removedDeletions } = this.#options.partitions.checkpointsOf(partition)
-    partition.removedDeletions.removedBelow(endOffset)
+    const { removedTombstones } = this.#options.partitions.checkpointsOf(partition)
+    partition.removedTombstones.removedBelow(endOffset)
     this.#options.probes?.reach('cleaner.tombstones-removed')
-    removedDeletions.set(partition.topicName, partition.index, partition.removedDeletions.endOffset)
-    await removedDeletions.flush()
+    removedTombstones.set(partition.topicName, partition.index, partition.removedTombstones.endOffset)
+    await removedTombstones.flush()
   }
 
   /** Logs the first partition that retains tombstones for absent replicas; the metrics count all of them. */
-  #tellKept(partition: Partition, deletions: number): void {
+  #logRetainedTombstones(partition: Partition, deletions: number): void {
     const replicas = outOfSync(partition)
     if (deletions === 0 || replicas.length === 0) {
       this.#keeping.delete(partition)
@@ -307,7 +307,7 @@ function outOfSync({ image: { replicas, isr } }: Partition): number[] {
  * they are not due before the image reflects the change.
  *
  * Tombstones are not retained indefinitely for an absent replica. If it returns after some that it needs were removed, its leader makes it
- * fetch the partition from the start (`LeaderRole.hasRemovedDeletionsOf`). They are retained for a replica that is catching up, which would
+ * fetch the partition from the start (`LeaderRole.hasRemovedTombstonesOf`). They are retained for a replica that is catching up, which would
  * otherwise restart repeatedly.
  */
 function tombstonesDueMs(partition: Partition, nowMs: number, { probes }: WithProbes): number {

@@ -264,7 +264,7 @@ export class LogRetention implements AsyncDisposable {
   async #clean(check: Check, lines: BoundedLines): Promise<void> {
     const { log } = check.partition
     const decision = await this.#decide(check)
-    if (decision === null) return this.#tellFuture(check, lines)
+    if (decision === null) return this.#logFutureTimestamp(check, lines)
     if (decision.rolls) log.roll()
     if (isStoreless(check)) return this.#expireStoreless(check, decision.deletions.at(-1)!.endOffset)
     const { truncations, rules } = decision
@@ -307,7 +307,7 @@ export class LogRetention implements AsyncDisposable {
   }
 
   /** Logs a future timestamp that blocks retention, so that the operator knows why the disk is filling. */
-  #tellFuture({ partition }: Check, lines: BoundedLines): void {
+  #logFutureTimestamp({ partition }: Check, lines: BoundedLines): void {
     const segments = partition.log.retainedSegments
     const nowMs = this.#options.clock.wallMs()
     const futureMs = keptByFutureMs({ segments }, partition.rules.retention, nowMs)

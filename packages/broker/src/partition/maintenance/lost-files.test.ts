@@ -29,7 +29,7 @@ async function open(topics: readonly TestTopic[], told: FailedLog[] = []): Promi
     told.push(...logs)
     return null
   }
-  const noone = { onRefused: () => {}, onSilent: () => {}, onHeard: () => {} }
+  const noone = { onRefused: () => {}, onUnresponsive: () => {}, onResponsive: () => {} }
   one.cluster = { ...cluster, ...noone, controller: { ...controller, reportFailedLogs } }
   await one.open(topics)
   one.partitions.lostFiles.start()

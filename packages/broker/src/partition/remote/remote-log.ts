@@ -30,7 +30,7 @@ import { type NamedObject, Quarantine } from './quarantine.ts'
 import { GapError, nameOf, placeOf, RemoteErrors } from './remote-errors.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import { FOLLOWER_AGE_MS_MAX, RemoteReader } from './remote-reader.ts'
-import type { History, RemoteFigures, RemoteRecords, TieredPartition } from './remote-records.ts'
+import type { History, RemoteMetrics, RemoteRecords, TieredPartition } from './remote-records.ts'
 import { RemoteSizes, RemoteTraffic } from './remote-stats.ts'
 
 const WRITE_ATTEMPTS_MAX = 3
@@ -121,7 +121,7 @@ export class RemoteLog implements RemoteRecords {
     return this.knownSegments !== null
   }
 
-  get figures(): RemoteFigures {
+  get figures(): RemoteMetrics {
     const { partition, knownSegments, trouble } = this
     const { objects: quarantinedObjects, bytes: quarantinedBytes } = this.quarantine.size
     return {
@@ -330,7 +330,7 @@ export class RemoteLog implements RemoteRecords {
       },
     )
     parts.probes?.reach('remote.log-restored-from-bucket')
-    await partition.beginBehind(history)
+    await partition.restartAfter(history)
     this.assertLeads(leaderEpoch)
     this.comparison.compare(segments)
   }

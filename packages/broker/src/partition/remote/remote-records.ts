@@ -63,7 +63,7 @@ export interface TieredPartition {
   /** Null while another broker leads. */
   readonly leaderRole: { readonly producersWaiting: number } | null
   /** Restarts a leader's log, which is older than the object store, after the last uploaded record. No producer may be waiting. */
-  beginBehind(history: History): Promise<void>
+  restartAfter(history: History): Promise<void>
 }
 
 export interface History extends LogHistory {
@@ -72,7 +72,7 @@ export interface History extends LogHistory {
 }
 
 /** The metrics of a partition: counters since it was opened on this broker, and current sizes. */
-export interface RemoteFigures {
+export interface RemoteMetrics {
   readonly fetchedBytes: number
   readonly fetches: number
   readonly failedFetches: number
@@ -130,7 +130,7 @@ export interface RemoteReads {
 
 /** All calls reject with RemoteLogError while the object store is unavailable, or the leader has not taken over the manifest. */
 export interface RemoteRecords {
-  readonly figures: RemoteFigures
+  readonly figures: RemoteMetrics
   /** The error of the leader's last upload or deletion; null if it succeeded. */
   readonly trouble: Error | null
   /** Whether this replica knows the contents of the object store in this leader epoch. */

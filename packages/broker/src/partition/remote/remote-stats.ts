@@ -1,7 +1,7 @@
-/** The tiered storage metrics of one partition. See `RemoteFigures`. */
+/** The tiered storage metrics of one partition. See `RemoteMetrics`. */
 import { Counter } from '@ottla/base'
 import type { RemoteSegment } from '@ottla/storage/remote'
-import type { RemoteFigures, TieredPartition } from './remote-records.ts'
+import type { RemoteMetrics, TieredPartition } from './remote-records.ts'
 
 type Counts = { readonly [Name in Exclude<keyof RemoteTraffic, 'counts'>]: number }
 
@@ -28,7 +28,7 @@ export class RemoteSizes {
   of(
     { log, isLeader, rules }: TieredPartition,
     known: readonly RemoteSegment[] | null,
-  ): Pick<RemoteFigures, 'bytes' | 'segments' | 'waitingBytes' | 'waitingSegments'> {
+  ): Pick<RemoteMetrics, 'bytes' | 'segments' | 'waitingBytes' | 'waitingSegments'> {
     const segments = (isLeader && known) || []
     if (this.#counted.segments !== segments) {
       this.#counted = { segments, bytes: segments.reduce((sum, { sizes }) => sum + sizes.log, 0) }

@@ -65,7 +65,7 @@ async function leader(
     logStart: { remoteStartsAt: () => {} },
     reads: { failed: () => {} },
     needsEpochAbove: () => {},
-    beginBehind: async () => assert.fail('the log is there'),
+    restartAfter: async () => assert.fail('the log is there'),
   }
   const remote = new RemoteLog(partition, parts, { readOwn: (request) => log.read(request) })
   const writer = new RemoteWriter(remote)

@@ -403,7 +403,7 @@ export class RemoteWriter {
   async #deleteBelowStart(leaderEpoch: number): Promise<void> {
     this.#remote.assertLeads(leaderEpoch)
     const { logStartOffset } = this.#remote.partition
-    if (!this.#remote.isKnown) await this.#makeRoom()
+    if (!this.#remote.isKnown) await this.#freeSpace()
     const known = this.#remote.knownSegments ?? []
     if (known.length === 0 || known[0]!.startOffset >= logStartOffset) return
     const expired = namesBelow(known, logStartOffset)
@@ -414,7 +414,7 @@ export class RemoteWriter {
       await update()
     } catch (error) {
       if (!hasFailed(error, 'full') || expired.length === 0) throw error
-      await this.#makeRoom()
+      await this.#freeSpace()
       await update()
     }
     const left = new Set(this.#remote.chapterNames)
@@ -425,7 +425,7 @@ export class RemoteWriter {
    * Writing the manifest needs free space too. So in a full store, expired segments are deleted before the manifest is updated: those that
    * no electable replica needs, whichever leader wrote the manifest last.
    */
-  async #makeRoom(): Promise<void> {
+  async #freeSpace(): Promise<void> {
     const { logStartOffset, lowWatermark } = this.#remote.partition
     await this.#delete(namesBelow(this.#remote.foundSegments ?? [], Math.min(logStartOffset, lowWatermark)))
     await this.#remote.segments()

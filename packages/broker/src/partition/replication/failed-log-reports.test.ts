@@ -88,16 +88,16 @@ test('lost files are reported once for a replica outside the ISR, and repeatedly
   w.state.isLost = true
   w.state.outcome = new ProtocolError('REQUEST_TIMED_OUT')
   await w.time.run(AGAIN_MS)
-  assert.equal(w.reports.isLossTold(TOPIC_ID, 0), false)
+  assert.equal(w.reports.isLossReported(TOPIC_ID, 0), false)
   w.state.outcome = null
   await w.time.run(3 * AGAIN_MS)
-  assert.equal(w.reports.isLossTold(TOPIC_ID, 0), true)
+  assert.equal(w.reports.isLossReported(TOPIC_ID, 0), true)
   assert.equal(w.told.length, 2)
   w.state.image = clusterImage([{ ...outside, elr: [1] }])
   await w.time.run(2 * AGAIN_MS)
   assert.equal(w.told.length, 4)
   w.reports.logOpened(TOPIC_ID, 0)
-  assert.equal(w.reports.isLossTold(TOPIC_ID, 0), false, 'a later loss is reported again')
+  assert.equal(w.reports.isLossReported(TOPIC_ID, 0), false, 'a later loss is reported again')
   w.reports[Symbol.dispose]()
 })
 

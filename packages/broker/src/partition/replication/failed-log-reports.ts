@@ -40,7 +40,7 @@ export class FailedLogReports implements Disposable {
   readonly #stop = new AbortController()
   #isReporting = false
   /** The keys of the logs whose loss the controller has acknowledged. */
-  readonly #toldLosses = new Set<string>()
+  readonly #reportedLosses = new Set<string>()
 
   constructor(options: FailedLogReportsOptions) {
     this.#options = options
@@ -57,13 +57,13 @@ export class FailedLogReports implements Disposable {
    * Whether the controller has acknowledged that the log's files are lost. From then on, no earlier request of the leader can add the
    * replica to the ISR.
    */
-  isLossTold(topicId: Uuid, index: number): boolean {
-    return this.#toldLosses.has(keyOf(topicId, index))
+  isLossReported(topicId: Uuid, index: number): boolean {
+    return this.#reportedLosses.has(keyOf(topicId, index))
   }
 
   /** A later loss of this log must be reported again. */
   logOpened(topicId: Uuid, index: number): void {
-    this.#toldLosses.delete(keyOf(topicId, index))
+    this.#reportedLosses.delete(keyOf(topicId, index))
   }
 
   [Symbol.dispose](): void {
@@ -81,7 +81,7 @@ export class FailedLogReports implements Disposable {
       }
       await pause(REPORT_AGAIN_MS, { timers, signal })
     }
-    this.#toldLosses.clear()
+    this.#reportedLosses.clear()
     this.#isReporting = false
   }
 
@@ -96,7 +96,7 @@ export class FailedLogReports implements Disposable {
     if (partition === undefined || partition.replicas.length === 1) return false
     if (partition.leader === brokerId || partition.isr.includes(brokerId)) return true
     const mayLead = possibleLeaders(partition).includes(brokerId)
-    return (mayLead || !this.isLossTold(topicId, index)) && isLost(topicId, index)
+    return (mayLead || !this.isLossReported(topicId, index)) && isLost(topicId, index)
   }
 
   #described(log: FailedLog): FailedLog {
@@ -118,7 +118,7 @@ export class FailedLogReports implements Disposable {
       )
       return
     }
-    for (const { topicId, index, isLost } of logs) if (isLost === true) this.#toldLosses.add(keyOf(topicId, index))
+    for (const { topicId, index, isLost } of logs) if (isLost === true) this.#reportedLosses.add(keyOf(topicId, index))
   }
 }
 

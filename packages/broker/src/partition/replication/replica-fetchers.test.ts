@@ -18,7 +18,7 @@ import {
   LOOKS_PER_SESSION,
   ReplicaFetchers,
   type SilenceChange,
-  SilentLeaderWatch,
+  UnresponsiveLeaderWatch,
 } from './replica-fetchers.ts'
 
 /** The network's bandwidth per second. Small responses are not limited. */
@@ -84,8 +84,8 @@ async function fixture(settings: { readonly [name: string]: string }) {
     config: () => config,
     image: () => ({ ...emptyImage, brokers: new Map([[2, broker(2)]]) }),
     onRefused: () => {},
-    onSilent: (id) => void told.push(`${id} is silent`),
-    onHeard: (id) => void told.push(`${id} is heard`),
+    onUnresponsive: (id) => void told.push(`${id} is silent`),
+    onResponsive: (id) => void told.push(`${id} is heard`),
     network: slow(network.join('b1'), time),
     clock: time,
     timers: time,
@@ -141,12 +141,12 @@ test('a leader is not unresponsive while a large response is arriving', async ()
 const NOTHING: SilenceChange = { silent: [], stuck: [], heard: [] }
 const leader = (answers: number, count = 1): ReadonlyMap<number, FollowedLeader> => new Map([[1, { answers, count }]])
 
-function looks(watch: SilentLeaderWatch, count: number, answers = 0): SilenceChange[] {
+function looks(watch: UnresponsiveLeaderWatch, count: number, answers = 0): SilenceChange[] {
   return Array.from({ length: count }, () => watch.look(leader(answers)))
 }
 
 test('a leader is reported within one session timeout without a response, and for as long as there is none', () => {
-  const watch = new SilentLeaderWatch()
+  const watch = new UnresponsiveLeaderWatch()
   const all = looks(watch, LOOKS_PER_SESSION + 2)
   assert.deepEqual(all.slice(0, 8), Array(8).fill(NOTHING))
   assert.deepEqual(
@@ -156,7 +156,7 @@ test('a leader is reported within one session timeout without a response, and fo
 })
 
 test('each new connection to an unresponsive leader gets as much time to respond as the first', () => {
-  const all = looks(new SilentLeaderWatch(), 30)
+  const all = looks(new UnresponsiveLeaderWatch(), 30)
   assert.deepEqual(
     all.flatMap(({ stuck }, at) => (stuck.length > 0 ? [at] : [])),
     [8, 16, 24],
@@ -164,7 +164,7 @@ test('each new connection to an unresponsive leader gets as much time to respond
 })
 
 test('each response restarts the count, and is reported if the leader was unresponsive', () => {
-  const watch = new SilentLeaderWatch()
+  const watch = new UnresponsiveLeaderWatch()
   looks(watch, 8)
   assert.deepEqual(watch.look(leader(1)), NOTHING)
   looks(watch, 8, 1)
@@ -173,7 +173,7 @@ test('each response restarts the count, and is reported if the leader was unresp
 })
 
 test('a leader without followed partitions is not unresponsive, and is reported as recovered when it is no longer followed', () => {
-  const watch = new SilentLeaderWatch()
+  const watch = new UnresponsiveLeaderWatch()
   for (let i = 0; i < 20; i++) assert.deepEqual(watch.look(leader(0, 0)), NOTHING)
   looks(watch, 9)
   assert.deepEqual(watch.look(leader(0, 0)), { ...NOTHING, heard: [1] })

@@ -7,13 +7,13 @@ import type { BrokerConfig } from '@ottla/config'
 import { type BrokerListener, endpointOf, type MetadataImage, NO_LEADER } from '@ottla/metadata'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import { ReplicaFetcher, type ReplicaFetcherOptions, type ReplicaFetchSettings } from '../follower/replica-fetcher.ts'
-import { SILENT_FOLLOWER_MS } from '../leader/leader-epoch-state.ts'
+import { UNRESPONSIVE_FOLLOWER_MS } from '../leader/leader-epoch-state.ts'
 import type { Partition } from '../partition.ts'
 
 /** The number of liveness checks in one session timeout. */
 export const LOOKS_PER_SESSION = 9
 /** A leader is unresponsive after this many checks without a response, which takes between eight and nine ninths of a session timeout. */
-const SILENT_LOOKS = 8
+const UNRESPONSIVE_LOOKS = 8
 
 type Ports = Pick<ReplicaFetcherOptions, 'network' | 'clock' | 'timers' | 'random' | 'logger' | 'quota'>
 
@@ -23,8 +23,8 @@ export interface ReplicaFetchersOptions extends Ports {
   readonly image: () => MetadataImage
   readonly config: () => BrokerConfig
   readonly onRefused: (brokerId: number) => void
-  readonly onSilent: (brokerId: number) => void
-  readonly onHeard: (brokerId: number) => void
+  readonly onUnresponsive: (brokerId: number) => void
+  readonly onResponsive: (brokerId: number) => void
 }
 
 interface Following {
@@ -37,7 +37,7 @@ export class ReplicaFetchers implements AsyncDisposable {
   readonly #fetchers = new Map<number, ReplicaFetcher>()
   readonly #following = new Map<Partition, Following>()
   readonly #ending = new Set<Promise<void>>()
-  readonly #silentLeaders = new SilentLeaderWatch()
+  readonly #silentLeaders = new UnresponsiveLeaderWatch()
   #lookTimer: Timer | null = null
 
   constructor(options: ReplicaFetchersOptions) {
@@ -109,14 +109,14 @@ export class ReplicaFetchers implements AsyncDisposable {
 
   /** Periodically checks for unresponsive leaders, as long as there are fetchers. */
   #lookLater(): void {
-    const { timers, config, onSilent, onHeard } = this.#options
+    const { timers, config, onUnresponsive, onResponsive } = this.#options
     const sessionMs = config().int('broker.session.timeout.ms')
     this.#lookTimer = timers.after(sessionMs / LOOKS_PER_SESSION, () => {
       for (const fetcher of this.#fetchers.values()) fetcher.notePart()
       const { silent, stuck, heard } = this.#silentLeaders.look(this.#fetchers)
-      for (const id of heard) onHeard(id)
+      for (const id of heard) onResponsive(id)
       for (const id of stuck) this.#fetchers.get(id)!.reconnect()
-      for (const id of silent) onSilent(id)
+      for (const id of silent) onUnresponsive(id)
       this.#lookTimer = null
       if (this.#fetchers.size > 0) this.#lookLater()
     })
@@ -132,7 +132,7 @@ export function addressOf(brokerId: number, image: MetadataImage, config: Broker
 function settingsOf(config: BrokerConfig): ReplicaFetchSettings {
   return {
     // With a longer wait, the follower would consider the leader unresponsive, and the leader would consider the follower dead.
-    waitMaxMs: Math.min(config.int('replica.fetch.wait.max.ms'), SILENT_FOLLOWER_MS / 2),
+    waitMaxMs: Math.min(config.int('replica.fetch.wait.max.ms'), UNRESPONSIVE_FOLLOWER_MS / 2),
     minBytes: config.int('replica.fetch.min.bytes'),
     partitionBytesMax: config.int('replica.fetch.max.bytes'),
     isPartitionBytesMaxGiven: config.isSet('replica.fetch.max.bytes'),
@@ -163,7 +163,7 @@ export interface SilenceChange {
  * Time is counted in calls of `look`, not read from a clock. A suspended process has made only one call, regardless of the clock, and reads
  * the pending responses before the next call.
  */
-export class SilentLeaderWatch {
+export class UnresponsiveLeaderWatch {
   readonly #seen = new Map<number, { answers: number; looks: number }>()
 
   look(leaders: ReadonlyMap<number, FollowedLeader>): SilenceChange {
@@ -171,7 +171,7 @@ export class SilentLeaderWatch {
       const leader = leaders.get(id)
       if (leader !== undefined && leader.count > 0) return []
       this.#seen.delete(id)
-      return looks >= SILENT_LOOKS ? [id] : []
+      return looks >= UNRESPONSIVE_LOOKS ? [id] : []
     })
     const silent: number[] = []
     const stuck: number[] = []
@@ -180,9 +180,9 @@ export class SilentLeaderWatch {
       const before = this.#seen.get(id)
       const looks = before?.answers === answers ? before.looks + 1 : 0
       this.#seen.set(id, { answers, looks })
-      if (looks > 0 && looks % SILENT_LOOKS === 0) stuck.push(id)
-      if (looks >= SILENT_LOOKS) silent.push(id)
-      else if (before !== undefined && before.looks >= SILENT_LOOKS) heard.push(id)
+      if (looks > 0 && looks % UNRESPONSIVE_LOOKS === 0) stuck.push(id)
+      if (looks >= UNRESPONSIVE_LOOKS) silent.push(id)
+      else if (before !== undefined && before.looks >= UNRESPONSIVE_LOOKS) heard.push(id)
     }
     return { silent, stuck, heard }
   }

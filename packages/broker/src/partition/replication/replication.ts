@@ -32,9 +32,9 @@ export interface ClusterPorts {
   /** Called when the broker's address refuses connections. */
   readonly onRefused: (brokerId: number) => void
   /** Called repeatedly while the leader has not responded for about one session timeout. */
-  readonly onSilent: (brokerId: number) => void
+  readonly onUnresponsive: (brokerId: number) => void
   /** Called when an unresponsive leader responds again, or is no longer followed. */
-  readonly onHeard: (brokerId: number) => void
+  readonly onResponsive: (brokerId: number) => void
 }
 
 export interface ReplicationOptions extends WithProbes, Omit<ReplicaFetchersOptions, keyof ClusterPorts | 'quota'> {
@@ -142,7 +142,7 @@ export class Replication implements AsyncDisposable {
   #watchFollowers(): void {
     const lagMaxMs = this.#options.config().int('replica.lag.time.max.ms')
     this.#lagTimer = this.#options.timers.after(lagMaxMs / 2, () => {
-      for (const partition of this.#options.all()) partition.leaderRole?.dropLateFollowers(lagMaxMs)
+      for (const partition of this.#options.all()) partition.leaderRole?.dropLaggingFollowers(lagMaxMs)
       this.#watchFollowers()
     })
   }
@@ -185,7 +185,7 @@ class DeadFollowerWatch implements Disposable {
   async #look(): Promise<void> {
     const silent = new Set<number>()
     for (const { leaderRole } of this.#options.all()) {
-      for (const id of leaderRole?.silentFollowers ?? []) silent.add(id)
+      for (const id of leaderRole?.unresponsiveFollowers ?? []) silent.add(id)
     }
     await Promise.all(Array.from(silent, (id) => this.#tryAddress(id)))
     this.#timer = null

@@ -5,7 +5,7 @@
  * There are two bounds. They differ if the exact offset is unknown, and each then errs in its safe direction.
  */
 
-export interface DeletionBounds {
+export interface TombstoneBounds {
   /**
    * An upper bound: the log has all tombstones and markers from this offset on. While the log is being copied, this may be beyond its end.
    */
@@ -30,13 +30,13 @@ export interface ReplicaProcess {
   readonly brokerEpoch: number
 }
 
-export class RemovedDeletions implements DeletionBounds {
+export class RemovedTombstones implements TombstoneBounds {
   #endOffset: number
   #cleanOffset: number
   /** The broker epochs of the replicas whose logs were empty in this leader epoch, by id. Null while there are none. */
   #copiers: Map<number, number> | null = null
 
-  constructor({ endOffset, cleanOffset }: DeletionBounds) {
+  constructor({ endOffset, cleanOffset }: TombstoneBounds) {
     this.#endOffset = endOffset
     this.#cleanOffset = Math.min(cleanOffset, endOffset)
   }
@@ -62,7 +62,7 @@ export class RemovedDeletions implements DeletionBounds {
   }
 
   /** Called when the log continues as a copy of a log with these bounds. */
-  copiedFrom({ endOffset, cleanOffset }: DeletionBounds): void {
+  copiedFrom({ endOffset, cleanOffset }: TombstoneBounds): void {
     this.#endOffset = endOffset
     this.#cleanOffset = Math.min(cleanOffset, endOffset)
   }
