@@ -2,7 +2,8 @@
 export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'add.partitions.to.txn.retry.backoff.max.ms':
     'The maximum time for which a leader retries adding a partition to a transaction while the previous transaction completes.',
-  'add.partitions.to.txn.retry.backoff.ms': 'The backoff between attempts to add a partition to a transaction.',
+  'add.partitions.to.txn.retry.backoff.ms':
+    'The maximum backoff between attempts to add a partition to a transaction. The backoff starts at 1 ms and doubles.',
   'advertised.listeners': 'The addresses that the broker advertises to clients, if they differ from listeners.',
   'allow.everyone.if.no.acl.found': 'Whether all principals may access a resource that has no ACL.',
   'authorizer.class.name':
@@ -11,14 +12,15 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'auto.leader.rebalance.enable': 'Whether the controller moves leadership back to the preferred replicas.',
   'broker.id': 'The older name of node.id.',
   'broker.rack': 'The rack or availability zone of this broker. Replicas are spread across racks.',
-  'broker.session.timeout.ms': 'A broker is fenced when it has not renewed its lease for this time.',
+  'broker.session.timeout.ms':
+    'A broker is fenced when it has not renewed its lease for this time, or earlier if its address refuses connections.',
   'config.providers':
     'The names of the config providers that resolve placeholders in values, such as secrets in files or environment variables.',
   'connection.failed.authentication.delay.ms':
     'The delay before a connection is closed after failed authentication. Must be below connections.max.idle.ms.',
   'connections.max.idle.ms': 'An idle connection is closed after this time; negative for no limit.',
   'connections.max.reauth.ms':
-    'The maximum lifetime of a SASL session, after which the client must re-authenticate; 0 for no limit.',
+    'The maximum lifetime of a SASL session, after which the client must re-authenticate; 0 for no limit. It does not apply between brokers.',
   'console.masked.fields':
     'The record fields whose values the console masks, such as password, *secret* or card.number.',
   'console.read.only': 'Whether the console rejects all changes.',
@@ -59,8 +61,10 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'group.consumer.max.size': 'The maximum number of members of a consumer group (KIP-848).',
   'group.consumer.migration.policy':
     'The directions in which a group with members may convert between the classic and the consumer protocol.',
-  'group.consumer.regex.refresh.interval.ms': 'How often the regular expressions of subscriptions are resolved again.',
-  'group.coordinator.rebalance.protocols': 'The enabled rebalance protocols.',
+  'group.consumer.regex.refresh.interval.ms':
+    'How often the regular expressions of subscriptions are resolved again if no topic has been created.',
+  'group.coordinator.rebalance.protocols':
+    'Enables the consumer and streams protocols, if the features group.version and streams.version allow them. The list has no effect on classic and share groups.',
   'group.initial.rebalance.delay.ms': 'How long a new classic group waits for more members before its first rebalance.',
   'group.max.session.timeout.ms': 'The maximum session timeout that a member of a classic group may request.',
   'group.max.size': 'The maximum number of members of a classic group.',
@@ -72,7 +76,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'internal.remote.log.chapter.segments':
     'The number of segments in one page of the manifest of a tiered partition. For tests.',
   'leader.imbalance.check.interval.seconds':
-    'How often the controller checks for partitions that their preferred replica does not lead.',
+    'How often the controller checks for partitions that their preferred replica does not lead. With --brokers N and no etcd, the default is 10.',
   'leader.replication.throttled.rate':
     'The maximum rate, in bytes per second, at which this broker serves throttled replicas.',
   'listener.security.protocol.map': 'The security protocol of each listener name.',
@@ -83,7 +87,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'log.cleaner.enable': 'Whether the log cleaner compacts topics with cleanup.policy=compact.',
   'log.cleaner.io.buffer.load.factor': 'The maximum load factor of the offset map. A value above 1 is a percentage.',
   'log.cleaner.io.buffer.size': 'The memory for the read and write buffers of the log cleaner.',
-  'log.cleaner.io.max.bytes.per.second': 'The maximum combined read and write rate of the log cleaner.',
+  'log.cleaner.io.max.bytes.per.second': 'The maximum combined read and write rate of the log cleaner; 0 for no limit.',
   'log.cleaner.threads':
     'Divides the memory of the log cleaner, as in Kafka; one thread compacts regardless. 0 pauses compaction.',
   'log.dir': 'The log directory, if log.dirs is not set.',
@@ -94,12 +98,14 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'Whether small batches of all partitions of a log directory share one fsync, in a journal file. If not set: true when the feature ottla.metadata is at level 4 or higher at startup, as in a new cluster.',
   'log.retention.check.interval.ms': 'How often the broker checks for segments to delete.',
   'log.write.caching': 'The default of the topic setting write.caching. It does not apply to __transaction_state.',
-  'max.connection.creation.rate': 'The maximum number of new connections per second.',
-  'max.connections': 'The maximum number of open connections.',
+  'max.connection.creation.rate':
+    'The maximum number of new connections per second. Those of a separate inter-broker listener do not count.',
+  'max.connections':
+    'The maximum number of open connections; further ones are closed immediately. A separate inter-broker listener accepts as many again.',
   'max.connections.per.ip': 'The maximum number of open connections from one IP address.',
   'max.connections.per.ip.overrides': 'Overrides of max.connections.per.ip: address:limit.',
   'max.incremental.fetch.session.cache.slots':
-    'The maximum number of fetch sessions. At least 100 are available to followers.',
+    'The maximum number of fetch sessions. A follower may exceed it while there are fewer than 100 sessions.',
   'max.request.partition.size.limit': 'The maximum number of partitions in one DescribeTopicPartitions response.',
   'metadata.store':
     'Where the cluster metadata is stored: "embedded" in the log directory of this broker, or etcd://host:port,host:port/prefix.',
@@ -107,14 +113,14 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'Whether the metrics of topics and groups have a series for each partition, in addition to totals.',
   'node.id':
     'The id of this broker. If not set, it is read from the log directory; a new broker takes 1, or the next free id in a cluster.',
-  'num.partitions': 'The number of partitions of a topic that is created without one.',
+  'num.partitions': 'The partition count of a topic that is created without one.',
   'object.store':
     'The object store for tiered and diskless topics: s3://BUCKET/PREFIX, or file:///PATH for a directory that all brokers share.',
   'offset.metadata.max.bytes': 'The maximum size of the metadata of a committed offset.',
   'offsets.commit.timeout.ms': 'How long the group coordinator waits for a write to be committed.',
   'offsets.retention.check.interval.ms': 'How often expired offsets are removed.',
   'offsets.retention.minutes':
-    'How long committed offsets are retained after a group becomes empty or unsubscribes from their topic.',
+    'A committed offset expires when it is this old, and its group has been empty for as long or does not subscribe to its topic.',
   'offsets.topic.compression.codec': 'The compression of __consumer_offsets: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd.',
   'offsets.topic.num.partitions':
     'The number of partitions of __consumer_offsets. Do not change it once the topic exists.',
@@ -124,7 +130,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'principal.builder.class': 'A custom class is rejected when ACLs are enabled; use ssl.principal.mapping.rules.',
   'process.roles': 'If set, it must be broker,controller: every broker can become the controller.',
   'producer.id.expiration.ms': 'The state of an idempotent producer expires after this time without a write.',
-  'queued.max.request.bytes': 'The maximum total size of queued requests.',
+  'queued.max.request.bytes':
+    'The size of the memory pool for requests, at least socket.request.max.bytes. With -1 it is 128 MiB, or less in a process with little memory.',
   'quota.window.num': 'The number of sample windows for client quotas.',
   'quota.window.size.seconds': 'The duration of a sample window for client quotas.',
   'remote.fetch.max.wait.ms': 'How long a fetch waits for a read from the object store.',
@@ -141,7 +148,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'remote.log.manager.fetch.quota.window.size.seconds':
     'The duration of a sample window for the limit on reads from the object store.',
   'remote.log.manager.task.interval.ms':
-    'How often the broker checks for segments to upload or delete, and renews the lease of the object store.',
+    'How often the broker checks for segments to upload or delete. The lease of the object store is renewed at the same interval, limited to between 1 and 30 seconds.',
   'remote.log.reader.max.pending.tasks': 'The maximum number of queued reads from the object store.',
   'remote.log.reader.threads': 'The maximum number of concurrent reads from the object store.',
   'remote.log.storage.system.enable': 'Enables tiered storage. Requires object.store.',
@@ -149,13 +156,13 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     "Accepted for Kafka's tools. It limits nothing, because replicas do not move between log directories.",
   'replica.fetch.backoff.ms': 'How long a follower waits after a failed fetch.',
   'replica.fetch.max.bytes':
-    'The maximum size that a follower fetches for one partition. A single larger batch is still returned.',
+    'The maximum size that a follower fetches for one partition. A single larger batch is still returned. If not set, a partition may also use an equal share of replica.fetch.response.max.bytes.',
   'replica.fetch.min.bytes':
     'The minimum size of a response to a follower. For less, the leader waits up to replica.fetch.wait.max.ms.',
   'replica.fetch.response.max.bytes':
     'The maximum size of a response to a follower. A single larger batch is still returned.',
   'replica.fetch.wait.max.ms':
-    'How long the leader may delay the response to a follower. At most replica.lag.time.max.ms.',
+    'How long the leader may delay the response to a follower. Values above 500 act as 500, because fetches also serve as heartbeats. At most replica.lag.time.max.ms.',
   'replica.lag.time.max.ms': 'A follower that has not caught up with the leader for this time is removed from the ISR.',
   'replica.selector.class':
     'Enables fetching from followers when set to org.apache.kafka.common.replica.RackAwareReplicaSelector. Any other class is rejected.',
@@ -165,28 +172,30 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'sasl.enabled.mechanisms':
     'The enabled SASL mechanisms: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER. GSSAPI (Kerberos), the default of Kafka, is not supported.',
   'sasl.jaas.config': 'Takes effect only with a prefix: listener.name.LISTENER.MECHANISM.sasl.jaas.config.',
-  'sasl.mechanism.inter.broker.protocol': 'The SASL mechanism between brokers.',
+  'sasl.mechanism.inter.broker.protocol':
+    'The SASL mechanism between brokers: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512. If not set: the first enabled one whose sasl.jaas.config has a username and a password.',
   'sasl.oauthbearer.allow.unverified.audience':
     'Whether tokens for any audience are accepted when sasl.oauthbearer.expected.audience is empty.',
   'sasl.oauthbearer.allow.unverified.issuer':
-    'Whether tokens of any issuer are accepted, without a warning, when sasl.oauthbearer.expected.issuer is not set.',
+    'Suppresses the warning that sasl.oauthbearer.expected.issuer is not set. Tokens of any issuer are then accepted either way.',
   'sasl.oauthbearer.clock.skew.seconds': 'The tolerated clock skew between the identity provider and the broker.',
   'sasl.oauthbearer.expected.audience': 'The accepted values of the "aud" claim of a token.',
   'sasl.oauthbearer.expected.issuer': 'The required value of the "iss" claim of a token.',
   'sasl.oauthbearer.jwks.endpoint.refresh.ms': 'How often the JSON Web Key Set (JWKS) is reloaded.',
-  'sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms': 'The maximum backoff between attempts to load the JWKS.',
+  'sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms': 'The total time for which one load of the JWKS is retried.',
   'sasl.oauthbearer.jwks.endpoint.retry.backoff.ms': 'The initial backoff between attempts to load the JWKS.',
   'sasl.oauthbearer.jwks.endpoint.url': 'The URL of the JWKS with which the broker verifies tokens.',
   'sasl.oauthbearer.jwt.validator.class':
     "Kafka's own validator classes are accepted. Any other class is rejected on a listener with OAUTHBEARER.",
-  'sasl.oauthbearer.scope.claim.name': 'The claim that holds the scope of a token.',
+  'sasl.oauthbearer.scope.claim.name':
+    'The claim that holds the scopes of a token. Blank or duplicate scopes are rejected; scopes grant no permissions.',
   'sasl.oauthbearer.sub.claim.name': 'The claim that holds the name of the principal.',
   'sasl.server.max.receive.size':
-    'The maximum size of a request before SASL authentication completes; -1 for no limit.',
+    'The maximum size of a request before SASL authentication completes. -1 and values above 8 MiB act as 8 MiB.',
   'security.inter.broker.protocol':
     'The security protocol between brokers. Cannot be combined with inter.broker.listener.name.',
   'share.coordinator.cold.partition.snapshot.interval.ms':
-    'How often the share coordinator writes snapshots of idle share-partitions.',
+    'How often the share coordinator writes snapshots of idle share-partitions, if that makes enough of its log obsolete.',
   'share.coordinator.snapshot.update.records.per.snapshot':
     'The number of update records between two snapshots of a share-partition.',
   'share.coordinator.state.topic.compression.codec':
@@ -199,14 +208,16 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The replication factor of __share_group_state. If not set, it grows as brokers join, up to three.',
   'share.coordinator.state.topic.segment.bytes': 'The segment size of __share_group_state.',
   'share.coordinator.write.timeout.ms': 'How long the share coordinator waits for a write to be committed.',
-  'socket.listen.backlog.size': 'The maximum number of connections in the accept queue.',
-  'socket.request.max.bytes': 'The maximum size of a request.',
+  'socket.listen.backlog.size':
+    'The maximum number of connections in the accept queue, and of those that wait for max.connection.creation.rate.',
+  'socket.request.max.bytes': 'The broker closes a connection that sends a larger request.',
   'ssl.cipher.suites': 'The enabled TLS cipher suites; empty for the defaults.',
-  'ssl.client.auth': 'Whether clients must present a certificate (mTLS).',
+  'ssl.client.auth':
+    'Whether clients must present a certificate (mTLS). A SASL_SSL listener uses only listener.name.LISTENER.ssl.client.auth.',
   'ssl.enabled.protocols': 'The enabled TLS versions.',
   'ssl.endpoint.identification.algorithm':
     'With https, a broker verifies the host name in the certificate of another broker. Empty disables the check.',
-  'ssl.key.password': 'The password of the private key.',
+  'ssl.key.password': 'Decrypts the private key of the broker.',
   'ssl.keystore.certificate.chain': 'The certificate chain of the broker, in PEM format.',
   'ssl.keystore.key': 'The private key of the broker, in PEM format.',
   'ssl.keystore.location': 'The path of the keystore file.',
@@ -226,7 +237,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'How often transactions that have timed out are aborted.',
   'transaction.max.timeout.ms': 'The maximum transaction timeout that a producer may request.',
   'transaction.partition.verification.enable':
-    'Whether a leader verifies that a partition is part of the transaction before it appends transactional records.',
+    'Whether a leader verifies that a partition is part of the transaction before it appends transactional records. With transaction version 2 (KIP-890), the leader always adds the partition itself.',
   'transaction.remove.expired.transaction.cleanup.interval.ms': 'How often expired transactional ids are removed.',
   'transaction.state.log.min.isr': 'The min.insync.replicas of __transaction_state.',
   'transaction.state.log.num.partitions':
@@ -234,9 +245,10 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'transaction.state.log.replication.factor':
     'The replication factor of __transaction_state. If not set, it grows as brokers join, up to three.',
   'transaction.state.log.segment.bytes': 'The segment size of __transaction_state.',
-  'transaction.two.phase.commit.enable': 'Whether producers may request two-phase commit (KIP-939).',
+  'transaction.two.phase.commit.enable':
+    'Whether producers may request two-phase commit (KIP-939), whose transactions have no timeout. Resuming a prepared transaction (keepPreparedTxn) is not supported.',
   'transactional.id.expiration.ms': 'A transactional id expires after this time without activity.',
   'unclean.recovery.timeout.ms':
-    'How long a replica that had an unclean shutdown waits for the other candidates before it becomes leader without comparing logs with them.',
+    'How long the controller waits for unavailable candidates before it elects the best live replica that had an unclean shutdown.',
   'unstable.api.versions.enable': 'Whether API versions that Kafka marks as unstable are served.',
 }

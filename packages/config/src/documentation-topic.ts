@@ -8,7 +8,7 @@ export const TOPIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The codec of stored batches: "producer" retains the codec of the producer; otherwise "uncompressed" or the name of a codec.',
   'compression.zstd.level': 'The zstd level when the broker compresses.',
   'delete.retention.ms':
-    'How long tombstones are retained in a compacted topic after the first compaction that includes them.',
+    'How long a tombstone is retained after the compaction that removes the older records of its key; up to three days longer while a replica is out of sync.',
   'diskless.enable':
     'Whether records are written directly to the object store, and the brokers store only references to them. Cannot be changed after the topic is created.',
   'errors.deadletterqueue.group.enable':
@@ -36,7 +36,7 @@ export const TOPIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'A log is compacted when at least this fraction of it is dirty, that is, not compacted yet.',
   'min.compaction.lag.ms': 'The minimum time for which a record remains uncompacted.',
   'min.insync.replicas':
-    'The minimum size of the ISR. Writes with acks=all are rejected while fewer replicas are in sync.',
+    'The minimum size of the ISR. Writes with acks=all are rejected while fewer replicas are in sync. A value above the replication factor acts as the replication factor.',
   'mirror.link':
     'The cluster link (ottla link) that replicates this topic from another cluster. The topic is read-only.',
   'mirror.promote':
@@ -44,20 +44,24 @@ export const TOPIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'mirror.source.id': 'The id of the topic in the source cluster.',
   preallocate: 'Whether the disk space of a new segment is allocated in advance.',
   'remote.copy.lag.bytes':
-    'A closed segment of a tiered topic is uploaded when this many bytes follow it in the log; 0 uploads it immediately.',
+    'A closed segment of a tiered topic is uploaded when this many bytes follow it, or earlier by remote.copy.lag.ms; 0 uploads it immediately, and -1 means local.retention.bytes.',
   'remote.copy.lag.ms':
-    'A closed segment of a tiered topic is uploaded when it reaches this age; 0 uploads it immediately.',
+    'A closed segment of a tiered topic is uploaded when it reaches this age, or earlier by remote.copy.lag.bytes; 0 uploads it immediately, and -1 means local.retention.ms.',
   'remote.log.copy.disable': 'Whether a tiered topic stops uploading segments to the object store.',
-  'remote.log.delete.on.disable': 'Whether the remote segments of a topic are deleted when tiered storage is disabled.',
+  'remote.log.delete.on.disable':
+    'Confirms that the remote segments may be deleted. Without it, remote.storage.enable cannot be changed to false.',
   'remote.storage.enable':
     'Enables tiered storage: closed segments are uploaded to the object store, which retains them beyond the local retention.',
-  'retention.bytes': 'The maximum size of a partition. Above it, the oldest segments are deleted; -1 for no limit.',
+  'retention.bytes':
+    'The oldest segment of a partition is deleted when the others have at least this size; -1 for no limit.',
   'retention.ms': 'A segment is deleted when its newest record is older than this; -1 for no limit.',
   'segment.bytes': 'The maximum size of a segment. The log rolls to a new segment before it exceeds this.',
-  'segment.index.bytes': 'The maximum size of the offset index of a segment.',
+  'segment.index.bytes':
+    'The maximum size of the offset index and of the time index of a segment. A full index rolls the segment.',
   'segment.jitter.ms':
     'The maximum random time that is subtracted from segment.ms, so that segments do not all roll at once.',
-  'segment.ms': 'The log rolls to a new segment after this time, even if the segment is not full.',
+  'segment.ms':
+    'The log rolls to a new segment when a batch arrives that is this much newer than the first of the segment, even if the segment is not full.',
   'share.delivery.delay.ms':
     'Share groups receive a record when it reaches this age. The record header ottla-deliver-at overrides the time.',
   'unclean.leader.election.enable':

@@ -143,11 +143,17 @@ const TOPICS_AND_GROUPS = {
 
 const SHARE_GROUPS = {
   ottla_share_sessions: gauge('Open share sessions (ShareSessionsCount).'),
-  ottla_share_records: gauge('In-flight records (InFlightMessageCount).', {
-    ...SHARE_PARTITION,
-    state: 'locked, waiting, delayed',
-  }),
-  ottla_share_batches: gauge('In-flight batches (InFlightBatchCount).', SHARE_PARTITION),
+  ottla_share_records: gauge(
+    'Records that are acquired, wait for redelivery, or are not due yet (InFlightMessageCount).',
+    {
+      ...SHARE_PARTITION,
+      state: 'locked, waiting, delayed',
+    },
+  ),
+  ottla_share_batches: gauge(
+    'Runs of consecutive offsets among the locked and waiting records (InFlightBatchCount).',
+    SHARE_PARTITION,
+  ),
   ottla_share_acknowledgements_total: counter('Acknowledged records (RecordAcknowledgementsPerSec).', {
     type: 'accept, release, reject, renew, unprocessed',
   }),
@@ -157,7 +163,7 @@ const SHARE_GROUPS = {
   ottla_share_lock_limits_total: counter('Times that a share-partition reached share.partition.max.record.locks.'),
   ottla_share_index_coarsenings_total: counter('Times that a full index of delayed records merged its ranges.'),
   ottla_share_dead_letters_total: counter(
-    'Records written to a dead-letter topic (DeadLetterQueueRecordCount), and records in failed writes.',
+    'Records written to a dead-letter topic (DeadLetterQueueRecordCount), and records in failed writes, which are retried.',
     { outcome: 'written, failed' },
   ),
   ottla_share_load_seconds: histogram('Time to load the state of a share-partition (PartitionLoadTimeMs).'),

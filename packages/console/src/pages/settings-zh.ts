@@ -11,8 +11,8 @@ export const CHINESE_SETTINGS: Readonly<Partial<Record<string, string>>> = {
   'The codec of stored batches: "producer" retains the codec of the producer; otherwise "uncompressed" or the name of a codec.':
     '批次的存储方式：“producer”保留生产者的压缩格式；也可以是“uncompressed”或某种压缩格式的名称。',
   'The zstd level when the broker compresses.': 'Broker 进行压缩时 zstd 的级别。',
-  'How long tombstones are retained in a compacted topic after the first compaction that includes them.':
-    '在压缩主题中，墓碑消息经过首次压缩后还能读取多久。',
+  'How long a tombstone is retained after the compaction that removes the older records of its key; up to three days longer while a replica is out of sync.':
+    '压缩删除某个键的旧消息之后，其墓碑消息还会保留多久；有副本未同步时最多再延长三天。',
   'How long the files of a deleted segment remain on disk.': '日志段被删除后，其文件还会在磁盘上保留多久。',
   'Forces an fsync after this many records. Records written with acks=all are fsynced before they are acknowledged, unless write.caching is set.':
     '每写入这么多条消息就强制同步到磁盘。除非设置了 write.caching，以 acks=all 写入的消息总是先同步再确认。',
@@ -35,21 +35,22 @@ export const CHINESE_SETTINGS: Readonly<Partial<Record<string, string>>> = {
   'A log is compacted when at least this fraction of it is dirty, that is, not compacted yet.':
     '日志中未压缩部分达到这一比例后才开始压缩。',
   'The minimum time for which a record remains uncompacted.': '消息在这段时间内不会被压缩。',
-  'The minimum size of the ISR. Writes with acks=all are rejected while fewer replicas are in sync.':
-    '同步副本少于这个数目时，拒绝以 acks=all 方式的写入。',
+  'The minimum size of the ISR. Writes with acks=all are rejected while fewer replicas are in sync. A value above the replication factor acts as the replication factor.':
+    '同步副本少于这个数目时，拒绝以 acks=all 方式的写入。大于副本数的值按副本数处理。',
   'Whether the disk space of a new segment is allocated in advance.': '新的日志段是否立即占用其全部磁盘空间。',
   'Tiered storage. It is not supported, so only false is accepted.': '分层存储。目前不支持，因此只接受 false。',
-  'The maximum size of a partition. Above it, the oldest segments are deleted; -1 for no limit.':
-    '分区超过这个大小时，删除其最旧的日志段；-1 表示不限制。',
+  'The oldest segment of a partition is deleted when the others have at least this size; -1 for no limit.':
+    '分区的其余日志段至少达到这个大小时，删除最旧的日志段；-1 表示不限制。',
   'A segment is deleted when its newest record is older than this; -1 for no limit.':
     '日志段中最新的消息早于这段时间时，删除该日志段；-1 表示从不删除。',
   'The maximum size of a segment. The log rolls to a new segment before it exceeds this.':
     '日志段在超过这个大小之前关闭，并开始新的日志段。',
-  'The maximum size of the offset index of a segment.': '单个日志段的位移索引的最大大小。',
+  'The maximum size of the offset index and of the time index of a segment. A full index rolls the segment.':
+    '单个日志段的位移索引和时间索引各自的最大大小。索引写满时滚动日志段。',
   'The maximum random time that is subtracted from segment.ms, so that segments do not all roll at once.':
     '将 segment.ms 随机缩短，最多缩短这段时间，以免所有日志段同时滚动。',
-  'The log rolls to a new segment after this time, even if the segment is not full.':
-    '日志段即使很小，也会在这段时间后关闭。',
+  'The log rolls to a new segment when a batch arrives that is this much newer than the first of the segment, even if the segment is not full.':
+    '新批次比日志段的第一个批次晚这么久时，即使日志段未满也会滚动。',
   'Whether an out-of-sync replica may become leader when no other is available. The one with the most complete log is elected. Records may be lost.':
     '没有其他副本可用时，是否允许未同步的副本成为 leader（选择数据最多的副本）。可能丢失消息。',
   'Whether a batch is treated as replicated before it is fsynced. This is faster, but a power failure may lose acknowledged records.':
