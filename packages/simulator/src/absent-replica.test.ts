@@ -1,4 +1,4 @@
-/** Replicas of compacted partitions that miss deletions, for less time or for more than their leader keeps these for them. */
+/** Replicas of compacted partitions that miss tombstones while offline, for less or more time than the leader retains them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { alterPartitionReassignments, createTopics } from '@ottla/client/admin'
@@ -59,7 +59,7 @@ for (const [name, awayDays] of [
   })
 }
 
-test('the copy of a partition goes on when the leader changes, and when the new replica is restarted', async () => {
+test('replication continues after a leader change and after a restart of the new replica', async () => {
   const settings = { 'log.cleaner.backoff.ms': '5000' }
   const brokerSettings = [{}, {}, { 'replica.fetch.max.bytes': '100', 'replica.fetch.response.max.bytes': '100' }]
   await using cluster = await SimulatedCluster.start({ seed: 'copy', settings, brokerSettings })
@@ -133,7 +133,7 @@ test('a replica whose copy was interrupted inside a transaction restarts it if t
   for (const producer of [plain, transactional]) await time.until(producer[Symbol.asyncDispose]())
 })
 
-test('a replica that was away while another one was copied does not copy the partition from it', async () => {
+test('a replica that was offline while another one caught up does not replicate from it', async () => {
   await using cluster = await SimulatedCluster.start({ seed: 'joined' })
   const client = await cluster.client()
   await cluster.time.until(createTopics(client, [{ name: TOPIC, assignments: [[1, 2, 3]], configs: COMPACTED }]))

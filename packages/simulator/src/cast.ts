@@ -1,12 +1,12 @@
 /**
- * Chooses the cluster and the loads of a run. A run has few loads: one that is left out cannot mask a fault that another would expose,
- * and costs no time (swarm testing: Groce et al., ISSTA 2012). Pure.
+ * Chooses the cluster and the workloads of a run. Each run has only a few workloads: an omitted one costs no time and cannot mask a bug
+ * that another would expose (swarm testing: Groce et al., ISSTA 2012). Pure.
  */
 import type { JournalLimits } from '@ottla/storage/journal'
 import { LOADS, type LoadName } from './loads.ts'
 import type { Trial } from './search/trial.ts'
 
-/** The choices that a scenario leaves to its runs. */
+/** The options from which the runs of a scenario choose. */
 export interface Repertoire {
   /** Every run has these loads. */
   readonly always?: readonly LoadName[]
@@ -15,7 +15,7 @@ export interface Repertoire {
   readonly loadCounts: readonly number[]
   /** Default: 3, sometimes 4. */
   readonly brokers?: 1
-  /** Default: some brokers have a journal in some of their lives. */
+  /** Default: some brokers enable the journal in some of their incarnations. */
   readonly hasJournal?: true
 }
 
@@ -36,7 +36,7 @@ export interface Cast {
   readonly twoDirectories: readonly number[]
   /** `diskless.merge.interval.ms` of a run with diskless topics; null if it has none. */
   readonly disklessMergeMs: number | null
-  /** Whether the logs of a broker have a journal in one of its lives. */
+  /** Whether a broker enables the journal in the given incarnation. */
   readonly hasJournal: (id: number, life: number) => boolean
   readonly journalLimits: JournalLimits
   /** Settings of all brokers. */
@@ -54,7 +54,7 @@ const SMALL_FETCHES_ONE_IN = 3
 const FLUSH_ONE_IN = 6
 /** The first is longer than a run. */
 const DISKLESS_MERGES_MS = [600_000, 4_000, 1_500] as const
-/** Each run draws these. */
+/** Each run picks a random value for each of these settings. */
 const SETTINGS: { readonly [name: string]: readonly [number, ...number[]] } = {
   'replica.lag.time.max.ms': [4_000, 1_000, 2_000],
   'log.flush.offset.checkpoint.interval.ms': [5_000, 300, 1_000],
@@ -69,7 +69,7 @@ export function castOf(trial: Trial, repertoire: Repertoire): Cast {
   const minInSyncReplicas = brokers === 1 ? 1 : trial.pick('min-isr-1', [2, 2, 1])
   const hasLonePartitions =
     (loads.has('transactions') || loads.has('transaction-stream')) && trial.has('lone-partitions', LONE_ONE_IN)
-  // A broker in another region needs longer for its next fetch than the next record of a busy topic needs to arrive.
+  // For a broker in another region, the interval between fetches is longer than the interval between records of a busy topic.
   const hasFarBroker = brokers > 1 && trial.has('far-broker', loads.has('busy') ? 1 : FAR_ONE_IN)
   // With write.caching a power failure loses records too, so the disk of the last intact replica must survive.
   const needsAllDisks = [...loads].some((name) => LOADS[name].needsAllDisks)
@@ -100,7 +100,7 @@ function loadsOf(trial: Trial, { always = [], loads, loadCounts }: Repertoire): 
   const count = loadCounts[trial.random('load count').below(loadCounts.length)]!
   const byFeature = new Map(loads.map((name) => [`load:${name}`, name]))
   const chosen = [...always, ...trial.some([...byFeature.keys()], count).map((feature) => byFeature.get(feature)!)]
-  // Each finale needs the cluster for itself.
+  // A final phase needs exclusive use of the cluster.
   const finale = chosen.find((name) => LOADS[name].isFinale)
   const kept = chosen.filter((name) => !LOADS[name].isFinale || name === finale)
   const all = new Set(kept.flatMap((name) => [...(LOADS[name].needs ?? []), name]))

@@ -1,6 +1,4 @@
-/**
- * The client programs of a simulated cluster. Each runs on its own host with its own clock, and can be killed like a broker.
- */
+/** The client applications of a simulated cluster. Each runs on its own host with its own clock, and can be killed like a broker. */
 
 import { seededRandom } from '@ottla/base'
 import type { MemoryNetwork } from '@ottla/base/network'
@@ -34,14 +32,14 @@ export class ClientHosts {
     this.#options = options
   }
 
-  /** The hosts that can have faults. */
+  /** The hosts that are subject to faults. */
   get hosts(): string[] {
     return Array.from(this.#processes).flatMap(([host, { isSteady }]) => (isSteady ? [] : [host]))
   }
 
   /**
-   * Starts another program, which retries until it connects or the signal aborts. The first one runs on the host `client-1`. A steady program
-   * has no faults.
+   * Starts another client, which retries until it connects or the signal aborts. The first client runs on the host `client-1`. A steady
+   * client is exempt from faults.
    */
   open(options: { signal?: AbortSignal; isSteady?: boolean } = {}): {
     readonly host: string
@@ -68,14 +66,14 @@ export class ClientHosts {
     return { host, client: connect() }
   }
 
-  /** Kills the program. Its connections break without a farewell. */
+  /** Kills the client. Its connections are dropped without a graceful close. */
   crash(host: string): void {
     this.#processes.get(host)?.timers.end()
     this.#processes.delete(host)
     this.#options.network.crash(host)
   }
 
-  /** Suspends the program (SIGSTOP). The others are not told. */
+  /** Suspends the client (SIGSTOP). Its peers are not notified. */
   pause(host: string): void {
     this.#processes.get(host)?.timers.stop()
     this.#options.network.cut(host)

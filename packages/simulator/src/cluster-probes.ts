@@ -13,13 +13,13 @@ export const PROBE_TABLES: readonly ProbeTable[] = [CORE_PROBES, REMOTE_PROBES, 
 
 /** Two states form a pair if one broker reaches both within this time. */
 const PAIR_MS = 250
-/** The share of runs in which a branch is enabled. */
+/** A branch is enabled in one of this many runs. */
 const BRANCH_ONE_IN = 3
 /** How often an enabled branch is taken. */
 const TAKEN_ONE_IN = [2, 4, 16] as const
 
 export class ClusterProbes {
-  /** Rare branches are taken only while there are faults, so that the cluster can come to rest. */
+  /** Rare branches are taken only during fault injection, so that the cluster can quiesce. */
   isBuggifying = false
   /** Called inside the broker's code, so it must only schedule work. */
   onReached: ((state: StateName, brokerId: number) => void) | null = null

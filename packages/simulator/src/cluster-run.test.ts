@@ -7,7 +7,7 @@ import { Trial } from './search/trial.ts'
 const SEEDS_MAX = 30
 
 for (const lie of ['files', 'names'] as const) {
-  test(`the checkers detect a disk that reports fsyncs of ${lie} that it has not done`, async () => {
+  test(`the checkers detect a disk that skips fsyncs of ${lie}`, async () => {
     assert.match(await firstAnomalies({ ...SINGLE_BROKER, faults: ['power-loss'], lie }), /^(lost|not in sync)/)
   })
 }
@@ -17,7 +17,7 @@ test('the checkers detect followers that acknowledge records they have not synce
   assert.match(await firstAnomalies({ ...REPLICATION, topicConfigs }), /lost|moved|not in sync/)
 })
 
-/** Of the first seed that has any. */
+/** Returns the anomalies of the first seed that has any. */
 async function firstAnomalies(options: ClusterRunOptions): Promise<string> {
   for (let seed = 1; seed <= SEEDS_MAX; seed++) {
     const anomalies = await clusterRun(new Trial({ seed, faultsMs: 2_000 }), options)

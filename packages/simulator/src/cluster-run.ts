@@ -1,6 +1,6 @@
 /**
- * One run of a cluster. A few loads run under faults, and then without, so that everything must come to rest. Then the brokers stop, and
- * the checkers compare the logs on the disks with what the clients observed.
+ * One simulation of a cluster. A few workloads run with faults, and then without faults until the cluster quiesces. Then the brokers stop,
+ * and the checkers compare the on-disk logs with what the clients observed.
  */
 
 import { createTopics } from '@ottla/client/admin'
@@ -94,7 +94,7 @@ class ClusterRun {
       strictTopics: [STRICT, COMPACTED, BOUNDED, STREAMED, TRANSACTED],
     })
     await this.#runFaults()
-    // An anomaly that the watch has seen is enough, and a broken cluster may take long to come to rest.
+    // Skip the wait if an anomaly was already found: a broken cluster may take long to quiesce.
     const unrest = this.#watch.anomalies.length > 0 ? null : await this.#comeToRest()
     this.#watch.end()
     const found = [...this.#watch.anomalies, ...(unrest === null ? [] : [`stuck: ${unrest}`])]
@@ -185,14 +185,15 @@ class ClusterRun {
     return [...all, ...reassignments.faults(host)].filter(([name]) => faults?.includes(name) ?? true)
   }
 
-  /** Returns what is still not at rest when the time is over; null at rest. */
+  /** Returns null once the cluster is quiescent, or a description of the pending work after the timeout. */
   async #comeToRest(): Promise<string | null> {
     const { time } = this.#stage
     const endMs = time.monotonicMs() + REST_MS_MAX
     const isWaiting = (): boolean => this.#unrest() !== null && time.monotonicMs() < endMs
     do {
       while (isWaiting()) await this.#step()
-      // Coordinators store meanwhile that the last transactions are complete. Otherwise the next coordinator writes markers again.
+      // Meanwhile, coordinators persist the completion of the last transactions. Otherwise the next coordinator would write the markers
+      // again.
       await time.run(STORED_MS)
     } while (isWaiting())
     const unrest = this.#unrest()

@@ -46,7 +46,7 @@ async function fixture(options: { seed: string; configs?: { [key: string]: strin
   }
 }
 
-test('records that were acknowledged with acks=all are on each replica, whoever leads', async () => {
+test('records acknowledged with acks=all are on every replica, regardless of the leader', async () => {
   await using w = await fixture({ seed: 'whoever leads', configs: { 'min.insync.replicas': '1' } })
   await w.produce('a', 'b')
   assert.deepEqual(await w.state(), { leader: 1, isr: [1, 2, 3], leaderEpoch: 0 })
@@ -56,7 +56,7 @@ test('records that were acknowledged with acks=all are on each replica, whoever 
   assert.deepEqual(await w.contents(), ['a', 'b', 'c'])
 })
 
-test('after a leader has lost its power, an in-sync replica leads, nothing acknowledged is lost, and the old leader comes back', async () => {
+test('after a leader loses power, an in-sync replica is elected, no acknowledged record is lost, and the old leader rejoins', async () => {
   await using w = await fixture({ seed: 'power' })
   await w.produce('a', 'b')
   w.cluster.crashBroker(1, { power: true })
@@ -104,7 +104,7 @@ test('a returning leader truncates records that only it had', async () => {
   await w.cluster.time.until(early[Symbol.asyncDispose]())
 })
 
-test('a follower that is cut off leaves the in-sync set, and acks=all continues without it', async () => {
+test('a partitioned follower leaves the ISR, and acks=all continues without it', async () => {
   await using w = await fixture({ seed: 'late' })
   await w.produce('a')
   w.cluster.network.cut('broker-3', 'broker-1')
@@ -115,7 +115,7 @@ test('a follower that is cut off leaves the in-sync set, and acks=all continues 
   assert.deepEqual(await w.contents(), ['a', 'b'])
 })
 
-/** As the store has it at this moment. */
+/** The current ISR in the metadata store. */
 function isrOf({ cluster }: Fixture): readonly number[] {
   return cluster.image.topicsByName.get(TOPIC)!.partitions[0]!.isr
 }

@@ -1,7 +1,7 @@
 /**
- * A whole cluster in one process, driven by one seed. The brokers run the production code. Each has its own machine with a
- * disk and a clock, and all share one network and one metadata store. Machines can crash, restart and be cut off. Code of a
- * killed process has no effect any more.
+ * A whole cluster in one process, driven by one seed. The brokers run the production code. Each has its own machine with a disk and a
+ * clock, and all share one network and one metadata store. Machines can crash, restart and be partitioned. The code of a killed process has
+ * no further effect.
  */
 import { assert, seededRandom } from '@ottla/base'
 import type { MemoryDisk } from '@ottla/base/disk'
@@ -37,21 +37,21 @@ import { type Absence, StoreTrouble } from './session-store.ts'
 
 export interface ClusterOptions {
   readonly seed: string | number
-  /** Default: 3. A single broker has the metadata store for itself. */
+  /** Default: 3. A single broker has exclusive use of the metadata store. */
   readonly brokers?: number
   readonly settings?: { readonly [name: string]: string }
-  /** Settings of single brokers, in the order of their ids. */
+  /** Per-broker settings, ordered by broker id. */
   readonly brokerSettings?: readonly { readonly [name: string]: string }[]
-  /** Whether a broker has a journal in one of its lives, the first being 1. Default: no. */
+  /** Whether a broker enables the journal in the given incarnation, starting at 1. Default: false. */
   readonly hasJournal?: (id: number, life: number) => boolean
   readonly journalLimits?: JournalLimits
   /** Brokers with two log directories. Default: none. */
   readonly twoDirectories?: readonly number[]
-  /** Makes every disk report syncs that it has not done, to show that a run notices this. */
+  /** Makes every disk acknowledge fsyncs without performing them, to test that the checkers detect it. */
   readonly lie?: Lie
   /** The version of all brokers at the start. Default: the current one. */
   readonly version?: Version
-  /** Default: nothing takes any time. */
+  /** Default: no latency. */
   readonly pace?: Pace
   /** Gives the brokers probes, which this trial controls and counts. */
   readonly trial?: Trial
@@ -65,10 +65,10 @@ export interface Death {
 }
 
 const PORT = 9092
-/** Where replaced processes run. It reaches no other host. */
+/** The host of replaced processes. It cannot reach any other host. */
 const REPLACED_HOST = 'replaced'
 const BROKERS = 3
-/** Of each broker, so that a seed does the same on every machine. */
+/** The memory of each broker. It is fixed so that a seed is reproducible on any machine. */
 const MEMORY_BYTES = 2 ** 31
 /** A simulated broker has too little load to reach the default limits. */
 const JOURNAL_LIMITS = { capacityBytes: 512 * 1024, fileBytesMax: 128 * 1024, fileMsMax: 500, rangeBytesMax: 2048 }
@@ -77,7 +77,7 @@ export class SimulatedCluster implements AsyncDisposable {
   readonly time: FakeTime
   readonly network: MemoryNetwork
   readonly store: MemoryStore
-  /** What `object.store` names on all brokers. */
+  /** The object store that `object.store` refers to on all brokers. */
   readonly objects: FailingObjects
   readonly clients: ClientHosts
   /** Null without a trial. */
@@ -92,7 +92,7 @@ export class SimulatedCluster implements AsyncDisposable {
   #image: { readonly revision: number; readonly image: MetadataImage } | null = null
   #storeDelayMsMax = 0
 
-  /** `original`: shares its time, object store and probes. */
+  /** The new cluster shares the time, object store and probes of `original`. */
   private constructor(options: ClusterOptions, original?: SimulatedCluster) {
     this.#options = options
     this.time = original?.time ?? new FakeTime({ isAlone: true })
@@ -248,32 +248,32 @@ export class SimulatedCluster implements AsyncDisposable {
     return { 'auto.create.topics.enable': 'false', ...journal, ...settings, ...brokerSettings?.[id - 1] }
   }
 
-  /** The paths of syncs for which the broker has kept its clients waiting, since the last call. */
+  /** Returns the paths of the fsyncs that blocked the broker's event loop since the last call. */
   takeBlockingSyncs(id: number): string[] {
     return this.#machineOf(id).blockingSyncs.splice(0)
   }
 
-  /** How far the memory for the broker's newest records is above its limit. */
+  /** The number of bytes by which the broker's cache of recent records exceeds its limit. */
   excessBytes(id: number): number {
     return this.#machineOf(id).excessBytes
   }
 
-  /** Asserts what must be true in the broker between two events. Its partitions have a `verify` of their own. */
+  /** Asserts the broker's invariants between two events. Partitions have their own `verify`. */
   verify(id: number): void {
     this.#machineOf(id).verify()
   }
 
-  /** The deaths since the last call. */
+  /** Returns the crashes since the last call. */
   takeDeaths(): Death[] {
     return this.#deaths.splice(0)
   }
 
-  /** Stops the broker in an orderly way, as SIGTERM does. */
+  /** Shuts the broker down cleanly, as SIGTERM does. */
   async stopBroker(id: number): Promise<void> {
     await this.time.until(this.endBroker(id))
   }
 
-  /** Like `stopBroker`, but the caller lets time pass. */
+  /** Like `stopBroker`, but the caller advances the time. */
   async endBroker(id: number): Promise<void> {
     const machine = this.#machineOf(id)
     const life = machine.life
@@ -288,7 +288,7 @@ export class SimulatedCluster implements AsyncDisposable {
     if (machine.life === life) machine.life = null
   }
 
-  /** Kills the process (kill -9). With `power` the machine loses its power, and everything that was not synced. */
+  /** Kills the process (kill -9). With `power`, the machine also loses power, and with it all unsynced data. */
   crashBroker(id: number, options: { power: boolean }): void {
     const machine = this.#machineOf(id)
     if (!options.power) return this.#kill(machine)
@@ -298,8 +298,8 @@ export class SimulatedCluster implements AsyncDisposable {
   }
 
   /**
-   * The machine loses its power at the disk operation with this number from now on. The operation may have its effect or not. `lost` is
-   * called when the machine can be started again.
+   * Schedules a power failure at the nth disk operation from now. That operation may or may not take effect. `lost` is called when the
+   * machine can be restarted.
    */
   losePowerAt(id: number, operation: number, lost: () => void): void {
     const machine = this.#machineOf(id)
@@ -314,7 +314,7 @@ export class SimulatedCluster implements AsyncDisposable {
     })
   }
 
-  /** Takes `losePowerAt` back. */
+  /** Cancels `losePowerAt`. */
   keepPower(id: number): void {
     this.#machineOf(id).keepPower()
   }
@@ -334,7 +334,7 @@ export class SimulatedCluster implements AsyncDisposable {
     life?.timers.goOn()
   }
 
-  /** Cuts the broker off from the metadata store. */
+  /** Partitions the broker from the metadata store. */
   cutFromStore(id: number, how: Absence = 'cut'): void {
     this.#machineOf(id).life?.store.interrupt(how)
   }
@@ -343,22 +343,22 @@ export class SimulatedCluster implements AsyncDisposable {
     this.#machineOf(id).life?.store.goOn()
   }
 
-  /** Stops the store or starts it again. While it is down it answers no broker. */
+  /** Stops or restarts the metadata store. While it is down, it responds to no broker. */
   storeIsDown(isDown: boolean): void {
     this.#trouble.isDown = isDown
   }
 
-  /** From now on each request to the store and each answer takes up to `delayMsMax`. */
+  /** Delays each subsequent store request and response by up to `delayMsMax`. */
   slowStore(delayMsMax: number): void {
     this.#storeDelayMsMax = delayMsMax
   }
 
-  /** Changes the machine's wall clock. The monotonic clock stays. */
+  /** Changes the machine's wall clock. The monotonic clock is unaffected. */
   jumpClock(id: number, byMs: number): void {
     this.#machineOf(id).wallOffsetMs += byMs
   }
 
-  /** What the machine's wall clock says. */
+  /** The machine's wall-clock time. */
   wallMsOf(id: number): number {
     return this.time.wallMs() + this.#machineOf(id).wallOffsetMs
   }
@@ -374,8 +374,8 @@ export class SimulatedCluster implements AsyncDisposable {
   }
 
   /**
-   * Another program fills the broker's disk but for `roomBytes`, and frees the space when the function is called that this returns.
-   * Null if the disk is full already.
+   * Fills the broker's disk except for `roomBytes`, as another process might. Returns a function that frees the space, or null if the disk
+   * is already full.
    */
   fillDisk(id: number, roomBytes = 0): (() => void) | null {
     const disk = this.disk(id)
@@ -392,7 +392,7 @@ export class SimulatedCluster implements AsyncDisposable {
     this.#machineOf(id).takeMemory()
   }
 
-  /** A text that changes with each new process on the machine, and when its clock jumps. */
+  /** A string that changes with each new process on the machine, and when its clock jumps. */
   lifeOf(id: number): string {
     const { lives, wallOffsetMs } = this.#machineOf(id)
     return `life ${lives} of ${id}, ${wallOffsetMs} ms off`
@@ -446,8 +446,8 @@ export class SimulatedCluster implements AsyncDisposable {
   }
 
   /**
-   * Another cluster on a network of its own, with a snapshot of all disks and of the metadata, and with the same object store. Its brokers
-   * do not run yet.
+   * Clones the cluster onto a separate network, with a snapshot of all disks and of the metadata, and with the same object store. The
+   * clone's brokers are not started.
    */
   copy(name: string): SimulatedCluster {
     const seed = `${name} of ${this.#options.seed}`
@@ -464,13 +464,13 @@ export class SimulatedCluster implements AsyncDisposable {
     return copy
   }
 
-  /** Removes files of a broker that does not run. */
+  /** Removes files of a stopped broker. */
   loseFiles(id: number, paths: readonly string[]): void {
     this.#still(id).loseFiles(paths)
     this.#deaths.push({ id, power: true })
   }
 
-  /** Inverts one bit in a file of a broker that does not run. Returns a function that restores the bit if the file still has it. */
+  /** Flips one bit in a file of a stopped broker. Returns a function that restores the bit if the file still contains it. */
   flipBit(id: number, path: string, bit: number): () => void {
     const machine = this.#still(id)
     const { disk } = machine
@@ -494,52 +494,52 @@ export class SimulatedCluster implements AsyncDisposable {
     return () => void unreadable.delete(own)
   }
 
-  /** Adds an empty second log directory to a broker that does not run, or removes the second one. */
+  /** Adds an empty second log directory to a stopped broker, or removes its second directory. */
   toggleDirectory(id: number): void {
     this.#still(id).toggleDirectory()
   }
 
-  /** Keeps a copy of the broker's data, as a backup or a snapshot does. */
+  /** Takes a backup of the broker's data. */
   copyData(id: number): void {
     this.#machineOf(id).copyData()
   }
 
-  /** Whether there is a copy that another process of the broker has made old. */
+  /** Whether a backup exists that a later process of the broker has made stale. */
   hasOldCopy(id: number): boolean {
     return this.#machineOf(id).hasOldCopy
   }
 
-  /** Whether the broker has lost no data of which the cluster may not know yet. */
+  /** Whether the broker is free of data loss that the cluster may not have detected yet. */
   isWhole(id: number): boolean {
     return this.#machineOf(id).isWhole
   }
 
-  /** What became of the broker's second log directory. */
+  /** The state of the broker's second log directory. */
   secondDirectory(id: number): SecondDirectory {
     return this.#machineOf(id).secondDirectory
   }
 
-  /** The second log directory is away from now on. `isNamed`: `log.dirs` still names it. */
+  /** Unmounts the second log directory. With `isNamed`, `log.dirs` still lists it. */
   takeDirectory(id: number, options: { isNamed: boolean }): void {
     this.#still(id).takeDirectory(options)
     this.#deaths.push({ id, power: true })
   }
 
-  /** The second log directory is back as it was, as the first in `log.dirs`. */
+  /** Remounts the second log directory unchanged, as the first entry of `log.dirs`. */
   returnDirectory(id: number): void {
     this.#still(id).returnDirectory()
   }
 
-  /** A machine whose broker does not run. */
+  /** Returns the machine of a stopped broker. */
   #still(id: number): Machine {
     const machine = this.#machineOf(id)
     assert(machine.life === null, `Broker ${id} does not run`)
-    // What happens to the disk now is not done by the broker.
+    // The following disk operations are not the broker's.
     machine.keepPower()
     return machine
   }
 
-  /** The process ends, and the machine runs on. Syncs that had not ended have done nothing. */
+  /** The process dies, but the machine keeps running. Unfinished fsyncs have no effect. */
   #kill(machine: Machine): void {
     this.#endLife(machine)
     machine.disk.killProcess()

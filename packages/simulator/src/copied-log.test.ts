@@ -10,7 +10,7 @@ import { copyIn } from './loads.ts'
 
 const PLACE = { topic: 't', partition: 0 }
 
-/** With one record for each of these leader epochs. */
+/** Imports a log with one record for each of these leader epochs. */
 function bringIn(disk: MemoryDisk, epochs: readonly number[]): void {
   const records = epochs.map((leaderEpoch) => ({ value: `old-${leaderEpoch}`, leaderEpoch }))
   copyIn(disk, PLACE, records)
@@ -33,7 +33,7 @@ async function fixture(seed: string, replicas: readonly number[]) {
       for (const id of cluster.ids) change(id)
       await cluster.time.until(Promise.all(cluster.ids.map((id) => cluster.launchBroker(id))))
     },
-    /** Every broker stopped: what all replicas have. */
+    /** Stops every broker and returns the contents of the replicas. */
     async contents() {
       for (const id of cluster.ids) if (cluster.isRunning(id)) await cluster.stopBroker(id)
       const logs = state().replicas.map((id) => replicaLog(cluster.disk(id), id, PLACE))
@@ -48,7 +48,7 @@ async function fixture(seed: string, replicas: readonly number[]) {
   }
 }
 
-test('a leader that comes back with records that nobody else has loses them, also behind copied ones', async () => {
+test('a returning leader truncates unreplicated records, including those after imported ones', async () => {
   await using w = await fixture('failover', [1, 2, 3])
   const { cluster } = w
   await w.restart((id) => bringIn(cluster.disk(id), [3, 8, 14]))
@@ -69,7 +69,7 @@ test('a leader that comes back with records that nobody else has loses them, als
   assert.deepEqual(await w.contents(), ['old-3', 'old-8', 'old-14', 'a', 'b', 'c'])
 })
 
-test('copies from brokers that took part in different elections become the same log', async () => {
+test('logs imported from brokers that saw different elections converge', async () => {
   await using w = await fixture('several', [1, 2, 3])
   const copies = [
     [3, 8],
@@ -83,7 +83,7 @@ test('copies from brokers that took part in different elections become the same 
   assert.deepEqual([values.slice(0, 2), values.at(-1)], [['old-3', 'old-8'], 'a'])
 })
 
-test('a log that was copied to the only replica is copied on to the replicas that are added', async () => {
+test('a log imported to the only replica is replicated to added replicas', async () => {
   await using w = await fixture('added', [2])
   await w.restart((id) => {
     if (id === 2) bringIn(w.cluster.disk(id), [3, 8, 14])
@@ -96,7 +96,7 @@ test('a log that was copied to the only replica is copied on to the replicas tha
   assert.deepEqual(await w.contents(), ['old-3', 'old-8', 'old-14', 'a'])
 })
 
-test('a replica whose copied files its leader does not have begins anew', async () => {
+test('a replica discards imported segments that its leader does not have', async () => {
   await using w = await fixture('one of three', [1, 2, 3])
   await w.send('a')
   await w.cluster.stopBroker(3)

@@ -1,6 +1,6 @@
 /**
- * A new replica copies a compacted partition with transactions and tombstones. The copy is interrupted at a random offset, for longer than
- * its leader retains deletions, while keys are replaced and deleted, and while the other replicas restart. In the end each replica must have
+ * A new replica replicates a compacted partition with transactions and tombstones. Replication is interrupted at a random offset for longer
+ * than the leader retains tombstones, while keys are updated and deleted and the other replicas restart. Finally, all replicas must have
  * the same keys and no open transaction.
  */
 import type { Random } from '@ottla/base'
@@ -33,7 +33,7 @@ const SETTINGS = {
   // One batch in each response.
   'replica.fetch.max.bytes': '100',
 }
-/** Longer than deletions are retained for an absent replica. */
+/** Longer than tombstones are retained for an offline replica. */
 const ABSENCE_MS = 5 * 24 * 60 * 60 * 1000
 const COMPACTION_MS = 700
 

@@ -30,13 +30,13 @@ async function fixture(seed: string, settings: { readonly [name: string]: string
   }
 }
 
-test('records with a confirmed deletion are deleted on every replica, whoever leads next', async () => {
+test('an acknowledged deletion applies to every replica, regardless of the next leader', async () => {
   await using w = await fixture('deleted everywhere')
   assert.equal(await w.remove(7, 5000), 7)
   assert.deepEqual([1, 2, 3].map(w.startAt), [7, 7, 7])
 })
 
-test('DeleteRecords waits for a replica that is cut off, until its timeout or the end of the replica’s session', async () => {
+test('DeleteRecords waits for a partitioned replica until the request times out or the replica’s session expires', async () => {
   await using w = await fixture('not everywhere')
   w.cluster.network.cut('broker-3', 'broker-1')
   assert.match(String(await w.remove(4, 1000)), /REQUEST_TIMED_OUT/)
@@ -63,7 +63,7 @@ test('DeleteRecords waits for a replica that is not in sync only while it is ali
   assert.ok(cluster.time.monotonicMs() - startMs < 10_000)
 })
 
-test('a deletion is confirmed only when an eligible leader replica that was away has it, and then holds if that replica leads', async () => {
+test('a deletion is acknowledged only after an offline ELR member applies it, and survives the election of that replica', async () => {
   await using w = await fixture('away', {}, [1, 2])
   const { cluster } = w
   await cluster.stopBroker(2)

@@ -1,10 +1,10 @@
-/** Copies of the files on a simulated disk, as a backup or a snapshot has them. */
+/** Backups of the files on a simulated disk. */
 import type { Disk } from '@ottla/base/disk'
 
 /** The content of each file, by its path; null for a directory. */
 export type DiskCopy = ReadonlyMap<string, Uint8Array | null>
 
-/** Everything below the directory as its programs see it now, also what is not synced. */
+/** Copies everything under the directory as processes see it now, including unsynced data. */
 export function copyOf(disk: Disk, directory: string): DiskCopy {
   const copy = new Map<string, Uint8Array | null>([[directory, null]])
   for (const { name, isDirectory } of disk.list(directory)) {

@@ -1,4 +1,4 @@
-/** What the replicas of a diskless topic send each other. */
+/** The inter-broker traffic of a diskless topic. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'

@@ -4,7 +4,7 @@ import { QUARANTINE_MS } from '@ottla/broker/testing/internals.ts'
 import { electLeaders } from '@ottla/client/admin'
 import { PLACE, tieredFixture } from './testing/tiered-fixture.ts'
 
-test('a diskless partition goes on after two leaders in a row that were not in sync, without the records between', async () => {
+test('a diskless partition continues after two consecutive unclean elections, without the records in between', async () => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000', 'retention.ms': '-1' }
   const settings = { 'diskless.merge.interval.ms': '5000' }
   await using fixture = await tieredFixture({ replicas: [3, 1, 2], configs, settings })

@@ -27,7 +27,7 @@ async function fixture(seed: string, configs: { [name: string]: string } = {}) {
     send: (value: string) => cluster.time.until(producer.send(TOPIC, { partition: 0, value })),
     state: () => cluster.image.topicsByName.get(TOPIC)!.partitions[0]!,
     failSync: (id: number) => cluster.disk(id).failNext({ operation: 'sync', path: LOG_PATH, code: 'EIO' }),
-    /** Every broker stopped: what each has, which must be the same. */
+    /** Stops every broker and returns the contents of the replicas, which must be equal. */
     async contents() {
       for (const id of IDS) if (cluster.isRunning(id)) await cluster.stopBroker(id)
       const logs = IDS.map((id) => replicaLog(cluster.disk(id), id, PLACE))
@@ -42,7 +42,7 @@ async function fixture(seed: string, configs: { [name: string]: string } = {}) {
   }
 }
 
-test('when a leader’s sync fails, producers continue within two seconds, and it follows when its log is back', async () => {
+test('when a leader’s fsync fails, producers resume within two seconds, and the replica becomes a follower once its log reopens', async () => {
   await using w = await fixture('leader')
   await w.send('a')
   w.failSync(1)
@@ -56,7 +56,7 @@ test('when a leader’s sync fails, producers continue within two seconds, and i
   assert.deepEqual(await w.contents(), ['a', 'b', 'c'])
 })
 
-test('a follower’s failed sync delays acks=all only until the leader knows of it', async () => {
+test('a follower’s failed fsync delays acks=all only until the leader is notified', async () => {
   await using w = await fixture('follower')
   await w.send('a')
   w.failSync(3)
@@ -70,7 +70,7 @@ test('a follower’s failed sync delays acks=all only until the leader knows of 
   assert.deepEqual(await w.contents(), ['a', 'b'])
 })
 
-test('a leader without a successor leads again in a new epoch, once its log is back', async () => {
+test('a leader without a successor is re-elected in a new epoch once its log reopens', async () => {
   await using w = await fixture('alone', { 'min.insync.replicas': '1' })
   await w.send('a')
   for (const id of [2, 3]) w.cluster.crashBroker(id, { power: false })
@@ -85,7 +85,7 @@ test('a leader without a successor leads again in a new epoch, once its log is b
   assert.deepEqual(await w.contents(), ['a', 'b', 'c'])
 })
 
-test('a failed log that has lost records above its checkpoint does not lead when it is open again', async () => {
+test('a failed log that lost records above its checkpoint is not elected after it reopens', async () => {
   await using w = await fixture('damaged')
   for (const value of ['a', 'b', 'c']) await w.send(value)
   for (const id of [2, 3]) await w.cluster.stopBroker(id)
@@ -100,11 +100,11 @@ test('a failed log that has lost records above its checkpoint does not lead when
   assert.deepEqual(await w.contents(), ['a', 'b', 'c'])
 })
 
-test('a disk that stays broken costs its broker its leaderships, and nothing else', async () => {
+test('a broker with a permanently failed disk loses only its leaderships', async () => {
   await using w = await fixture('for good')
   await w.send('a')
   w.failSync(1)
-  // Whatever it tries, its log does not open again.
+  // Every attempt to reopen the log fails.
   for (let i = 0; i < 50; i++)
     w.cluster.disk(1).failNext({ operation: 'create', path: '/data/.ottla-probe', code: 'ENOSPC' })
   for (const value of ['b', 'c', 'd']) {

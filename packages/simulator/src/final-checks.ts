@@ -1,4 +1,4 @@
-/** After all brokers have stopped: compares the logs on the disks with what clients were told and what they have read. */
+/** Compares the on-disk logs with the acknowledgements and records that clients received. Runs after all brokers have stopped. */
 import { type CommittedLog, committedIn } from './checkers/committed-records.ts'
 import { checkCompacted, type Known } from './checkers/compacted.ts'
 import { checkConsumed, checkProduced, checkSeen, checkWritten } from './checkers/history.ts'
@@ -36,7 +36,7 @@ export function finalChecks(cluster: SimulatedCluster, told: Told): string[] {
     ...[...TRANSACTED_PLACES, ...STREAMED_PLACES, ...COPIED_PLACES, REMAINS_PLACE].flatMap((place) =>
       differences(cluster, place),
     ),
-    // Its client gives requests up that the broker still stores. The last broker appends them while it stops.
+    // This client abandons requests that the broker still stores. The last broker appends them during its shutdown.
     ...differences(cluster, PIPELINED_PLACE, { mayEndEarlier: true }),
     ...cachedLog(cluster, told),
     ...(cluster.ids.length === 1 ? [...writtenLog(cluster, told), ...directories(cluster)] : []),
@@ -60,7 +60,7 @@ export function logOn(cluster: SimulatedCluster, id: number, place: Place): { lo
   return { log: { ...place, records }, wrong: wrong === null ? [] : [`damaged: ${nameOf(place)} on ${id}: ${wrong}`] }
 }
 
-/** The brokers that have the partition; all of them for a topic that the run has not. */
+/** The brokers that host the partition, or all brokers if the run does not have the topic. */
 export function holders({ image, ids }: SimulatedCluster, { topic, partition }: Place): readonly number[] {
   return image.topicsByName.get(topic)?.partitions[partition]?.replicas.toSorted() ?? ids
 }

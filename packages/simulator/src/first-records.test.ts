@@ -1,4 +1,4 @@
-/** New topics whose leaders hear of them later than the clients that write there. */
+/** New topics whose leaders learn of them later than their producers do. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
@@ -44,7 +44,7 @@ test('the first records for a new topic are stored in order, also with acks=0', 
   assert.deepEqual(stored, Array(TOPICS).fill(first))
 })
 
-/** Of the batches, which differ in that alone. */
+/** Returns the lengths of the batches, which differ only in length. */
 function lengthsIn(batches: Buffer): number[] {
   const lengths: number[] = []
   for (let at = 0; at < batches.length; at += 12 + batches.readInt32BE(at + 8))

@@ -79,7 +79,7 @@ class Fixture implements AsyncDisposable {
   }
 }
 
-test('a committed offset is never reported as missing, and one that was committed during the outage counts afterwards', async () => {
+test('a committed offset is never reported as missing, and a commit during the outage takes effect afterwards', async () => {
   await using fixture = await Fixture.start()
   const { cluster } = fixture
   assert.deepEqual([await fixture.commit('old', 1), await fixture.commit('g', 1)], ['NONE', 'NONE'])
@@ -100,7 +100,7 @@ test('a committed offset is never reported as missing, and one that was committe
   assert.deepEqual([await fixture.fetched('old'), await fixture.fetched('g')], [1, 2])
 })
 
-test('a coordinator that is cut off from the metadata store does not deny members that its successor knows', async () => {
+test('a coordinator that is partitioned from the metadata store does not reject members that its successor knows', async () => {
   await using fixture = await Fixture.start()
   const { cluster } = fixture
   const first = fixture.coordinator
@@ -112,7 +112,7 @@ test('a coordinator that is cut off from the metadata store does not deny member
   assert.equal((await asked).error, 'NOT_COORDINATOR')
 })
 
-test('a replaced coordinator does not take delayed fetches for proof that it still leads', async () => {
+test('a replaced coordinator does not treat delayed fetches as proof of its leadership', async () => {
   const distanceMs = (from: string, to: string) => (to === 'broker-1' && from.startsWith('broker') ? 300 : 0)
   const pace = { distanceMs, syncMs: () => 0, turnMs: () => 0 }
   await using cluster = await SimulatedCluster.start({ seed: 'stale', settings: SETTINGS, pace })
@@ -139,7 +139,7 @@ test('a replaced coordinator does not take delayed fetches for proof that it sti
   assert.equal(errorName(response.errorCode), 'NOT_COORDINATOR')
 })
 
-test('groups go on while no broker reaches the metadata store', async () => {
+test('groups keep working while no broker can reach the metadata store', async () => {
   await using fixture = await Fixture.start()
   const { cluster } = fixture
   const member = await fixture.heartbeat(fixture.coordinator, { memberEpoch: 0 })

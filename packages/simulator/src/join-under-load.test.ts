@@ -1,4 +1,4 @@
-/** Followers that catch up while their partition is written to without a pause, over ways longer than the time between two batches. */
+/** Followers that catch up under continuous writes, with a network latency longer than the interval between batches. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { alterPartitionReassignments, createTopics } from '@ottla/client/admin'
@@ -12,11 +12,11 @@ const JOIN_MS_MAX = 3_000
 interface Load {
   readonly acks: -1 | 1
   readonly everyMs: number
-  /** Between two brokers, the most. */
+  /** The maximum latency between two brokers. */
   readonly wayMs: number
 }
 
-/** A partition that is written to without a pause until the test is over. */
+/** A partition that receives continuous writes until the test ends. */
 class Fixture implements AsyncDisposable {
   readonly cluster: SimulatedCluster
   readonly #load: Load
@@ -41,7 +41,7 @@ class Fixture implements AsyncDisposable {
     return this.cluster.image.topicsByName.get(TOPIC)!.partitions[0]!
   }
 
-  /** A process that ends takes its ways' delays with it. */
+  /** The latencies of a process's links are reset when it exits. */
   slow(): void {
     const { ids, network } = this.cluster
     for (const id of ids) {
@@ -59,7 +59,7 @@ class Fixture implements AsyncDisposable {
       builder.append({ timestampMs: this.cluster.time.wallMs(), key: null, value: Buffer.alloc(100) })
       const topicData = [{ name: TOPIC, partitionData: [{ index: 0, records: Buffer.from(builder.build()) }] }]
       const request = { acks: this.#load.acks, timeoutMs: 30_000, topicData }
-      // The leader may stop: then there is nothing more to write to.
+      // The request may fail because the leader has stopped.
       connection.request(Produce, request, { versionMax: 12 }).catch(() => {
         this.#isOn = false
       })
@@ -68,7 +68,7 @@ class Fixture implements AsyncDisposable {
     write()
   }
 
-  /** Its process dies, and the cluster has seen it. */
+  /** Kills the broker and waits until the cluster detects it. */
   async crash(id: number): Promise<void> {
     this.cluster.crashBroker(id, { power: false })
     await this.cluster.time.untilTrue(() => !this.partition.isr.includes(id))
@@ -98,7 +98,7 @@ const LOADS: readonly Load[] = [
 for (const load of LOADS) {
   const { acks, everyMs, wayMs } = load
   const under = `a batch each ${everyMs} ms with acks ${acks}, ways of up to ${wayMs} ms`
-  test(`a follower that comes back is soon in sync: ${under}`, async () => {
+  test(`a restarted follower rejoins the ISR promptly: ${under}`, async () => {
     await using w = await Fixture.start(load, { brokers: 2, replicas: [1, 2] })
     await w.crash(2)
     await w.writeTo(1)
@@ -121,7 +121,7 @@ test('a partition under steady load moves to another broker', async () => {
   assert.deepEqual(w.partition.replicas, [2])
 })
 
-test('while brokers are restarted one after the other under load, the partition has a leader', async () => {
+test('the partition keeps a leader during a rolling restart under load', async () => {
   await using w = await Fixture.start({ acks: 1, everyMs: 1, wayMs: 20 }, { brokers: 2, replicas: [1, 2] })
   await w.writeTo(1)
   await w.cluster.stopBroker(2)

@@ -8,7 +8,7 @@ const TOPIC = 't'
 /** A third of a session. */
 const WRITE_MS_MAX = 3000
 
-test('producers do not wait for the end of a session if the killed broker leads nothing and so has no followers', async () => {
+test('producers do not wait for session expiry if the killed broker leads no partition and so has no followers', async () => {
   await using cluster = await SimulatedCluster.start({ seed: 'killed follower', brokers: 3 })
   const client = await cluster.client()
   await cluster.time.until(createTopics(client, [{ name: TOPIC, assignments: [[1, 2, 3]] }]))
@@ -28,7 +28,7 @@ test('producers do not wait for the end of a session if the killed broker leads 
   await cluster.time.until(producer[Symbol.asyncDispose]())
 })
 
-test('a killed broker that is started again at once need not wait for the end of its session, nor do producers', async () => {
+test('if a killed broker restarts immediately, neither it nor producers wait for its session to expire', async () => {
   for (const killed of [1, 3]) {
     await using cluster = await SimulatedCluster.start({ seed: 'started again', brokers: 3 })
     const client = await cluster.client()

@@ -1,4 +1,7 @@
-/** The loads from which a cluster run chooses: what each needs, and how it starts. docs/internals/fault-testing.md lists what each checks. */
+/**
+ * The workloads from which a cluster run chooses, with their requirements and start functions. docs/internals/fault-testing.md lists what
+ * each checks.
+ */
 
 import type { MemoryDisk } from '@ottla/base/disk'
 import { assignOffset, BatchBuilder, CODECS } from '@ottla/protocol/records'
@@ -101,9 +104,9 @@ export type LoadName =
 export interface Load {
   /** The topics that must exist before it starts. */
   readonly topics?: readonly string[]
-  /** Loads that it depends on, directly or not. They stand before it in the table. */
+  /** Direct and transitive dependencies. They precede this workload in the table. */
   readonly needs?: readonly LoadName[]
-  /** The kinds of faults that its checker is made for. Half of its runs favor them instead of those of the scenario. */
+  /** The fault kinds that this workload's checker targets. Half of its runs favor them over those of the scenario. */
   readonly favored?: readonly string[]
   readonly needsThreeBrokers?: true
   /** Its data do not survive the loss of a disk. */
@@ -363,13 +366,13 @@ function mirror(stage: Stage): Promise<Workload> {
 
 interface CopiedRecord {
   readonly value: string
-  /** Its leader in the other cluster. They do not fall. */
+  /** The leader epoch in the source cluster. Epochs never decrease. */
   readonly leaderEpoch: number
 }
 
 /**
- * Brings logs of another cluster into stopped brokers, as an operator does who copies partition directories from Apache Kafka.
- * Replaces the files of an empty replica.
+ * Imports logs from another cluster into stopped brokers, like an operator who copies partition directories from Apache Kafka. Replaces the
+ * files of an empty replica.
  */
 export function copyIn(disk: MemoryDisk, place: Place, records: readonly CopiedRecord[]): void {
   const directory = partitionDirectory(disk, place)!

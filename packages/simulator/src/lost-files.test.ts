@@ -8,10 +8,10 @@ const TOPIC = 't'
 const SEGMENT = `/data/${TOPIC}-0/00000000000000000000.log`
 const [LEADER, FOLLOWER] = [3, 2]
 const SOON_MS = 300
-/** Long enough to notice that files are gone, and to begin the log anew. */
+/** Long enough to detect missing files and recreate the log. */
 const NOTICED_MS = 2500
 
-test('a replica that comes back first, without a file of its log, does not lead before those that have the records', async () => {
+test('a replica that restarts first with a missing log file is not elected before the replicas that have the records', async () => {
   const settings = { 'log.flush.offset.checkpoint.interval.ms': '1000' }
   await using cluster = await SimulatedCluster.start({ seed: 'lost segment', settings })
   const { time } = cluster
@@ -41,7 +41,7 @@ test('a replica that comes back first, without a file of its log, does not lead 
   await time.until(Promise.resolve(client[Symbol.asyncDispose]()))
 })
 
-test('a replica that loses its files while its leader asks for it to be in sync does not lead without them', async () => {
+test('a replica that loses its files during an ISR expansion is not elected without them', async () => {
   await using cluster = await SimulatedCluster.start({ seed: 'lost files' })
   const { time, network } = cluster
   const client = await cluster.client()

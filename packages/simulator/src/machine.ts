@@ -27,16 +27,16 @@ export const SYNC_MS_MAX = 3
 /** The log directory of a broker. Some brokers have the second one too. */
 export const DATA_DIRECTORY = '/data'
 export const SECOND_DIRECTORY = '/data-2'
-/** Where the files of the second directory are while its disk is away. */
+/** Holds the files of the second directory while its disk is unmounted. */
 const AWAY = '/away'
-/** Where the files are that a broker wrote to the place of the second directory while its disk was away. */
+/** Holds the files that a broker wrote to the mount point of the second directory while its disk was unmounted. */
 const HIDDEN = '/hidden'
-/** Memory for a broker's newest records, which is more than most runs write. */
+/** The size of a broker's cache of recent records. It exceeds what most runs write. */
 const TAIL_BYTES_MAX = 4 * 1024 * 1024
 /** The limit may be exceeded by the newest chunk, and by what is not written yet. */
 const TAIL_EXCESS_BYTES_MAX = 1.5 * 1024 * 1024
 
-/** The version of Ottla. `previous` supports one level less of the forms of the metadata than this version. */
+/** The Ottla version. `previous` supports one metadata level less than the current version. */
 export type Version = 'previous' | 'current'
 
 export function featuresOf(version: Version): readonly SupportedFeature[] {
@@ -47,10 +47,10 @@ export function featuresOf(version: Version): readonly SupportedFeature[] {
   })
 }
 
-/** `replaced`: its disk is away, and the broker writes to an empty directory in its place. */
+/** `replaced`: the disk is unmounted, and the broker writes to the empty mount point. */
 export type SecondDirectory = 'none' | 'there' | 'away' | 'replaced'
 
-/** One process. Its code has no effect after its end. */
+/** One incarnation of the broker process. Its code has no effect after it ends. */
 export interface Life {
   /** Null while the broker starts. */
   broker: Broker | null
@@ -59,7 +59,7 @@ export interface Life {
   isReplaced: boolean
   readonly timers: ProcessTimers
   readonly disk: ProcessDisk
-  /** The same disk for what runs in threads, which may wait for syncs. */
+  /** The same disk for worker threads, which may block on fsync. */
   readonly threadDisk: ProcessDisk
   readonly store: SessionStore
   readonly objects: ProcessObjects
@@ -82,7 +82,7 @@ export interface MachineOptions {
   readonly logDirectories: readonly string[]
 }
 
-/** An earlier state of the log directories, and the life of the process that used them. */
+/** An earlier state of the log directories, and the incarnation that used them. */
 interface EarlierData {
   readonly life: number
   readonly copies: readonly DiskCopy[]
@@ -94,17 +94,17 @@ export class Machine {
   readonly logger = new MemoryLogger()
   disk: MemoryDisk
   syncMsMax = SYNC_MS_MAX
-  /** The error of its wall clock. */
+  /** The skew of the machine's wall clock. */
   wallOffsetMs = 0
   /** The version that its next processes run. */
   version: Version
   lives = 0
-  /** The last of its processes that has served. */
+  /** The last incarnation that served requests. */
   lastServing = 0
   /** How often the machine was booted. */
   boots = 0
   life: Life | null = null
-  /** The paths of syncs for which the event loop has waited while the broker served. */
+  /** The paths of the fsyncs that blocked the event loop while the broker was serving. */
   readonly blockingSyncs: string[] = []
   /** `log.dirs` of its next processes. */
   logDirectories: readonly string[]
@@ -112,7 +112,7 @@ export class Machine {
   readonly unreadable = new Set<RegExp>()
   #earlier: EarlierData | null = null
   #hidden = 0
-  /** The last of its processes before it lost data. */
+  /** The last incarnation before the machine lost data. */
   #lostAfter = -1
   readonly #time: FakeTime
   readonly #seed: number | string
@@ -153,7 +153,7 @@ export class Machine {
     return life
   }
 
-  /** A broker that serves does nothing else while it waits for a sync. Before and after that it may wait. */
+  /** A blocking fsync stalls a serving broker. Blocking is allowed during startup and shutdown. */
   #blocked(life: Life, path: string): void {
     if (this.life === life && life.broker !== null && !life.isStopping) this.blockingSyncs.push(path)
   }
@@ -174,7 +174,7 @@ export class Machine {
     return Math.max(0, (this.life?.tail.liveBytes ?? 0) - TAIL_BYTES_MAX - TAIL_EXCESS_BYTES_MAX)
   }
 
-  /** Asserts what must be true in the current process between two events. */
+  /** Asserts the invariants of the current process between two events. */
   verify(): void {
     this.life?.tail.verify()
     this.life?.broker?.verify()
@@ -186,18 +186,18 @@ export class Machine {
     tail?.give(tail.take(TAIL_BYTES_MAX))
   }
 
-  /** The power fails at the disk operation with this number from now on, also if another process does it. */
+  /** Schedules a power failure at the nth disk operation from now, even if a later process performs it. */
   losePowerAt(operation: number, lost: () => void): void {
     const { disk } = this
     disk.crashAtOperation(disk.operations + operation, lost)
   }
 
-  /** Takes `losePowerAt` back. */
+  /** Cancels `losePowerAt`. */
   keepPower(): void {
     this.disk.crashAtOperation(Infinity)
   }
 
-  /** Only what was synced is left on the disk for certain. */
+  /** Only synced data is guaranteed to survive. */
   losePower(): void {
     this.disk.crash()
     this.boots++
@@ -209,7 +209,7 @@ export class Machine {
     this.#lostAfter = this.lives
   }
 
-  /** Takes files or directories away, as an operator or a damaged file system may. */
+  /** Removes files or directories, as an operator or a corrupt file system might. */
   loseFiles(paths: readonly string[]): void {
     for (const path of paths) this.disk.rename(path, `${HIDDEN}-${++this.#hidden}`)
     this.disk.syncAll()
@@ -231,7 +231,7 @@ export class Machine {
     this.#lostAfter = this.lives
   }
 
-  /** Whether the cluster knows what the machine has: it has lost nothing since a process of it has served. */
+  /** Whether the cluster's view of the machine is accurate: no data was lost since a broker last served on it. */
   get isWhole(): boolean {
     return this.lastServing > this.#lostAfter && ['none', 'there'].includes(this.secondDirectory)
   }
@@ -243,7 +243,7 @@ export class Machine {
     this.#earlier = { life: lives, copies }
   }
 
-  /** Whether there is a copy that a later process than its own has made old: by serving, as a start alone does not tell the cluster. */
+  /** Whether a backup exists that a later incarnation has made stale by serving. A startup alone is not visible to the cluster. */
   get hasOldCopy(): boolean {
     return this.#earlier !== null && this.#earlier.life < this.lastServing
   }
@@ -261,8 +261,7 @@ export class Machine {
   }
 
   /**
-   * Takes the disk of the second log directory away. `log.dirs` still names the directory, which is empty then, or does not name it
-   * any more.
+   * Unmounts the disk of the second log directory. `log.dirs` either still lists the directory, which is then empty, or no longer lists it.
    */
   takeDirectory({ isNamed }: { isNamed: boolean }): void {
     this.disk.rename(SECOND_DIRECTORY, AWAY)
@@ -278,7 +277,7 @@ export class Machine {
     this.logDirectories = isThere ? [DATA_DIRECTORY] : [DATA_DIRECTORY, SECOND_DIRECTORY]
   }
 
-  /** Puts the disk back as it was, as the first log directory. Files that were written to its place meanwhile are hidden. */
+  /** Remounts the disk unchanged, as the first log directory. Files written to the mount point meanwhile are hidden. */
   returnDirectory(): void {
     if (this.disk.exists(SECOND_DIRECTORY)) this.disk.rename(SECOND_DIRECTORY, `${HIDDEN}-${++this.#hidden}`)
     this.disk.rename(AWAY, SECOND_DIRECTORY)
@@ -301,8 +300,8 @@ export class Machine {
 }
 
 /**
- * The object store as one process sees it. After the end of the process no call settles, so that its code does not go on to the next step.
- * What it has asked for may still happen.
+ * One process's view of the object store. After the process ends, no call settles, so its code makes no further progress. Requests already
+ * sent may still take effect.
  */
 class ProcessObjects implements ObjectStore {
   readonly #store: ObjectStore

@@ -49,7 +49,7 @@ test('a file with property tests runs with new seeds', () => {
   assert.equal(status, 0)
 })
 
-test('wrong arguments are rejected with their reason', () => {
+test('invalid arguments are rejected with a reason', () => {
   for (const args of ['--minutes x', '--minutes 0', '--jobs 0', '--seed 1.5', '--brokers 2', '--nothing', 'extra']) {
     assert.throws(() => parseArguments(args.split(' ')), UsageError, args)
   }

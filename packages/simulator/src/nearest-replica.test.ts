@@ -54,7 +54,7 @@ test('a consumer at a follower gets acknowledged records after a few round trips
     assert.equal(await w.next(), `v${i}`)
     const tookMs = w.cluster.time.monotonicMs() - acknowledgedMs
     assert.ok(tookMs <= 50, `${tookMs} ms`)
-    // Between two records everybody waits: the follower at the leader, the consumer at the follower.
+    // Between records, both fetches are parked: the follower's at the leader, and the consumer's at the follower.
     await w.cluster.time.run(100)
   }
 })

@@ -1,22 +1,21 @@
 /**
- * How long everything takes in a run without faults, drawn from its seed: the distance between hosts, the duration of syncs,
- * and the delay of event loops. Faults add to this. Pure.
+ * The baseline latencies of a run, derived from its seed: network latency, fsync duration and event loop delay. Faults add to them. Pure.
  */
 import { seededRandom } from '@ottla/base'
 
 export interface Pace {
-  /** Time for one way, in ms. */
+  /** The one-way latency, in ms. */
   readonly distanceMs: (from: string, to: string) => number
-  /** The shortest time of a sync on the machine. */
+  /** The minimum fsync duration on the machine. */
   readonly syncMs: (host: string) => number
-  /** From a turn of a process's event loop until the work that was put off to its end. */
+  /** The delay from an event loop turn to the work that was deferred to its end. */
   readonly turnMs: (host: string) => number
 }
 
-/** Nothing takes any time, for tests that count milliseconds themselves. */
+/** No latency, for tests that measure time themselves. */
 export const NO_PACE: Pace = { distanceMs: () => 0, syncMs: () => 0, turnMs: () => 0 }
 
-/** Time from a host to the middle of the network. */
+/** The latency from a host to the center of the network. */
 const NEAR_MS = [0.1, 0.3, 0.6, 1] as const
 /** The same for a host in another region. */
 const FAR_MS = [12, 16, 20] as const

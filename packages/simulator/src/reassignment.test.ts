@@ -1,4 +1,4 @@
-/** Partitions that move between brokers while they are written and read, whatever happens to the brokers meanwhile. */
+/** Partition reassignments under produce and consume load, with broker failures. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
@@ -44,7 +44,7 @@ class Fixture implements AsyncDisposable {
     })
   }
 
-  /** Four brokers, two partitions on the first three, a producer and a reader of both that do not rest. */
+  /** Starts four brokers, two partitions on the first three, and a continuous producer and consumer of both. */
   static async start(seed: string): Promise<Fixture> {
     const w = new Fixture(await SimulatedCluster.start({ seed, brokers: 4, settings: SETTINGS }), seed)
     const assignments = [
@@ -66,7 +66,7 @@ class Fixture implements AsyncDisposable {
     return client
   }
 
-  /** By somebody who connects to brokers that are there. */
+  /** Uses a new client that connects to the live brokers. */
   async ask<T>(question: (client: Awaited<ReturnType<SimulatedCluster['client']>>) => Promise<T>): Promise<T> {
     const client = await this.cluster.client()
     const answer = await this.cluster.time.until(question(client))
@@ -92,7 +92,7 @@ class Fixture implements AsyncDisposable {
     return this.cluster.image.controllerId
   }
 
-  /** Until the replicas are these and all of them in sync, whoever else has been one meanwhile. */
+  /** Waits until exactly these replicas are assigned and in sync, regardless of intermediate assignments. */
   async untilOn(...replicas: readonly (readonly number[])[]): Promise<void> {
     await this.cluster.time.untilTrue(() =>
       replicas.every((wanted, index) => {
@@ -102,7 +102,7 @@ class Fixture implements AsyncDisposable {
     )
   }
 
-  /** Everything that was acknowledged is on all replicas, once and in order, was read, and is on nobody else's disk. */
+  /** Asserts that every acknowledged record is on all replicas once and in order, was consumed, and is on no other broker's disk. */
   async check(): Promise<void> {
     await this.cluster.time.run(LOAD_MS)
     this.#workload.endProducing()
@@ -142,7 +142,7 @@ class Fixture implements AsyncDisposable {
         .disk(id)
         .list(DATA_DIRECTORY)
         .filter((entry) => entry.name.startsWith(name))
-      // Who was down when its replica went has put it aside.
+      // A broker that was down when its replica was removed has set the directory aside.
       assert.deepEqual(
         left.filter((entry) => !entry.name.endsWith('-stray')),
         [],
@@ -158,7 +158,7 @@ class Fixture implements AsyncDisposable {
   }
 }
 
-test('partitions, also their leaders, move to other brokers under load and lose nothing', async () => {
+test('partitions and their leaders move to other brokers under load without data loss', async () => {
   await using w = await Fixture.start('moves')
   const before = w.partition()
   await w.reassign([4, 2, 3], [3, 4])
@@ -233,7 +233,7 @@ test('a cancelled reassignment leaves nothing on the new replica', async () => {
   await w.check()
 })
 
-test('a topic that gets more replicas takes records meanwhile, with as many copies as before', async () => {
+test('a topic accepts writes at its old replication factor while replicas are added', async () => {
   const settings = { ...SETTINGS, 'min.insync.replicas': '2' }
   await using cluster = await SimulatedCluster.start({ seed: 'more replicas', brokers: 3, settings })
   const client = await cluster.client()

@@ -12,7 +12,7 @@ const GROUP = 'g'
 const IDS = [1, 2, 3]
 const PLACE = { topic: TOPIC, partition: 0 }
 
-/** Three brokers, a topic on all of them, and an admin; clients that are connected stay so, whatever becomes of the topic. */
+/** Three brokers, a topic on all of them, and an admin client. Clients stay connected while the topic is recreated. */
 async function fixture(seed: string) {
   const cluster = await SimulatedCluster.start({ seed })
   const stack = new AsyncDisposableStack()
@@ -33,7 +33,7 @@ async function fixture(seed: string) {
     admin,
     owned,
     client: async () => owned(await cluster.client()),
-    /** By somebody who connects to a broker that is there. */
+    /** Uses a new client that connects to a live broker. */
     recreate: async () => {
       const by = owned(await cluster.client())
       await cluster.time.until(deleteTopics(by, [TOPIC]))
@@ -63,12 +63,12 @@ test('clients that read and write by name change to the new topic completely, an
   for (const value of ['a', 'b', 'c']) await w.send(value)
   assert.deepEqual([await next(), await next(), await next()], ['a', 'b', 'c'])
   await w.recreate()
-  // More than there were in the old one: its next offset is one of the new one's.
+  // More records than the old topic had, so that the old position is a valid offset in the new topic.
   for (const value of ['u', 'v', 'w', 'x', 'y']) await w.send(value)
   assert.deepEqual([await next(), await next(), await next(), await next(), await next()], ['u', 'v', 'w', 'x', 'y'])
 })
 
-test('a reader is told that the topic is another one, if it asks for that', async () => {
+test('a consumer can opt in to an error when the topic is recreated', async () => {
   await using w = await fixture('is told')
   const next = await assigned(w, 'error')
   await w.send('a')
@@ -98,7 +98,7 @@ test('a broker that was down during the change has only the new topic’s record
   }
 })
 
-test('a follower that was cut off during the change follows the new topic from its beginning', async () => {
+test('a follower that was partitioned during the change replicates the new topic from its beginning', async () => {
   await using w = await fixture('cut')
   for (const value of ['a', 'b', 'c']) await w.send(value)
   w.cluster.cutFromStore(3)
@@ -129,7 +129,7 @@ test('a group’s offsets for the deleted topic are gone, and it reads the new t
 })
 
 for (const protocol of ['classic', 'consumer'] as const) {
-  test(`a member of a ${protocol} group that goes on over the change commits nothing of the old topic`, async () => {
+  test(`a member of a ${protocol} group that keeps running across the change commits no offsets of the old topic`, async () => {
     await using w = await fixture(`member ${protocol}`)
     const options = { group: GROUP, topics: [TOPIC], from: 'beginning', protocol, autoCommit: false } as const
     const consumer = w.owned(await w.cluster.time.until(GroupConsumer.join(await w.client(), options)))
@@ -143,7 +143,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
     assert.deepEqual([await next(), await next(), await next()], ['a', 'b', 'c'])
     await w.recreate()
     for (const value of ['u', 'v', 'w', 'x', 'y']) await w.send(value)
-    // It has `c` in hand, and finds out about the topic by itself.
+    // The member is processing `c`, and detects the new topic by itself.
     await w.cluster.time.run(2000)
     assert.ok(
       (await committed()).every((offset) => offset === 0),

@@ -18,7 +18,7 @@ const SETTINGS = {
   socketTimeoutMs: 1000,
 }
 
-/** Of a partition that leads here as soon as `leads` is true: then it has no follower role. */
+/** A stub partition that becomes the leader, and loses its follower role, as soon as `leads` is true. */
 function partitionThat(state: { leads: boolean }): FollowedPartition {
   return {
     topicId: 'AAAAAAAAAAAAAAAAAAAAAQ',

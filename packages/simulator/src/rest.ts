@@ -1,4 +1,4 @@
-/** Decides when a cluster is at rest: all brokers serve, every replica has all records, and readers have read them. */
+/** Decides when a cluster is quiescent: all brokers serve, every replica has all records, and readers have read them. */
 import type { Partition } from '@ottla/broker/testing/internals.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { ProduceAndRead } from './workloads/produce-and-read.ts'
@@ -15,7 +15,7 @@ export class Rest {
     this.#places = places
   }
 
-  /** What still has to happen until the cluster is at rest; null at rest. */
+  /** Describes the pending work, or returns null if the cluster is quiescent. */
   unrest(): string | null {
     const cluster = this.#cluster
     const absent = cluster.ids.find((id) => cluster.serving(id) === null)
@@ -33,7 +33,7 @@ export class Rest {
     return this.#imageOf(place)?.leader ?? -1
   }
 
-  /** The partition on the broker that leads it by the image. */
+  /** The leader replica according to the metadata image. */
   leading(place: Place): Partition | undefined {
     return this.replica(this.leaderOf(place), place)
   }

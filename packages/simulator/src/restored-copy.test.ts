@@ -9,7 +9,7 @@ import { DATA_DIRECTORY } from './machine.ts'
 const TOPIC = 't'
 const RECORDS = 20
 
-test('after a power failure no broker leads with an old copy of its data, be it of a stopped or of a running broker', async () => {
+test('after a power failure, no broker leads with a stale backup, whether it was taken from a stopped or a running broker', async () => {
   for (const isCopiedRunning of [false, true]) {
     await using cluster = await SimulatedCluster.start({ seed: 'restored copy', brokers: 3 })
     const client = await cluster.client()

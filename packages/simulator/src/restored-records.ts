@@ -1,6 +1,6 @@
 /**
- * Puts the records of diskless topics into the logs of stopped brokers, so that the checkers read them as they read all others: where a log
- * has references, and in front of it what only tiered storage has.
+ * Materializes the records of diskless topics in the logs of stopped brokers, so that the checkers can read them like any others. Resolves
+ * the references in each log, and prepends the records that exist only in tiered storage.
  */
 import { assert } from '@ottla/base'
 import type { MemoryDisk } from '@ottla/base/disk'
@@ -17,7 +17,7 @@ import { nameOf, type Place } from './workloads/workload.ts'
 const LOG_SUFFIX = '.log'
 const OBJECT_BYTES_MAX = 2 ** 30
 
-/** Returns what is wrong: records that no object has. */
+/** Returns the anomalies: records that no object contains. */
 export async function restoreRecords(cluster: SimulatedCluster, places: readonly Place[]): Promise<string[]> {
   const wrong: string[] = []
   for (const place of places) {

@@ -18,7 +18,7 @@ async function leased() {
   return { session, trouble, lease, after }
 }
 
-test('while the store is down a lease ends in its process, and its key stays for a time to live after the outage', async () => {
+test('while the store is down, a lease expires locally, and its key survives for one TTL after the outage', async () => {
   const { session, trouble, lease, after } = await leased()
   trouble.isDown = true
   assert.deepEqual(await after(10 * TTL_MS), { isLive: false, hasKey: true })
@@ -37,7 +37,7 @@ test('a lease survives a short outage', async () => {
   assert.deepEqual(await after(10 * TTL_MS), { isLive: true, hasKey: true })
 })
 
-test('the lease of a process that is cut off ends there before it ends in the store', async () => {
+test('the lease of a partitioned process expires locally before it expires in the store', async () => {
   const { session, after } = await leased()
   session.interrupt('cut')
   assert.deepEqual(await after(TTL_MS - 1), { isLive: false, hasKey: true })

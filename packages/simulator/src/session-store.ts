@@ -30,7 +30,7 @@ export class StoreTrouble {
     this.delayMs = delayMs
   }
 
-  /** The store answers no process. */
+  /** Whether the store is down for all processes. */
   get isDown(): boolean {
     return this.#isDown
   }
@@ -41,7 +41,7 @@ export class StoreTrouble {
   }
 }
 
-/** How long a process that is cut off waits for an answer. */
+/** How long a partitioned process waits for a response. */
 const UNANSWERED_MS = 500
 /** A process counts the time to live from before its last renewal. */
 const LOCAL_TTL_SHARE = 0.8
@@ -55,13 +55,13 @@ interface HeldLease {
   storeExpiry: Timer | null
 }
 
-/** `still`: the process is suspended, and continues its requests later. `cut`: it gets no answer. */
+/** `still`: the process is suspended, and resumes its requests later. `cut`: the process is partitioned from the store. */
 export type Absence = 'still' | 'cut'
 
 export class SessionStore implements MetadataStore {
   readonly isShared: boolean
   readonly #store: MetadataStore
-  /** Timers of the store, which run on when the process does not. */
+  /** The store's timers, which keep running while the process is suspended or dead. */
   readonly #timers: Timers
   readonly #trouble: StoreTrouble
   readonly #leases = new Set<HeldLease>()
@@ -157,7 +157,7 @@ export class SessionStore implements MetadataStore {
     await this.#reach()
     const answer = await ask()
     await this.#late()
-    // The store has carried out the request, even if the answer does not arrive.
+    // The store has executed the request, even if the response is lost.
     await this.#reach()
     return this.#isOver ? deferred<never>().promise : answer
   }

@@ -5,7 +5,7 @@ import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
 import { NO_PACE } from './pace.ts'
 
-/** No multiple of the 5 ms after which a follower asks again that cannot extend its fetch. */
+/** Not a multiple of the 5 ms after which a follower that cannot extend its fetch sends a new one. */
 const SYNC_MS = 53
 
 test('a record is acknowledged as soon as all replicas have synced it, while quiet partitions are fetched from the same leader', async () => {

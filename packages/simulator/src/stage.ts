@@ -15,11 +15,11 @@ export interface StageParts {
   readonly cluster: SimulatedCluster
   readonly rest: Rest
   readonly traffic: ProduceAndRead
-  /** Two clients that faults may hit, and one that they never do. */
+  /** Two clients that are subject to faults, and one that is not. */
   readonly first: Client
   readonly second: Client
   readonly steady: Client
-  /** Since when no fault is active and every broker serves; null if that is not so. */
+  /** The time since which no fault has been active and all brokers have been serving. Null otherwise. */
   readonly calmSinceMs: () => number | null
   /** Reports that a record was acknowledged with acks=all, or was read. */
   readonly onExposed: (place: Place, offset: number) => void

@@ -18,12 +18,12 @@ const PART_BYTES = 5 * 1024 * 1024
 const SEGMENT_BYTES = 1024 ** 3
 const BYTES_PER_MS = 1000 / ALL.length
 const VALUE = Buffer.alloc(32)
-/** With its header. */
+/** Includes the batch header. */
 const BATCH_BYTES = 100
 
 interface Case {
   readonly kind: 'tiered' | 'diskless'
-  /** Between two batches of a partition; null at rest. */
+  /** The interval between the batches of a partition, or null for an idle topic. */
   readonly tickMs: number | null
   readonly warmUpMs: number
   readonly countedMs: number

@@ -8,10 +8,10 @@ const TOPIC = 't'
 const PARTITIONS = 3
 const RECORD_BYTES = 40_000
 const RECORDS = 120
-/** A fifth of a second for a record, and so far below what a fetch brings. */
+/** One record per 200 ms, far less than one fetch returns. */
 const RATE = 200_000
 const STEP_MS = 100
-/** `replica.fetch.max.bytes`: the most that is owed then. */
+/** `replica.fetch.max.bytes`: the most by which the last response can exceed the quota. */
 const LAST_ANSWER_BYTES = 1_048_576
 
 type Entries = Readonly<Record<string, string>>
@@ -43,7 +43,7 @@ async function createAll(cluster: SimulatedCluster): Promise<void> {
   await cluster.time.until(client[Symbol.asyncDispose]())
 }
 
-/** Two brokers; the second is away while the first takes some megabytes. */
+/** Two brokers. The second is offline while the first receives several megabytes. */
 async function fixture(
   seed: string,
   configs: { readonly broker: number; readonly entries: Entries; readonly topic: Entries },
@@ -85,7 +85,7 @@ function assertHeld(tookMs: number, owedBytes = 0): void {
   assert.ok(rate > RATE * 0.9 && paid < RATE * 1.1, `${rate} bytes a second in ${tookMs} ms`)
 }
 
-test('a follower that catches up gets the rate of its leader’s throttle, within a tenth', async () => {
+test('a catching-up follower replicates at the leader throttle rate, within 10%', async () => {
   await using w = await fixture('leader', {
     broker: 1,
     entries: { 'leader.replication.throttled.rate': String(RATE) },
@@ -94,13 +94,13 @@ test('a follower that catches up gets the rate of its leader’s throttle, withi
   assertHeld(await untilInSync(w))
 })
 
-test('a follower’s own throttle holds within a tenth, and ends once the follower is in sync', async () => {
+test('the follower throttle holds within 10%, and ends once the follower is in sync', async () => {
   await using w = await fixture('follower', {
     broker: 2,
     entries: { 'follower.replication.throttled.rate': String(RATE) },
     topic: { 'follower.replication.throttled.replicas': '0:2,1:2,2:2' },
   })
-  // A follower that has everything is in sync before it has paid back what its last answer took too much.
+  // A caught-up follower joins the ISR before it has paid back the excess of its last response.
   assertHeld(await untilInSync(w), LAST_ANSWER_BYTES)
   // All at once, and acknowledged by both: many times the rate.
   const startMs = w.cluster.time.monotonicMs()
@@ -131,7 +131,7 @@ test('a follower with only throttled partitions still fetches often enough to se
     entries: { 'follower.replication.throttled.rate': '100' },
     topic: { 'follower.replication.throttled.replicas': '*' },
   })
-  // It would be in sync, and so be asked for whatever the throttle says.
+  // This partition would be in sync, and so be fetched regardless of the throttle.
   await remove(w.cluster, 'other')
   for (let i = 0; i < 30; i++) {
     await w.cluster.time.run(1000)

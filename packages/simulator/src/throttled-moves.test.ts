@@ -5,7 +5,7 @@ import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
 
 const TOPIC = 't'
-/** Of all partitions together; what is written meanwhile takes half of it at most. */
+/** The total for all partitions. Concurrent writes use at most half of it. */
 const RATE = 90_000
 const MOVE_MS_MAX = 120_000
 const WRITE_MS_MAX = 200
@@ -22,8 +22,8 @@ interface Load {
 test('producers do not wait for replicas that catch up under a throttle', () =>
   moveUnder({ partitions: 8, partitionBytes: 80_000, recordBytes: 500, pauseMs: 100 }))
 
-// One answer brings more than the quota had: the follower has everything for a moment, and owes seconds.
-test('producers do not wait either if they write without a pause and the replicas are far behind', () =>
+// One response exceeds the quota: the follower is briefly caught up, and then throttled for seconds.
+test('producers do not wait either if they write continuously and the replicas lag far behind', () =>
   moveUnder({ partitions: 2, partitionBytes: 100_000, recordBytes: 1, pauseMs: 0 }))
 
 async function moveUnder({ partitions, partitionBytes, recordBytes, pauseMs }: Load): Promise<void> {

@@ -44,7 +44,7 @@ test('a new leader holds batches while it compares its log with the manifest', a
   assert.deepEqual(await cluster.time.until(Promise.all([first, send()])), [3, 4])
 })
 
-test('so does a new leader with an empty log, whose manifest is read in each leader epoch', async () => {
+test('a new leader with an empty log also holds batches, and reads its manifest in each leader epoch', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   await cluster.time.run(10_000)
@@ -152,7 +152,7 @@ test('the second batch of a new producer does not overtake the first, which was 
   assert.deepEqual(await w.read(), ['0', '1'])
 })
 
-test('nor one of a diskless topic that was rejected after its upload', async () => {
+test('a second batch does not overtake a diskless batch that was rejected after its upload', async () => {
   await using w = await tieredFixture({
     replicas: [2, 1],
     configs: { 'diskless.enable': 'true', 'min.insync.replicas': '2' },
@@ -169,7 +169,7 @@ test('nor one of a diskless topic that was rejected after its upload', async () 
   assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
 })
 
-test('nor one that was rejected before the coordinator of its transaction was asked', async () => {
+test('a second batch does not overtake one that was rejected before transaction verification', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster, client } = w
   const { time } = cluster
@@ -199,7 +199,7 @@ test('nor one that was rejected before the coordinator of its transaction was as
   assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
 })
 
-test('nor one that a leader without a session has rejected', async (t) => {
+test('a second batch does not overtake one that a leader without a session rejected', async (t) => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   await w.put(1)
   const send = await idempotentSender(w, 1)

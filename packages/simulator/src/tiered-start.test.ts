@@ -1,4 +1,4 @@
-/** Where a tiered partition begins, as its replicas know it after restarts: nothing in the object store may be hidden, or deleted. */
+/** The log start offset of a tiered partition after restarts: no data in the object store may be hidden or deleted. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -11,7 +11,7 @@ import {
 } from '@ottla/client/admin'
 import { manifestIn, numbers, PLACE, TIERED, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 
-test('a checkpoint that is written before a new replica knows where the partition begins hides nothing later', async () => {
+test('a checkpoint written before a new replica knows the log start offset hides no records later', async () => {
   await using w = await tieredFixture({ replicas: [1], settings: { 'log.flush.offset.checkpoint.interval.ms': '1' } })
   const { cluster } = w
   await w.put(5)
@@ -28,7 +28,7 @@ test('a checkpoint that is written before a new replica knows where the partitio
   assert.deepEqual(await w.read(), numbers(5))
 })
 
-test('a leader that has lost its disk knows where the partition begins, also if the object store fails then', async () => {
+test('a leader that lost its disk knows the log start offset, even if the object store then fails', async () => {
   await using w = await tieredFixture({ replicas: [1], configs: { 'unclean.leader.election.enable': 'true' } })
   const { cluster } = w
   await w.put(10)
@@ -47,7 +47,7 @@ test('a leader that has lost its disk knows where the partition begins, also if 
   assert.deepEqual(await w.read(), numbers(9))
 })
 
-test('a leader that has lost its disk finds the start also if a full store has lost expired records before its manifest', async () => {
+test('a leader that lost its disk finds the log start offset even if a full store deleted expired records before the manifest update', async () => {
   await using w = await tieredFixture({ replicas: [1], configs: { 'unclean.leader.election.enable': 'true' } })
   const { cluster } = w
   await w.put(10)
@@ -65,7 +65,7 @@ test('a leader that has lost its disk finds the start also if a full store has l
   assert.deepEqual(await w.read(), ['5', '6', '7', '8'])
 })
 
-test('leaders without the checkpoint of starts do not tell others that the partition begins with their log', async () => {
+test('leaders without a start offset checkpoint do not report their local start as the log start offset', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   await w.put(10)
@@ -81,7 +81,7 @@ test('leaders without the checkpoint of starts do not tell others that the parti
   assert.deepEqual(await w.read(), numbers(10))
 })
 
-test('if restored metadata count leader epochs again, the partition gets a later one than the object store has', async () => {
+test('if restored metadata reuses leader epochs, the partition gets a higher epoch than the object store has', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   const { time } = cluster
@@ -101,7 +101,7 @@ test('if restored metadata count leader epochs again, the partition gets a later
   assert.deepEqual(await w.objects(), numbers(9).map(Number))
 })
 
-test('a topic that is made again while a broker is down does not begin there where the old one began', async () => {
+test('a topic recreated while a broker is down does not inherit the old log start offset on that broker', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster, client } = w
   const { time } = cluster
@@ -162,7 +162,7 @@ test('a new leader that is still reading the manifest when tiering is disabled l
   assert.deepEqual(errors, [])
 })
 
-test('replicas that do not know where the partition starts report their logs after a crash, so that one is elected', async () => {
+test('replicas that do not know the log start offset report their logs after a crash, so that one is elected', async () => {
   const settings = { 'log.flush.offset.checkpoint.interval.ms': '3600000' }
   await using w = await tieredFixture({ replicas: [1, 2, 3], settings })
   const { cluster } = w
@@ -186,7 +186,7 @@ test('replicas that do not know where the partition starts report their logs aft
   assert.deepEqual(await w.read(), numbers(10))
 })
 
-test('a replica that crashes right after tiering was enabled still knows where the partition begins', async () => {
+test('a replica that crashes right after tiering was enabled still knows the log start offset', async () => {
   const configs = { 'remote.storage.enable': 'false', 'retention.bytes': '2000' }
   await using w = await tieredFixture({ replicas: [1, 2], configs })
   const { cluster, client } = w
@@ -286,7 +286,7 @@ test('a replica that crashes right after it began to copy an untiered log knows 
   assert.equal(w.held(2).knownStartOffset, start)
 })
 
-test('a follower whose metadata lack the tiering does not take the local start of its leader for that of the partition', async () => {
+test('a follower unaware of tiering does not mistake its leader’s local start offset for the log start offset', async () => {
   await using w = await tieredFixture({ replicas: [1], configs: UNTIERED, settings: LONG_SESSIONS })
   const { cluster } = w
   await w.put(10)

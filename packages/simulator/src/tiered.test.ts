@@ -1,4 +1,4 @@
-/** Tiered topics on several brokers: replicas that begin with what only the object store has, and leaders that follow each other. */
+/** Tiered topics on several brokers: new replicas whose older records are only in the object store, and leader changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { alterPartitionReassignments, createTopics, deleteTopics, electLeaders } from '@ottla/client/admin'
@@ -12,7 +12,7 @@ import { DATA_DIRECTORY } from './machine.ts'
 import { numbers, PLACE, TIERED, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 import { Bucket } from './tiered/bucket.ts'
 
-test('a new replica copies only what its leader has on the disk, and leads the whole partition later', async () => {
+test('a new replica fetches only the leader’s local log, and later serves the whole partition as leader', async () => {
   await using w = await tieredFixture({ replicas: [1] })
   const { cluster } = w
   await w.put(20)
@@ -36,7 +36,7 @@ test('a new replica copies only what its leader has on the disk, and leads the w
   assert.deepEqual(await w.objects(), numbers(24).map(Number))
 })
 
-test('the leaders that follow each other copy each record once', async () => {
+test('successive leaders upload each record once', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   for (const id of [1, 2, 3]) {
@@ -144,7 +144,7 @@ test('a cluster that is restored from a backup continues after the uploaded reco
   assert.deepEqual(await w.read(), [...numbers(9), '10'])
 })
 
-test('if all disks of a partition are lost, what was copied is still there, and the partition goes on behind it', async () => {
+test('if all disks of a partition are lost, the uploaded records survive, and the partition continues after them', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   await w.put(10)
@@ -162,7 +162,7 @@ test('if all disks of a partition are lost, what was copied is still there, and 
   assert.deepEqual(await w.read(), ['0', '1', '2', '3', '4', '5', '6', '7', '8', '10', '11', '12', '13', '14'])
 })
 
-test('the objects of a topic that is deleted while the object store is down go later, under any controller', async () => {
+test('the objects of a topic deleted during an object store outage are removed later, by any controller', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   await w.put(5)
@@ -179,7 +179,7 @@ test('the objects of a topic that is deleted while the object store is down go l
   await cluster.startBroker(controllerId)
 })
 
-test('all replicas of a diskless partition delete what was copied, while records go on arriving', async () => {
+test('all replicas of a diskless partition delete uploaded segments while records keep arriving', async () => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000' }
   const settings = { 'diskless.merge.interval.ms': '5000' }
   await using fixture = await tieredFixture({ replicas: [1, 2, 3], configs, settings })
@@ -194,7 +194,7 @@ test('all replicas of a diskless partition delete what was copied, while records
   assert.deepEqual(await fixture.read(), numbers(20))
 })
 
-test('producers whose batches are on their way to the object store when their broker stops hear of a new leader', async () => {
+test('producers whose batches are being uploaded when their broker stops are redirected to a new leader', async () => {
   await using fixture = await tieredFixture({ replicas: [1, 2, 3], configs: { 'diskless.enable': 'true' } })
   const { cluster, client, state } = fixture
   const { leader } = state()

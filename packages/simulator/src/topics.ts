@@ -1,4 +1,4 @@
-/** The topics of a seed run, by the promises that hold for their records, and the settings of its brokers. */
+/** The topics of a simulation, by the guarantees for their records, and the settings of its brokers. */
 import { TRANSACTION_TOPIC } from '@ottla/broker/testing/internals.ts'
 import type { NewTopic } from '@ottla/client/admin'
 import { RETENTION_MS, SEGMENT_BYTES } from './workloads/expiring-records.ts'
@@ -16,25 +16,25 @@ export const COMPACTED = 'compacted'
 export const BOUNDED = 'bounded'
 /** Compacted often, and tombstones are removed soon. */
 export const NEWEST = 'newest'
-/** Gets a few records now and then, which expire soon. */
+/** Receives a few records occasionally, which expire soon. */
 export const EXPIRING = 'expiring'
-/** Gets large records, of which few are kept. */
+/** Receives large records, and retains few of them. */
 export const LARGE = 'large'
 /** Has `write.caching`: a record is acknowledged when enough replicas have it in their page caches. */
 export const CACHED = 'cached'
-/** Gets records only in transactions. */
+/** Receives only transactional records. */
 export const TRANSACTED = 'transacted'
-/** Gets the transactions of producers that make no pause between them. */
+/** Receives back-to-back transactions. */
 export const STREAMED = 'streamed'
 /** The same with `write.caching`. */
 export const STREAMED_CACHED = 'streamed-cached'
-/** Gets copies of the committed records of `transacted`, also in transactions. */
+/** Receives transactional copies of the committed records of `transacted`. */
 export const COPIED = 'copied'
-/** Gets copies of the records of `bounded`, unless they are deleted before. */
+/** Receives copies of the records of `bounded`, unless they are deleted first. */
 export const REMAINS = 'remains'
-/** Gets records without a pause. */
+/** Receives records continuously. */
 export const BUSY = 'busy'
-/** Gets records from a client that does not wait for answers. Always diskless. */
+/** Receives records from a client that pipelines its requests. Always diskless. */
 export const PIPELINED = 'pipelined'
 /** Is written and queried by pipelined requests of one connection. All records have acks=all. */
 export const OBSERVED = 'observed'
@@ -113,14 +113,14 @@ export const DISKLESS_PLACES = PLACES.filter(({ topic }) => DISKLESS_TOPICS.has(
 
 const DISKLESS_CONFIGS = { 'remote.storage.enable': 'true', 'diskless.enable': 'true' }
 
-/** Of brokers with diskless topics. */
+/** The settings of brokers with diskless topics. */
 export function disklessSettings(mergeIntervalMs: number): { readonly [name: string]: string } {
   return {
     'remote.log.storage.system.enable': 'true',
     'object.store': 'file:///objects',
     'remote.log.manager.task.interval.ms': '1000',
     'diskless.merge.interval.ms': String(mergeIntervalMs),
-    // Several objects are on their way while the object store is slow.
+    // Keeps several uploads in flight while the object store is slow.
     'diskless.upload.interval.ms': '50',
   }
 }

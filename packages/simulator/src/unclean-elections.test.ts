@@ -1,4 +1,4 @@
-/** Partitions whose in-sync replicas are gone: what is left of the records after an unclean election. */
+/** Partitions that lost all in-sync replicas: which records survive an unclean election. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Partition } from '@ottla/broker/testing/internals.ts'
@@ -39,7 +39,7 @@ async function fixture({ replicas, configs = {}, settings = {} }: Options) {
   }
 }
 
-test('when the last replica in sync comes back with a new disk, an unclean election keeps what the others have', async () => {
+test('when the last in-sync replica returns with an empty disk, an unclean election keeps the records of the other replicas', async () => {
   await using w = await fixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   await w.put(10)
@@ -57,7 +57,7 @@ test('when the last replica in sync comes back with a new disk, an unclean elect
   assert.deepEqual(w.ends(1, 2, 3), [10, 10, 10])
 })
 
-test('a queue delivers the records that have got the offsets of lost ones, also if its consumers come only then', async () => {
+test('a queue delivers records that reuse the offsets of lost ones, even if its consumers join only afterwards', async () => {
   await using w = await fixture({ replicas: [1, 2] })
   const { cluster, client } = w
   const { time } = cluster
@@ -93,7 +93,7 @@ test('a queue delivers the records that have got the offsets of lost ones, also 
   assert.deepEqual(await consume(12), Array(12).fill('new'))
 })
 
-test('when the disk of the only replica dies during a move, the copied records stay, and a cancellation is refused', async () => {
+test('when the only replica loses its disk during a reassignment, the replicated records survive, and cancellation is rejected', async () => {
   const small = { 'replica.fetch.max.bytes': '2000', 'replica.fetch.response.max.bytes': '4000' }
   await using w = await fixture({ replicas: [1], settings: small })
   const { cluster } = w
@@ -114,7 +114,7 @@ test('when the disk of the only replica dies during a move, the copied records s
   assert.deepEqual([w.state().leader, w.ends(2)], [2, [copied]])
 })
 
-test('after a restart of the whole cluster no unclean election comes before the other replicas are back', async () => {
+test('after a full cluster restart, no unclean election happens before the other replicas return', async () => {
   await using w = await fixture({ replicas: [1, 2, 3], configs: { 'unclean.leader.election.enable': 'true' } })
   const { cluster } = w
   await w.put(5)
@@ -128,7 +128,7 @@ test('after a restart of the whole cluster no unclean election comes before the 
   assert.deepEqual(w.ends(1, 2, 3), [10, 10, 10])
 })
 
-test('if the others do not come back, the election comes after a session timeout', async () => {
+test('if the other replicas do not return, the unclean election happens after a session timeout', async () => {
   await using w = await fixture({ replicas: [1, 2], configs: { 'unclean.leader.election.enable': 'true' } })
   const { cluster } = w
   await w.put(5)

@@ -1,4 +1,4 @@
-/** Clusters of two versions, of which the earlier one supports one level less of `ottla.metadata`. */
+/** Mixed-version clusters, where the earlier version supports one level less of `ottla.metadata`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Client } from '@ottla/client'
@@ -15,7 +15,7 @@ const NOW = 4
 const TOPIC = 't'
 const TIERED = { 'remote.log.storage.system.enable': 'true', 'object.store': 'file:///objects' }
 
-/** Three brokers of one version, and a client that notes what was acknowledged to it. */
+/** Three brokers of one version, and a client that records its acknowledged writes. */
 class Fixture implements AsyncDisposable {
   readonly cluster: SimulatedCluster
   readonly client: Client
@@ -39,7 +39,7 @@ class Fixture implements AsyncDisposable {
     this.#producer = new Producer(client)
   }
 
-  /** In order, as an operator does it, with records acknowledged before, while it is away, and after. */
+  /** Restarts the broker cleanly, as an operator would, with acknowledged writes before, during and after the restart. */
   async restart(id: number, version: Version): Promise<void> {
     await this.produce()
     await this.cluster.stopBroker(id)
@@ -60,7 +60,7 @@ class Fixture implements AsyncDisposable {
     await this.cluster.time.until(updateFeatures(this.client, [{ name: FEATURE, level: NOW }]))
   }
 
-  /** The refusal, or null. */
+  /** Creates a link. Returns the error, or null. */
   async link(): Promise<ProtocolError | null> {
     const settings = { 'bootstrap.servers': 'other:9092', topics: 'orders' }
     const changes = Object.entries(settings).map(([name, value]) => ({ name, operation: 'set', value }) as const)
@@ -69,7 +69,7 @@ class Fixture implements AsyncDisposable {
     return outcome!.error
   }
 
-  /** Creates a diskless topic. The refusal, or null. */
+  /** Creates a diskless topic. Returns the error, or null. */
   async diskless(): Promise<ProtocolError | null> {
     const configs = { 'remote.storage.enable': 'true', 'diskless.enable': 'true' }
     const topic = { name: 'diskless', assignments: [[1, 2, 3]], configs }
@@ -77,7 +77,7 @@ class Fixture implements AsyncDisposable {
     return created!.error
   }
 
-  /** As no command can. */
+  /** Sets the level directly, which no command allows. */
   async force(level: number): Promise<void> {
     const { levels, epoch } = this.cluster.image.features
     const value = encodeFeatures(new Map([...levels, [FEATURE, level]]))
@@ -104,21 +104,21 @@ class Fixture implements AsyncDisposable {
   }
 }
 
-test('a cluster of the version before is upgraded broker by broker, stays at its level until all are, and loses nothing', async () => {
+test('a rolling upgrade keeps the metadata level until all brokers are upgraded, and loses no records', async () => {
   await using w = await Fixture.start('previous')
   assert.equal(w.level, NOW - 1)
   await w.restart(2, 'current')
-  // Also where the controller is the one that is replaced, and where a broker of the version before becomes it.
+  // This includes restarting the controller, and electing a controller of the previous version.
   await w.restart(1, 'current')
   await assert.rejects(w.raise(), {
     error: 'INVALID_UPDATE_VERSION',
-    // Broker 3 may be the controller, and speaks of itself then.
+    // Broker 3 may be the controller, in which case the message refers to the controller.
     message: /ottla\.metadata to level 4: (broker 3 supports only 1 to 3|the supported levels are 1 to 3)/,
   })
   assert.equal(w.level, NOW - 1)
   await w.restart(3, 'current')
   assert.equal(w.level, NOW - 1, 'only an operator raises the level')
-  // A broker of the version before would take references for records.
+  // A broker of the previous version would misread references as records.
   assert.match(String(await w.diskless()), /cluster features --set ottla\.metadata=4/)
   await w.raise()
   assert.equal(w.level, NOW)
@@ -146,7 +146,7 @@ test('a stopped broker of the previous version prevents a higher level, with whi
   await w.nothingIsLost()
 })
 
-test('the registration of a new version does not count any more once the previous version runs in its place', async () => {
+test('the registration of a new version is ignored once the previous version replaces it', async () => {
   await using w = await Fixture.start('previous')
   for (const id of [1, 2, 3]) await w.restart(id, 'current')
   await w.restart(2, 'previous')
@@ -165,7 +165,7 @@ test('a new cluster starts at the latest level, and a broker that does not suppo
   await w.nothingIsLost()
 })
 
-test('a cluster whose brokers may not know links gets none before its level is raised', async () => {
+test('links cannot be created until the metadata level guarantees that all brokers support them', async () => {
   await using w = await Fixture.start('current')
   await w.force(2)
   await w.cluster.time.untilTrue(() => w.level === 2)

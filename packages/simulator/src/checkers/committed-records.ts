@@ -1,6 +1,6 @@
 /**
- * Finds the records that a reader with read_committed has to see, from the markers in the log alone. So it does not depend
- * on the brokers' own list of transactions, which it checks. Pure.
+ * Derives the records that a read_committed consumer must see from the transaction markers alone, independently of the brokers' transaction
+ * index, which is under test. Pure.
  */
 import { FetchedBatch } from '@ottla/client/consumer'
 import { ZERO_UUID } from '@ottla/protocol'

@@ -27,7 +27,7 @@ function kinds(records: readonly Seen[], all: readonly Sent[], ...readings: read
 
 const ALL = [sent(0, 'a'), sent(1, 'b'), sent(2, 'a')]
 
-test('a missing older record of a key is no anomaly, whether a reader saw it or came later', () => {
+test('accepts a missing older record of a key, whether or not a reader saw it', () => {
   const left = [seen(1, 'b'), seen(2, 'a')]
   assert.deepEqual(
     kinds(left, ALL, reading(left, 3), reading([seen(0, 'a'), ...left], 3), reading([seen(0, 'a')], 1)),
@@ -42,7 +42,7 @@ test('a reader may miss records that its replica has compacted, but not their su
   assert.deepEqual(kinds(left, ALL, reading([seen(1, 'b')], 2)), ['unseen'])
 })
 
-test('a missing newest record of a key is reported, even if only a reader knows of it', () => {
+test('reports a missing latest record of a key, even if only a reader saw it', () => {
   assert.deepEqual(kinds([seen(1, 'b')], ALL), ['compaction loss'])
   const unknown = [sent(0, 'a'), sent(1, 'b'), sent(2, 'a', null)]
   assert.deepEqual(kinds([seen(0, 'a'), seen(1, 'b')], unknown), [])

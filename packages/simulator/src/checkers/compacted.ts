@@ -1,11 +1,11 @@
 /**
- * Checks one replica of a compacted topic. The newest record of each key must be there at its offset, and every reader that
- * reached the end must have read all records that are left. Pure.
+ * Checks one replica of a compacted topic. The latest record of each key must exist at its offset, and every reader that reached the end
+ * must have read all remaining records. Pure.
  */
 import type { Reading, Sent } from '../workloads/produce-and-read.ts'
 import { type FinalLog, isAt, nameOf, type Seen } from '../workloads/workload.ts'
 
-/** Anomalies of one kind that are reported. */
+/** The maximum number of reported anomalies per kind. */
 const TOLD_MAX = 3
 
 export interface Known {

@@ -18,12 +18,12 @@ function kinds(...sessions: readonly GroupSession[]): string[] {
   return checkGroup(LOG, history).map((anomaly) => anomaly.split(':')[0]!)
 }
 
-test('members that together read everything, one after the other or again, are no anomaly', () => {
+test('accepts members that together read all records, in turn or with redelivery', () => {
   assert.deepEqual(kinds(session('a', [0, 1, 2, 3])), [])
   assert.deepEqual(kinds(session('a', [0, 1, 2], { endedMs: 5 }), session('b', [1, 2, 3], { assignedMs: 6 })), [])
 })
 
-test('sessions that skip records or go back are reported, and records that no member read', () => {
+test('reports sessions that skip records or rewind, and records that no member read', () => {
   assert.deepEqual(kinds(session('a', [0, 2, 3])), ['poll skip', 'unseen'])
   assert.deepEqual(kinds(session('a', [0, 1, 0, 1, 2, 3])), ['poll back'])
   assert.deepEqual(kinds(session('a', [0, 1], { endedMs: 5 }), session('b', [3], { assignedMs: 6 })), ['unseen'])
@@ -37,7 +37,7 @@ test('a session that begins before the offset that was committed at its assignme
   assert.deepEqual(kinds(unknown, session('b', [0, 1, 2, 3], { assignedMs: 10 })), [])
 })
 
-test('a commit that is stored while another member has the partition is reported', () => {
+test('reports a commit that is stored while another member owns the partition', () => {
   const zombie = session('a', [0, 1], { endedMs: 20, commits: [{ offset: 2, sentMs: 12, ackedMs: 13 }] })
   assert.deepEqual(kinds(zombie, session('b', [0, 1, 2, 3], { assignedMs: 10 })), ['double owner'])
   assert.deepEqual(kinds(zombie, session('b', [0, 1, 2, 3], { assignedMs: 10, endedMs: 12 })), [])

@@ -1,12 +1,11 @@
 /**
- * Checks what the members of a group have read. No session skips records or goes back. No session begins before an offset
- * that was committed earlier. No commit counts after another member has got the partition. Together the members have read
- * everything. Pure.
+ * Checks what the members of a group consumed. No session skips records, rewinds, or starts before a previously committed offset. No commit
+ * succeeds after the partition was assigned to another member. Together, the members consume all records. Pure.
  */
 import type { GroupHistory, GroupSession } from '../workloads/group-history.ts'
 import { type FinalLog, isAt, nameOf } from '../workloads/workload.ts'
 
-/** Anomalies of one kind that are reported. */
+/** The maximum number of reported anomalies per kind. */
 const TOLD_MAX = 3
 
 export function checkGroup(log: FinalLog, history: GroupHistory): string[] {
@@ -45,8 +44,8 @@ function regressions(sessions: readonly GroupSession[]): string[] {
 }
 
 /**
- * Finds commits that were stored although another member had the partition when the commit was sent. A member that lost the
- * partition may be cut off and not know it yet, but its commits must be refused.
+ * Finds commits that were stored although another member owned the partition when the commit was sent. A partitioned member may not know
+ * yet that it lost its assignment, but its commits must be rejected.
  */
 function strangers(sessions: readonly GroupSession[]): string[] {
   return sessions.flatMap(({ member, assignedMs, commits }) =>

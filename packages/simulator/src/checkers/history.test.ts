@@ -32,12 +32,12 @@ function kinds(anomalies: readonly string[]): string[] {
   return anomalies.map((anomaly) => anomaly.split(':')[0]!)
 }
 
-test('a record that is there once at its acknowledged offset is no anomaly, nor is one without an outcome', () => {
+test('accepts a record that occurs once at its acknowledged offset, and a record with an unknown outcome', () => {
   const all = [sent('p0', 0), sent('p1', null), sent('p2', 1), sent('p3', null, { error: new Error('late') })]
   assert.deepEqual(checkProduced(logOf('p0', 'p2', 'p3'), all), [])
 })
 
-test('a record with acks=1 may be lost by a power failure after its acknowledgement, and not without one', () => {
+test('a record with acks=1 may be lost only by a power failure after its acknowledgement', () => {
   const all = [sent('p0', 0, { acks: 1, ackedMs: 10 }), sent('p1', 1, { acks: 1, ackedMs: 20 })]
   assert.deepEqual(checkWritten(logOf('p0'), all, 20), [])
   assert.deepEqual(kinds(checkWritten(logOf('p0'), all, 15)), ['lost'])
@@ -69,7 +69,7 @@ test('a reader that skips records, reads ahead or stops early is reported', () =
   assert.deepEqual(kinds(checkConsumed(log, reading([first, second], new Error('no')))), ['ended'])
 })
 
-test('records with acks=all stay where a reader has seen them, whatever happens to others', () => {
+test('records with acks=all keep the offsets at which a reader saw them, even if other records are lost', () => {
   const all = [sent('p0', null), sent('q0', 0, { acks: 1 })]
   const seen = reading([
     { offset: 0, value: 'q0' },

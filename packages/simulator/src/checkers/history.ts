@@ -1,11 +1,11 @@
 /**
- * Compares what clients were told with the log that is left. No acknowledged record is lost, moved, duplicated or out of its
- * producer's order. Consumers have read exactly the records of the log, without a gap. Pure.
+ * Compares the client history with the final log. No acknowledged record is lost, moved, duplicated or reordered within its producer.
+ * Consumers read exactly the records of the log, without gaps. Pure.
  */
 import type { Reading, Sent } from '../workloads/produce-and-read.ts'
 import type { FinalLog } from '../workloads/workload.ts'
 
-/** Anomalies of one kind that are reported. */
+/** The maximum number of reported anomalies per kind. */
 const TOLD_MAX = 3
 
 export function checkProduced(log: FinalLog, sent: readonly Sent[]): string[] {
@@ -27,8 +27,8 @@ export function checkProduced(log: FinalLog, sent: readonly Sent[]): string[] {
 }
 
 /**
- * For a single broker: it has written a record with acks=1 when it acknowledges the record. So only a power failure after the
- * acknowledgement, at `lostPowerMs` or before, can lose the record. The end of a process cannot.
+ * A single broker writes a record with acks=1 before acknowledging it. So only a power failure after the acknowledgement, at or before
+ * `lostPowerMs`, can lose the record. A process crash cannot.
  */
 export function checkWritten(log: FinalLog, sent: readonly Sent[], lostPowerMs: number): string[] {
   const values = new Map(log.records.map(({ offset, value }) => [offset, value]))
@@ -66,7 +66,7 @@ function reordered({ topic, partition, records }: FinalLog, sent: readonly Sent[
   return []
 }
 
-/** The offsets that a reader has read rise by one, and it has read exactly the records of the log. */
+/** Checks that a reader read consecutive offsets, and exactly the records of the log. */
 export function checkConsumed(log: FinalLog, reading: Reading): string[] {
   const name = `${reading.consumer} of ${log.topic}-${log.partition}`
   if (reading.error !== null) return [`ended: ${name}: ${reading.error.message}`]

@@ -35,7 +35,7 @@ function anomaliesOf(looks: readonly Look[], elr: readonly number[] = []) {
   return anomalies
 }
 
-test('an in-sync replica without a committed record is reported once, also after its leader has gone', () => {
+test('reports an in-sync replica that lacks a committed record once, even after its leader is gone', () => {
   const committed: Look = [[1, 2], replica(1, { highWatermark: 5, syncedOffset: 7 })]
   const lacking: Look = [[2], replica(2, { highWatermark: 3, syncedOffset: 4 })]
   const told = ["not in sync: broker 2 of t-0's isr has synced 4 of 5"]

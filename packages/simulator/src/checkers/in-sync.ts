@@ -1,8 +1,8 @@
 /**
- * Checks at every moment what elections rely on: every replica that the metadata store names as in sync, or as an eligible leader
- * replica, has synced everything that was ever committed. A client would notice a fault only after such a replica was elected.
+ * Continuously checks the invariant that elections rely on: every replica in the ISR or ELR, according to the metadata store, has fsynced
+ * all committed records. A client would notice a violation only after that replica was elected.
  *
- * Only for topics where all records have acks=all. Records with acks=1 are committed before the leader has synced them.
+ * Applies only to topics where all records use acks=all. Records with acks=1 are committed before the leader fsyncs them.
  */
 
 import type { Partition } from '@ottla/broker/testing/internals.ts'
@@ -30,13 +30,15 @@ export class InSyncSets {
     this.#anomalies = anomalies
   }
 
-  /** A client has got the record at this offset, or its acknowledgement. Only a committed record may be exposed in this way. */
+  /**
+   * Records that a client received the record at this offset, or its acknowledgement. Only committed records may be exposed in this way.
+   */
   exposed({ topicId, index }: Pick<Replica['partition'], 'topicId' | 'index'>, offset: number): void {
     const key = `${topicId} ${index}`
     this.#committed.set(key, Math.max(this.#committed.get(key) ?? 0, offset + 1))
   }
 
-  /** Compares the replicas of running brokers with the in-sync sets in the store. */
+  /** Compares the replicas of running brokers with the ISRs in the metadata store. */
   look(replicas: readonly Replica[], { topicsById }: Pick<MetadataImage, 'topicsById'>): void {
     for (const { partition } of replicas) {
       if (!partition.isLeader) continue

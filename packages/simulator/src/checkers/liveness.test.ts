@@ -26,7 +26,7 @@ test('a problem that remains some seconds after all faults is reported once, wit
   }
 })
 
-test('problems during a fault, recent ones and solved ones are not reported', () => {
+test('does not report problems that are recent, resolved, or occur during a fault', () => {
   const anomalies: string[] = []
   const life = new Life(anomalies)
   life.update(imageWith({ isr: [1] }), 0)

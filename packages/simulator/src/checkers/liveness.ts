@@ -17,12 +17,12 @@ export class Life {
     this.#anomalies = anomalies
   }
 
-  /** Whether there is no problem at this moment. */
+  /** Whether the cluster is currently healthy. */
   get isWhole(): boolean {
     return this.#lacks.size === 0
   }
 
-  /** A new image. */
+  /** Applies a new metadata image. */
   update({ topicsByName }: Pick<MetadataImage, 'topicsByName'>, nowMs: number): void {
     const lacks = [...topicsByName].flatMap(([topic, { partitions }]) => {
       return partitions.flatMap((partition) => lacksOf(partition).map((lack) => `${topic}-${partition.index} ${lack}`))
@@ -30,7 +30,7 @@ export class Life {
     this.#lacks = new Map(lacks.map((lack) => [lack, this.#lacks.get(lack) ?? nowMs]))
   }
 
-  /** `calmSinceMs` is the time since which there is no fault; null during a fault. */
+  /** `calmSinceMs` is the time at which the last fault ended, or null during a fault. */
   look(calmSinceMs: number | null, nowMs: number): void {
     if (calmSinceMs === null || nowMs - calmSinceMs <= RECOVERY_MS_MAX) return
     for (const [lack, sinceMs] of this.#lacks) {

@@ -6,7 +6,7 @@ import { mistakeIn } from './log-lines.ts'
 
 const line = (error: unknown): LogLine => ({ level: 'error', message: 'Fetch failed', fields: { error } })
 
-test('an error that only a mistake in our code causes is found in a log line, also as the cause of another error', () => {
+test('detects a programming error in a log line, including as the cause of another error', () => {
   assert.equal(mistakeIn({ level: 'info', message: 'Hello', fields: {} }), null)
   assert.equal(mistakeIn(line(new Error('the disk is full'))), null)
   assert.match(mistakeIn(line(new AssertionError('offsets rise')))!, /Fetch failed: AssertionError: offsets rise/)

@@ -1,7 +1,4 @@
-/**
- * Reads the log lines of the brokers. Some lines show an event that the run counts. A line with an error that only a mistake
- * in our own code can cause is an anomaly.
- */
+/** Scans the brokers' logs. Some lines indicate events that the run counts. A line that contains a programming error is an anomaly. */
 import { AssertionError } from '@ottla/base'
 import type { LogLine } from '@ottla/base/testing/memory-logger.ts'
 import { LOST_MARKER } from '@ottla/broker/testing/internals.ts'
@@ -18,7 +15,7 @@ const COUNTED: ReadonlyMap<string, EventName> = new Map([
   ['Deleted segments due to retention.bytes', 'retention'],
 ])
 
-/** Errors that only mistakes in our own code throw. */
+/** Error types that indicate a bug. */
 const MISTAKES = [AssertionError, TypeError, ReferenceError, SyntaxError]
 
 export class LogLines {

@@ -1,4 +1,4 @@
-/** The logs of all replicas on disk after all brokers have stopped, byte by byte. */
+/** Reads and compares the on-disk logs of all replicas, byte by byte, after all brokers have stopped. */
 import type { Disk } from '@ottla/base/disk'
 import { LOSS_REASONS, TRUNCATED_NAME } from '@ottla/broker/testing/internals.ts'
 import { FetchedBatch } from '@ottla/client/consumer'
@@ -19,7 +19,7 @@ export function partitionDirectory(disk: Disk, place: Place): string | undefined
   return LOG_DIRECTORIES.map((path) => `${path}/${nameOf(place)}`).find((path) => disk.exists(path))
 }
 
-/** The names of the directories that belong to a partition, and not to one that is being deleted. */
+/** The names of the partition directories, excluding those that are being deleted. */
 export function partitionDirectoryNames(disk: Disk): string[] {
   const entries = LOG_DIRECTORIES.filter((path) => disk.exists(path)).flatMap((path) => disk.list(path))
   return entries.filter(({ name, isDirectory }) => isDirectory && /-\d+$/.test(name)).map(({ name }) => name)
@@ -32,8 +32,8 @@ export function replicaLog(disk: Disk, brokerId: number, place: Place): ReplicaL
 }
 
 /**
- * The offsets of the records in the files from which a running broker reads. While compacted files get their names, the files before
- * them are gone already.
+ * The offsets of the records in the segments that a running broker serves. While compacted segments are being renamed, the segments that
+ * they replace are already excluded.
  */
 export function storedOffsets(disk: Disk, place: Place): Set<number> {
   const directory = partitionDirectory(disk, place)
@@ -55,7 +55,7 @@ export function savedRecords(disk: Disk, place: Place): Seen[] {
   return paths.flatMap((path) => recordsIn({ brokerId: -1, bytes: disk.readFile(path) }, place).records)
 }
 
-/** The directories of partitions whose logs are known to have had durable records: their loss is noticed at the next start. */
+/** The directories of partitions that are known to have had durable records. The broker detects their loss at the next startup. */
 export function checkpointedDirectories(disk: Disk): string[] {
   return LOG_DIRECTORIES.flatMap((path) => {
     const checkpoint = `${path}/recovery-point-offset-checkpoint`

@@ -27,7 +27,7 @@ function reading(log: CommittedLog): Reading {
   return { topic, partition, consumer: 'reader', records: [...log.records], error: null, position: () => 0 }
 }
 
-test('a transaction that is there as a whole, or not at all where nobody was promised it, is in order', () => {
+test('accepts a complete transaction, and a missing one whose commit was not acknowledged', () => {
   const logs = [logOf(LEFT, ['1 left', '3 left']), logOf(RIGHT, ['1 right', '3 right'])]
   const transactions = [
     told(1, 'committed'),
@@ -41,7 +41,7 @@ test('a transaction that is there as a whole, or not at all where nobody was pro
   assert.equal(lastCommitted('other', { logs, transactions }), 0)
 })
 
-test('what is torn, lost, doubled, committed against its producer, or without an end is told', () => {
+test('reports transactions that are partial, lost, duplicated, committed despite an abort, or hanging', () => {
   const kinds = (logs: CommittedLog[], transaction: ToldTransaction): string[] =>
     checkTransactions(logs, [transaction], []).map((text) => text.split(':')[0]!)
   const whole = [logOf(LEFT, ['1 left']), logOf(RIGHT, ['1 right'])]
@@ -53,7 +53,7 @@ test('what is torn, lost, doubled, committed against its producer, or without an
   assert.deepEqual(kinds([logOf(LEFT, [], ['1 left']), logOf(RIGHT, [])], told(1, 'open')), ['hanging'])
 })
 
-test('readers have read exactly what is committed', () => {
+test('readers must read exactly the committed records', () => {
   const log = logOf(LEFT, ['a', 'b'])
   const kinds = (read: Reading): string[] => checkTransactions([log], [], [read]).map((text) => text.split(':')[0]!)
   assert.deepEqual(kinds(reading(log)), [])
@@ -63,7 +63,7 @@ test('readers have read exactly what is committed', () => {
   assert.deepEqual(kinds({ ...reading(log), error: new Error('no') }), ['ended'])
 })
 
-test('the markers in a log tell what is committed, in the order of offsets', () => {
+test('derives the committed records, in offset order, from the markers in the log', () => {
   let baseOffset = 0
   const data = (producerId: number, value: string): Buffer => {
     const builder = new BatchBuilder()

@@ -1,14 +1,13 @@
 /**
- * Compares what transactional producers were told with the committed records in the logs that are left. A transaction is
- * there completely or not at all, once, and with its offsets. Readers with read_committed have read exactly these records.
- * Pure.
+ * Compares the history of transactional producers with the committed records in the final logs. Each transaction, including its offsets, is
+ * applied atomically and at most once. Readers with read_committed read exactly these records. Pure.
  */
 import type { Reading } from '../workloads/produce-and-read.ts'
 import type { ToldTransaction } from '../workloads/transaction-history.ts'
 import { isAt, nameOf } from '../workloads/workload.ts'
 import type { CommittedLog } from './committed-records.ts'
 
-/** Anomalies of one kind that are reported. */
+/** The maximum number of reported anomalies per kind. */
 const TOLD_MAX = 3
 
 export function checkTransactions(

@@ -108,14 +108,14 @@ export class ClusterWatch {
     this.#inSync.exposed({ topicId: this.#image.topicsByName.get(topic)!.id, index }, offset)
   }
 
-  /** The last look, at everything. */
+  /** Runs a final, complete check. */
   end(): void {
     for (const id of this.#cluster.ids) {
       for (const partition of this.#cluster.serving(id)?.partitions() ?? []) this.#invariants.partition(partition, id)
     }
   }
 
-  /** One anomaly for each file. */
+  /** Reports at most one anomaly per file. */
   #lookAtSyncs(id: number): void {
     for (const path of this.#cluster.takeBlockingSyncs(id)) {
       if (this.#blocking.has(path)) continue
@@ -214,9 +214,9 @@ function isUnchanged(before: Observed, now: Omit<Observed, 'stableOffset'>): boo
 }
 
 /**
- * Decides whether acknowledged records of a topic with `write.caching` may be lost (KIP-966). A killed process loses nothing that it
- * has written. A machine that lost power has lost what was only in the page cache, until its replica has rejoined the ISR. The
- * controller compares the logs of all candidates, so records may be lost only if every candidate has lost power. Pure.
+ * Decides whether acknowledged records of a topic with `write.caching` may be lost (KIP-966). A killed process loses nothing that it wrote.
+ * After a power failure, a replica lacks the data that was only in the page cache until it rejoins the ISR. The controller compares the
+ * logs of all candidates, so records may be lost only if every candidate lost power. Pure.
  */
 export class Keepers {
   readonly #isServing: (id: number) => boolean
@@ -258,8 +258,8 @@ export class Keepers {
 }
 
 /**
- * Calls the `verify()` of each part of a broker: what must be true there shows a fault long before a client can notice it. A call looks
- * at everything that the part has in memory. So a partition is verified now and then while it changes, and once at the end.
+ * Calls `verify()` on each broker component. Internal invariants reveal a bug long before a client can notice it. A call checks the
+ * component's whole in-memory state, so a partition is verified only periodically while it changes, and once at the end.
  */
 class Invariants {
   readonly #anomalies: string[]
@@ -284,7 +284,7 @@ class Invariants {
     if (this.#isDue(id, nowMs)) this.#check(`broker ${id}`, verify)
   }
 
-  /** The documents in the metadata store, and how they have changed. */
+  /** Verifies the documents in the metadata store and their transitions. */
   image(before: MetadataImage, image: MetadataImage): void {
     this.#check('metadata', () => verifyImage(image))
     this.#check('metadata', () => verifySuccession(before, image))
@@ -296,7 +296,7 @@ class Invariants {
     return true
   }
 
-  /** One anomaly for each rule. */
+  /** Reports at most one anomaly per invariant. */
   #check(name: string, verify: () => void): void {
     try {
       verify()

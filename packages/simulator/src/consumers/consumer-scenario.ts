@@ -1,7 +1,7 @@
 /**
- * Applications consume a topic in a group, with every option of the client's consumer: each way to read, concurrency, retries, dead letters
- * and transactions. Their handlers and timers seek, pause, commit and leave, while the group rebalances and responses are lost. The broker
- * has no faults: this scenario tests the client.
+ * Applications consume a topic as a group, using every consumer option: each consumption API, concurrency, retries, dead letters and
+ * transactions. Their handlers and timers seek, pause, commit and leave, while the group rebalances and responses are lost. No faults are
+ * injected into the broker: this scenario tests the client.
  */
 import type { Random } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -106,7 +106,7 @@ class ConsumerRun {
     this.#applications.push(application)
   }
 
-  /** One batch for each partition. */
+  /** Writes one batch to each partition. */
   async #write(): Promise<void> {
     const random = this.#random
     const records = Array.from({ length: PARTITIONS }, (_, partition) =>
@@ -154,7 +154,7 @@ class Application {
     return this.#member?.unprocessed() ?? []
   }
 
-  /** Requests arrive meanwhile. */
+  /** Drops responses. Requests still arrive. */
   async loseResponses(forMs: number): Promise<void> {
     const { network, host, time, calm, trial } = this.#options
     trial.log(`${host} receives no responses for ${forMs} ms`)

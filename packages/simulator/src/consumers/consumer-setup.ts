@@ -1,4 +1,4 @@
-/** What a run of the scenario `consumers` draws once: the options of its applications, and what happens to them. */
+/** The random configuration of a `consumers` run: the options of its applications, and the faults that they experience. */
 import type { GroupConsumerOptions } from '@ottla/client/consumer'
 import type { Trial } from '../search/trial.ts'
 

@@ -40,10 +40,10 @@ interface Member {
   retryBySeek(partition: number): Promise<void>
 }
 
-/** The only error for which a record is to blame. */
+/** The only error that is caused by the record itself. */
 class BadRecordError extends Error {}
 
-/** One call of the handler, or one turn of a loop. */
+/** One handler call, or one iteration of a consumer loop. */
 interface Call {
   readonly records: readonly ConsumerRecord[]
   readonly pass: Pass
@@ -103,7 +103,7 @@ export class Handler {
     return running
   }
 
-  /** Resolves for all who wait in the same turn, as a shared connection or lock does. */
+  /** Resolves for all waiters in the same event loop turn, as a shared connection or lock does. */
   tick(): Promise<void> {
     this.#tick ??= this.#options.time.sleep(TICK_MS).then(() => {
       this.#tick = null

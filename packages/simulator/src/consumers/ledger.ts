@@ -15,15 +15,15 @@ interface Entry {
   mayLackOutput: boolean
 }
 
-/** A member reads a partition, from an assignment or seek to the next. */
+/** One pass of a member over a partition, from an assignment or seek to the next. */
 export class Pass {
   /** Null until the first record shows where the group's offset was. */
   fromOffset: number | null
   readonly processed = new Set<number>()
-  /** Whether they come again depends on the outcome of a commit. */
+  /** Offsets whose redelivery depends on the outcome of a commit. */
   readonly maybe = new Set<number>()
   readonly running = new Set<number>()
-  /** For which the record was to blame, in the current `forEach`. */
+  /** The number of failures that each record caused in the current `forEach`. */
   readonly failures = new Map<number, number>()
 
   constructor(fromOffset: number | null) {
@@ -41,7 +41,7 @@ export class Ledger {
   /** By partition and offset. */
   readonly #entries = Array.from({ length: PARTITIONS }, () => new Map<number, Entry>())
   readonly #committed = new Map<number, number>()
-  /** The first of each kind. */
+  /** The first anomaly of each kind. */
   readonly #anomalies = new Map<string, string>()
 
   constructor(trial: Trial, setup: ConsumerSetup) {
@@ -116,14 +116,17 @@ export class Ledger {
     )
   }
 
-  /** The records that are still to come in this pass. */
+  /** The records that remain to be delivered in this pass. */
   restOf(partition: number, { fromOffset, processed, maybe }: Pass): string[] {
     const isDue = (offset: number): boolean =>
       fromOffset !== null && offset >= fromOffset && !processed.has(offset) && !maybe.has(offset)
     return this.#offsets(partition, isDue).map((offset) => nameOf({ partition, offset }))
   }
 
-  /** With transactions each record has one output, unless a seek has repeated it. A record whose last transaction failed is still due. */
+  /**
+   * With transactions, each record has exactly one output unless a seek redelivered it. A record whose last transaction failed is still
+   * pending.
+   */
   checkOutput(values: readonly string[]): void {
     if (this.#setup.commits !== 'transactions') return
     const outputs = Map.groupBy(values, (value) => value)

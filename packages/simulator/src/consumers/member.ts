@@ -1,4 +1,4 @@
-/** One consumer of an application, from `join` to `leave`: how it reads, and what its handlers and timers do to it. */
+/** One consumer of an application, from `join` to `leave`: how it consumes, and which operations its handlers and timers perform. */
 import { type ConsumerRecord, GroupConsumer, type GroupPartition, type HandlerContext } from '@ottla/client/consumer'
 import { DisposedError, ProducerFencedError } from '@ottla/client/errors'
 import { GROUP, INPUT, PARTITIONS } from './consumer-setup.ts'
@@ -89,7 +89,7 @@ export class Member {
     await this.consumer.leave()
   }
 
-  /** A timer of the application. One that a handler starts has the handler's async context. */
+  /** An application timer. A timer that a handler starts inherits the handler's async context. */
   async actRegularly(): Promise<void> {
     const { time, random, setup, calm } = this.#options
     while (!this.#hasLeft && !calm.aborted) {
@@ -100,12 +100,12 @@ export class Member {
     this.consumer.resume()
   }
 
-  /** Whether something happens that has a chance of one in so many. */
+  /** Returns true with a probability of 1 / `oneIn`. */
   strikes(oneIn: number): boolean {
     return !this.#options.calm.aborted && this.#options.random.below(oneIn) === 0
   }
 
-  /** What a handler or timer may do. Returns a promise if it may wait for the result. */
+  /** Performs a random action of a handler or timer. Returns a promise if the caller may await the result. */
   act(): Promise<void> | undefined {
     const { setup } = this.#options
     if (this.#hasLeft) return undefined
@@ -118,7 +118,7 @@ export class Member {
     return undefined
   }
 
-  /** A handler returns without processing its record, as applications do with other clients. The partition may be on its way out. */
+  /** A handler returns without processing its record, as applications do with other clients. The partition may be about to be revoked. */
   async retryBySeek(partition: number): Promise<void> {
     const { ledger, trial } = this.#options
     const owned = this.consumer.assignment.find((one) => one.partition === partition)
@@ -177,7 +177,7 @@ export class Member {
     this.consumer.resume(some)
   }
 
-  /** To a record that is processed, or to the first one that is not. */
+  /** Seeks to a processed record, or to the first unprocessed one. */
   async #seekBack(): Promise<void> {
     const { random, ledger, trial } = this.#options
     const one = random.below(PARTITIONS + 1)

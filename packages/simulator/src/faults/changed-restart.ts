@@ -1,14 +1,14 @@
 /**
- * Restarts a broker with a changed disk at a moment at which it may become the leader. If the change has removed data and the cluster does
- * not notice, the other replicas truncate to what this broker has left.
+ * Restarts a broker with a modified disk at a moment when it could be elected. If the modification removed data and the cluster does not
+ * detect this, the other replicas truncate to this broker's log.
  */
 import type { FaultHost } from './fault.ts'
 import type { ProcessFaults } from './process-faults.ts'
 
 export interface DiskChange {
-  /** Whether the broker loses data by it. Then it happens only while the other replicas have everything. */
+  /** Whether the change loses data. If so, it is applied only while the other replicas are complete. */
   readonly isLoss: boolean
-  /** Called while the broker does not run. */
+  /** Called while the broker is stopped. */
   readonly change: () => void
 }
 
@@ -17,11 +17,11 @@ interface Restart extends DiskChange {
   readonly processes: ProcessFaults
 }
 
-/** The time for which the changed broker is alone. Usually long enough for it to lead, if the controller lets it. */
+/** How long the modified broker runs alone. Usually long enough to be elected, if the controller allows it. */
 const ALONE_MS_MAX = 4_000
-/** The others lose power. A killed process leaves its page cache, so recovery needs no journal. */
+/** In the remaining cases, the brokers lose power. A killed process leaves its page cache intact, so recovery needs no journal. */
 const KILLED_ONE_IN = 4
-/** Between two brokers that shut down. */
+/** The delay between two broker shutdowns. */
 const STEP_MS_MAX = 1_000
 /** Makes a broker catch up slowly. */
 const SLOW_SYNC_MS = 200

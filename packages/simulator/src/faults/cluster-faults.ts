@@ -1,4 +1,4 @@
-/** The kinds of faults that any cluster can have, whatever its loads are. */
+/** The faults that apply to any cluster, regardless of its workloads. */
 
 import { logFilePaths } from '../checkers/replica-logs.ts'
 import { EXPIRING_PLACE } from '../topics.ts'
@@ -47,7 +47,7 @@ export function clusterFaults(host: FaultHost, tolerance: Tolerance = {}): reado
   return [...groups.flatMap(({ all }) => all), ...objects].filter(([name]) => !excluded.includes(name))
 }
 
-/** Client programs that are suspended for a while, as in a debugger or on a closed laptop. */
+/** Suspends clients for a while, as a debugger or a sleeping laptop does. */
 class ClientFaults {
   readonly #host: FaultHost
 
@@ -94,7 +94,7 @@ class DiskFaults {
     log(`syncs of broker ${id} are slow until ${endMs}`)
   }
 
-  /** Another program fills the disk, and frees the space later. */
+  /** Another process fills the disk, and frees the space later. */
   #fill(id: number): void {
     const { cluster, events, random, log, later } = this.#host
     const free = cluster.fillDisk(id, random.below(ROOM_BYTES_MAX))
@@ -108,7 +108,7 @@ class DiskFaults {
   #failOnce(id: number): void {
     const { cluster, events, pick, log, later } = this.#host
     const disk = cluster.disk(id)
-    // Of this topic only retention may take a log offline.
+    // For this topic, only retention may take a log offline.
     const paths = logFilePaths(disk).filter((path) => !path.includes(`/${nameOf(EXPIRING_PLACE)}/`))
     if (paths.length === 0 || cluster.serving(id) === null) return
     const [operation, path] = [pick(['write', 'sync'] as const), pick(paths)]

@@ -7,7 +7,7 @@ import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { objectContract } from '@ottla/base/testing/object-contract.ts'
 import { FailingObjects, type ObjectFault } from './failing-objects.ts'
 
-/** Longer than any answer. */
+/** Longer than any response takes. */
 const TIMEOUT_MS = 1_000
 
 function fixture(seed: number) {
@@ -18,7 +18,7 @@ function fixture(seed: number) {
 
 objectContract('FailingObjects without faults', async () => fixture(0).objects)
 
-/** Puts and deletes one object after the other. Returns what became of each put: the version, or the fault. */
+/** Puts and deletes objects sequentially. Returns the outcome of each put: the version, or the fault. */
 async function run(seed: number) {
   const { time, store, objects } = fixture(seed)
   objects.oneFailsIn = 2
@@ -62,7 +62,7 @@ describe('FailingObjects', () => {
     await objects.put('b', source)
   })
 
-  test('each fault has its own effect, and each comes', async () => {
+  test('each fault occurs and has its own effect', async () => {
     const seen = new Set<string>()
     for (let seed = 0; seed < 10; seed++) for (const outcome of (await run(seed)).outcomes) seen.add(outcome)
     assert.deepEqual([...seen].toSorted(), [
@@ -80,7 +80,7 @@ describe('FailingObjects', () => {
     assert.deepEqual((await run(3)).outcomes, (await run(3)).outcomes)
   })
 
-  test('what is late happens, also to an object that was deleted meanwhile', async () => {
+  test('a delayed request takes effect, even on an object that was deleted meanwhile', async () => {
     const { time, store, objects, outcomes } = await run(1)
     const late = outcomes.flatMap((outcome, index) => (/^(late|copied)/.test(outcome) ? [`${index}`] : []))
     await store.delete(Array.from({ length: 20 }, (_, index) => `${index}`))
@@ -95,7 +95,7 @@ describe('FailingObjects', () => {
     assert.equal(objects.halfUploads, 0)
   })
 
-  test('a request goes on when its sender gives up', async () => {
+  test('a request continues after its sender aborts', async () => {
     const { time, store, objects } = fixture(0)
     objects.oneFailsIn = 1_000_000
     const sender = new AbortController()

@@ -28,7 +28,7 @@ export interface FailingObjectsOptions {
   readonly random: Random
 }
 
-/** What has happened to a request; `served` if nothing has. */
+/** The fault that hit a request, or `served` if there was none. */
 export type ObjectFault = 'refused' | 'answer lost' | 'silent' | 'late' | 'copied' | 'half uploaded'
 
 export type ObjectOperation = 'get' | 'put' | 'list' | 'delete'
@@ -47,11 +47,11 @@ const READ_FAULTS: readonly ObjectFault[] = ['refused', 'answer lost', 'silent']
 const CHANGE_FAULTS: readonly ObjectFault[] = [...READ_FAULTS, 'late', 'copied']
 
 export class FailingObjects implements ObjectStore {
-  /** One in so many requests has a fault; 0: none, and answers come at once. */
+  /** One in this many requests fails. 0: no faults and no delay. */
   oneFailsIn = 0
   /** No request is answered. */
   isDown = false
-  /** There is no room for new objects. */
+  /** The store has no free space for new objects. */
   isFull = false
   quirk: ObjectQuirk | null = null
   /** The latency of each operation, in addition to that of failing requests. A request takes between half of it and all of it. */
@@ -64,7 +64,7 @@ export class FailingObjects implements ObjectStore {
   lateMsMax = 40_000
   /** The kinds of the faults so far. */
   readonly faults: ObjectFault[] = []
-  /** When uploads began that have left parts. */
+  /** The start times of incomplete multipart uploads. */
   #uploadsMs: number[] = []
   #lateRequests = 0
   readonly #options: FailingObjectsOptions
@@ -78,12 +78,12 @@ export class FailingObjects implements ObjectStore {
     return this.#options.store
   }
 
-  /** The number of requests that will still take effect although their senders have got a response. */
+  /** The number of requests that will still take effect although their senders already received a response. */
   get lateRequests(): number {
     return this.#lateRequests
   }
 
-  /** The number of uploads that have left parts. */
+  /** The number of incomplete multipart uploads. */
   get halfUploads(): number {
     return this.#uploadsMs.length
   }
@@ -128,7 +128,7 @@ export class FailingObjects implements ObjectStore {
     return this.#serve(run, { operation: 'delete', faults: CHANGE_FAULTS })
   }
 
-  /** The request goes on when its sender has given up. */
+  /** The request continues after its sender aborts. */
   async #serve<T>(run: () => Promise<T>, request: Request): Promise<T> {
     const { signal } = request
     signal?.throwIfAborted()

@@ -1,6 +1,6 @@
 /**
- * Decides which faults a run has, and when and where each begins. A run has a few kinds of faults. Some begin at random times; the others
- * begin within milliseconds after a broker has reached a probed state, usually at that broker. Every fault ends at the latest at `heal`.
+ * Decides which faults a run injects, and when and where. A run uses a few kinds of faults. Some start at random times; the others start
+ * within milliseconds after a broker reaches a probed state, usually on that broker. `heal` ends all remaining faults.
  */
 import type { Random } from '@ottla/base'
 import type { StateName } from '@ottla/base/probes'
@@ -25,22 +25,24 @@ export interface FaultScheduleOptions {
 
 const KINDS = [2, 3, 3, 4, 5] as const
 const FAVORED_KINDS = [1, 2] as const
-/** No fault begins while so many steps of others are pending. Some faults need a cluster that has recovered from the last one. */
+/**
+ * No fault starts while this many steps of other faults are pending. Some faults need a cluster that has recovered from the previous one.
+ */
 const PENDING_MAX = [1, 3, 6, Infinity] as const
 const PAUSES_MS_MAX = [1_000, 2_000, 4_000] as const
-/** The share of faults that last long. A cluster that is unavailable for most of a run does little that could go wrong. */
+/** The fraction of long faults. A cluster that is unavailable for most of a run exercises little code. */
 const LONG_ONE_IN = [2, 5, 20] as const
 const SHORT_MS_MAX = [100, 400, 800] as const
 /** Most of these exceed the session timeout of brokers. */
 const LONG_MS_MAX = [2_000, 5_000, 9_000] as const
-/** The share of states that trigger faults in a run. */
+/** The fraction of states that trigger faults in a run. */
 const TRIGGER_ONE_IN = 4
 const TRIGGER_IN_AREA_ONE_IN = 3
 const TRIGGER_OUTSIDE_AREA_ONE_IN = 12
 /** Most runs write some data before their first fault. */
 const QUIET_MS = [0, 300, 300, 600] as const
 const TRIGGER_DELAYS_MS_MAX = [0, 2, 6, 12] as const
-/** The share of triggered faults that begin at a random broker. */
+/** The fraction of triggered faults that hit a random broker. */
 const ELSEWHERE_ONE_IN = 4
 /** The longest pause of all triggers after a triggered fault. The state that triggered it pauses four times as long. */
 const TRIGGER_PAUSE_MS_MAX = 1_000
@@ -57,10 +59,10 @@ export class FaultSchedule {
   readonly #shortMsMax: number
   readonly #longMsMax: number
   readonly #longOneIn: number
-  /** What is still to be done for faults that have begun. */
+  /** The pending steps of active faults. */
   readonly #pending = new Map<Timer, () => void>()
   readonly #atTheEnd: (() => void)[] = []
-  /** From when each state may trigger a fault; never, if it is no trigger in this run. */
+  /** The time from which each state may trigger a fault; never, if the state is not a trigger in this run. */
   readonly #armedMs = new Map<StateName, number>()
   #allArmedMs: number
   #random: Random
@@ -68,7 +70,7 @@ export class FaultSchedule {
   #isHealed = false
   #calmSinceMs: number | null = null
 
-  /** Begins the faults. */
+  /** Starts fault injection. */
   constructor({ cluster, trial, faults, favored = [], area, pauseMsMax }: FaultScheduleOptions) {
     this.#cluster = cluster
     this.#trial = trial
@@ -94,7 +96,9 @@ export class FaultSchedule {
     cluster.time.after(quietMs, () => this.#beginAtRandomTime())
   }
 
-  /** Since when no fault is active and every broker serves, as far as calls of this getter have observed; null if that is not so now. */
+  /**
+   * The time since which no fault has been active and all brokers have been serving, as observed by calls of this getter. Null otherwise.
+   */
   get calmSinceMs(): number | null {
     const cluster = this.#cluster
     const isCalm = this.#isHealed && this.#pending.size === 0 && cluster.ids.every((id) => cluster.serving(id) !== null)
@@ -102,7 +106,7 @@ export class FaultSchedule {
     return this.#calmSinceMs
   }
 
-  /** Ends all faults, and starts the brokers that do not run. No new faults follow. */
+  /** Ends all faults, restarts the stopped brokers, and stops fault injection. */
   heal(): void {
     this.#trial.log('all faults end')
     this.#isHealed = true

@@ -1,4 +1,4 @@
-/** Damage to single files of one broker: lasting read errors, flipped bits, and files that are gone. */
+/** Faults of individual files on one broker: persistent read errors, bit flips and missing files. */
 import { JOURNAL_PREFIX } from '@ottla/storage'
 import { copyOf } from '../disk-copy.ts'
 import { DATA_DIRECTORY, SECOND_DIRECTORY } from '../machine.ts'
@@ -8,7 +8,7 @@ import type { ProcessFaults } from './process-faults.ts'
 
 const JOURNAL = new RegExp(`/${JOURNAL_PREFIX}`)
 const SEGMENT = /\.log$/
-/** What a broker can rebuild from its segments. */
+/** The files that a broker can rebuild from its segments. */
 const DERIVED = /\.(index|timeindex|snapshot)$/
 const LOG_FILES = [SEGMENT, DERIVED, /\.txnindex$/, /leader-epoch-checkpoint$/]
 const UNREADABLE_MS_MAX = 4_000
@@ -91,7 +91,7 @@ export class FileFaults {
     restartChanged(this.#host, { ...how, id, processes: this.#processes })
   }
 
-  /** One of the files that match and have more than zeros; null if there is none. */
+  /** Picks a matching file that is not all zeros. Returns null if there is none. */
   #choose(id: number, paths: RegExp): { readonly path: string; readonly content: Uint8Array } | null {
     const disk = this.#host.cluster.disk(id)
     const files = [DATA_DIRECTORY, SECOND_DIRECTORY]

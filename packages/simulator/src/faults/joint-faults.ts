@@ -1,6 +1,6 @@
 /**
- * Combined faults: all machines lose their power; a broker is restarted again and again while the leader's reports about it
- * arrive late; several leaders die one after another.
+ * Compound faults: all machines lose power; a broker restarts repeatedly while the leader's ISR updates about it are delayed; several
+ * leaders crash in succession.
  */
 import { NO_CONTROLLER, NO_LEADER } from '@ottla/metadata'
 import { SECOND_DIRECTORY } from '../machine.ts'
@@ -8,7 +8,7 @@ import type { Fault, FaultHost } from './fault.ts'
 import type { ProcessFaults } from './process-faults.ts'
 import type { StoreFaults } from './store-faults.ts'
 
-/** Longer than a broker takes to stop and to come back. */
+/** Longer than a broker restart takes. */
 const LATE_MS_MAX = 2_000
 const ROUNDS = 4
 const STEP_MS_MAX = 800
@@ -56,7 +56,7 @@ export class JointFaults {
     ]
   }
 
-  /** All machines lose their power. Only synced data are left, and one of the disks may be lost too. */
+  /** All machines lose power. Only synced data survives, and one disk may be lost too. */
   #powerOfAll(id: number): void {
     const { cluster, random, later } = this.#host
     const isDiskGone = random.below(2) === 0 && this.#processes.isSpare(id)
@@ -67,7 +67,7 @@ export class JointFaults {
     else later(() => cluster.ids.forEach((one) => void this.#host.start(one)))
   }
 
-  /** The broker appends records that no follower gets, and then dies. */
+  /** The broker appends records that no follower fetches, and then crashes. */
   #crashIsolated(id: number): void {
     const { cluster, events, random, log, after, later, start } = this.#host
     const links = cluster.ids
@@ -122,8 +122,8 @@ export class JointFaults {
   }
 
   /**
-   * A follower is cut off for a moment, and is restarted or loses its session each time that it has just come back. The
-   * leader's requests to the controller about it arrive late, when they are no longer true (KIP-497, KIP-903).
+   * A follower is briefly partitioned, and restarts or loses its session each time it has just returned. The leader's ISR updates reach the
+   * controller when they are already stale (KIP-497, KIP-903).
    */
   #comesAndGoes(): void {
     const roles = this.#isFlapping ? null : this.#roles()
@@ -191,9 +191,8 @@ export class JointFaults {
   }
 
   /**
-   * Two replicas are in sync when one of them loses its power. The other is killed and keeps everything that it has written.
-   * The first one comes back without what it had not synced. With `write.caching` that includes acknowledged records
-   * (KIP-966).
+   * Two replicas are in sync when one of them loses power. The other is killed and keeps everything that it wrote. The first returns
+   * without its unsynced data, which with `write.caching` includes acknowledged records (KIP-966).
    */
   #dieOneByOne(first: number): void {
     const { cluster, events, random, log, after } = this.#host

@@ -1,8 +1,8 @@
-/** Faults between hosts: lost and slow connections, resets, and answers that are lost after the request was carried out. */
+/** Network faults: partitions, latency, connection resets, and responses that are lost after the request was executed. */
 import type { Fault, FaultHost } from './fault.ts'
 
 const SLOW_MS_MAX = 300
-/** How long answers pile up before the connection breaks. */
+/** How long responses are held back before the connection is reset. */
 const ANSWERS_MS_MAX = 400
 
 export class NetworkFaults {
@@ -56,9 +56,7 @@ export class NetworkFaults {
     log(`bytes from ${from} to ${to} are late until ${endMs}`)
   }
 
-  /**
-   * Requests arrive and are carried out, but their answers are lost. The sender sees a reset and sends the request again.
-   */
+  /** Requests arrive and are executed, but their responses are lost. The sender sees a reset and retries. */
   #loseAnswers(id: number, asking: string): void {
     const { cluster, events, random, log, after } = this.#host
     events.count('lost answers')

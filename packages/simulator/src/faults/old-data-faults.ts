@@ -1,19 +1,16 @@
-/**
- * Brokers that come back with older data than the cluster knows them to have: from a backup or a snapshot, or with a log directory
- * whose disk was away for a while.
- */
+/** Brokers that restart with stale data: from a backup or snapshot, or from a log directory whose disk was temporarily unmounted. */
 import { type DiskChange, restartChanged } from './changed-restart.ts'
 import type { Fault, FaultHost } from './fault.ts'
 import type { ProcessFaults } from './process-faults.ts'
 
-/** How old the data are when they come back. */
+/** The age of the data when it is restored. */
 const AGE_MS_MIN = 300
 const AGE_MS_MAX = 2_000
 
 export class OldDataFaults {
   readonly #host: FaultHost
   readonly #processes: ProcessFaults
-  /** A second copy would replace the first before that is old. */
+  /** A second backup would replace the first before it becomes stale. */
   #isAging = false
 
   constructor(host: FaultHost, processes: ProcessFaults) {
@@ -61,7 +58,7 @@ export class OldDataFaults {
     return { isLoss: true, change }
   }
 
-  /** Until its disk is back, `log.dirs` names an empty directory in its place, or only the other directory. */
+  /** Until the disk is remounted, `log.dirs` lists an empty directory in its place, or only the other directory. */
   #directoryAway(id: number): DiskChange | null {
     const { cluster, events, random, log } = this.#host
     if (cluster.secondDirectory(id) === 'there') {

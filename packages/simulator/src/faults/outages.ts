@@ -1,13 +1,13 @@
 /**
- * The ends of a single broker, shortly one after the other: its power fails at an operation of its disk, its process is killed, or it
- * stops in an orderly way. The operations of a start are among those at which the power fails.
+ * Repeated outages of a single broker in quick succession: a power failure at a disk operation, a kill, or a clean shutdown. The power can
+ * also fail during startup.
  */
 import type { Fault, FaultHost } from './fault.ts'
 import type { ProcessFaults } from './process-faults.ts'
 
 const ABSENCE_MS_MAX = 30
 const SYNC_MS_MAX = 100
-/** The power fails after at most so many operations. With a small number it often fails while the broker starts. */
+/** The power fails after at most this many operations. With a small number, it often fails during startup. */
 const OPERATIONS_MAX = [30, 100, 300] as const
 
 export class Outages {
@@ -51,7 +51,7 @@ export class Outages {
     })
   }
 
-  /** With slow syncs more is on its way to the disk when the broker ends. */
+  /** With slow fsyncs, more data is unsynced when the broker goes down. */
   #changeSyncs(id: number): void {
     const { cluster, events, random, log } = this.#host
     const msMax = random.below(SYNC_MS_MAX)

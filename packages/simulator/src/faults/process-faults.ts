@@ -1,7 +1,4 @@
-/**
- * Brokers that are killed, lose their power or their disk, are stopped in an orderly way, or are suspended. All of them come
- * back.
- */
+/** Process faults: brokers are killed, lose power or their disk, shut down cleanly, or are suspended. All of them return. */
 import { checkpointedDirectories, type LogFile, logFilesOf, logPaths } from '../checkers/replica-logs.ts'
 import type { Fault, FaultHost } from './fault.ts'
 
@@ -30,9 +27,9 @@ export class ProcessFaults {
   }
 
   /**
-   * Whether the cluster can lose the broker's disk: another broker that serves is in sync for each partition. Three brokers survive
-   * the loss of one disk at a time. One that has lost its disk is in sync again when it has everything, and counts as in sync until it
-   * has registered without its data.
+   * Whether the cluster can tolerate the loss of the broker's disk: each partition has another serving in-sync replica. Three brokers
+   * survive one disk loss at a time. A broker that lost its disk stays in the ISR until it registers without its data, and rejoins once it
+   * has caught up.
    */
   isSpare(id: number): boolean {
     const { cluster } = this.#host
@@ -64,7 +61,7 @@ export class ProcessFaults {
     this.#host.log(`broker ${id} gets an empty disk`)
   }
 
-  /** Stops the broker in an orderly way and starts it at once, with an empty disk if the cluster can lose it. */
+  /** Shuts the broker down cleanly and restarts it immediately, with an empty disk if the cluster can tolerate that. */
   restart(id: number): void {
     this.stop(id, () => {
       if (this.isSpare(id)) this.replaceDisk(id)
@@ -72,7 +69,7 @@ export class ProcessFaults {
     })
   }
 
-  /** In half of the cases the disk is slow before. Then more unsynced data can be lost or torn. */
+  /** In half of the cases, the disk is slowed down first, so that more unsynced data can be lost or torn. */
   #losePower(id: number): void {
     const { cluster, random, after } = this.#host
     if (random.below(2) === 0 || !cluster.isRunning(id)) return this.#crash(id, { power: true })
@@ -89,7 +86,7 @@ export class ProcessFaults {
     this.#host.later(() => this.#host.start(id))
   }
 
-  /** Stops the broker in an orderly way. `stopped` is not called if it is killed meanwhile. */
+  /** Shuts the broker down cleanly. `stopped` is not called if the broker is killed meanwhile. */
   stop(id: number, stopped: () => void): void {
     const { cluster, events, log } = this.#host
     if (cluster.serving(id) === null) return

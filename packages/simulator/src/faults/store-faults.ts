@@ -1,17 +1,17 @@
 /**
- * Faults of the metadata store: one broker cannot reach it, it is down or slow for all, or it ends the session of a live
- * broker. Also wrong clocks.
+ * Metadata store faults: the store is unreachable from one broker, is down or slow for all, or expires the session of a live broker. Also
+ * clock skew.
  */
 import type { Fault, FaultHost } from './fault.ts'
 
 const SLOW_STORE_MS_MAX = 400
 const CONGESTION_MS_MAX = 800
-/** Each follower sends a fetch in this time. */
+/** Each follower sends at least one fetch in this period. */
 const FETCH_PERIOD_MS = 550
 /** A broker without a session rejects its clients after two seconds. */
 const STALL_MS_MAX = 1_500
 const DOWN_MS_MAX = 6000
-/** Two clocks differ by less than twice this time. Records from more than an hour ahead would be refused, as in Kafka. */
+/** Two clocks differ by less than twice this value. As in Kafka, records more than an hour in the future would be rejected. */
 const CLOCK_OFF_MS_MAX = 25 * 60_000
 
 export class StoreFaults {
@@ -52,8 +52,8 @@ export class StoreFaults {
   }
 
   /**
-   * The store ends the broker's session, and the broker keeps running without learning who leads in its place. In half of the cases the
-   * cause is congestion, which also delays what the other brokers send to it.
+   * The store expires the broker's session, and the broker keeps running without learning of the new leaders. In half of the cases the
+   * cause is congestion, which also delays traffic from the other brokers.
    */
   #replaceUnawares(id: number): void {
     const { cluster, random, after, later } = this.#host
@@ -69,10 +69,10 @@ export class StoreFaults {
     })
   }
 
-  /** The same, while what the other brokers have sent to it stalls in the network. It arrives when another broker leads. */
+  /** The same, while traffic from the other brokers is stalled in the network. It arrives after a new leader is elected. */
   #replaceDuringStall(chosenId: number): void {
     const { cluster, random, after, log, pick } = this.#host
-    // Coordinators depend most on what fetches prove.
+    // Coordinators depend most on fetches as proof of leadership.
     const partitions = cluster.image.topicsByName.get('__consumer_offsets')?.partitions ?? []
     const coordinators = partitions.map(({ leader }) => leader).filter((leader) => leader >= 0)
     const id = coordinators.length > 0 ? pick(coordinators) : chosenId

@@ -1,7 +1,7 @@
 /**
- * Known bugs of replicated logs, as edits of our own source text: what the simulator has to find. Each edit names one
- * place by text that occurs there and nowhere else in its file; a test says when one does not fit any more. Who changes
- * such a place changes the edit with it, so that it is the same bug still. Pure data.
+ * Known bugs of replicated logs that the simulator must find, expressed as edits of the source code. Each edit identifies its location by a
+ * string that occurs exactly once in its file; a test fails if an edit no longer applies. When you change such code, update the edit so
+ * that it still introduces the same bug. Pure data.
  */
 import { CONSUMER_BUGS } from './consumer-bugs.ts'
 import { DISKLESS_BUGS } from './diskless-bugs.ts'
@@ -41,7 +41,7 @@ const PLACEMENT = 'broker/src/cluster/controller/placement.ts'
 const CONNECTION = 'broker/src/network/connection.ts'
 const MAY_START = 'this.#unanswered === 0 || apiKey === this.#pipelinedKey'
 
-/** Any request starts behind unanswered requests of the API with this key. */
+/** Lets any request overtake in-flight requests of the API with this key. */
 function overtaken(apiKey: number): Edit[] {
   return [
     { file: CONNECTION, from: MAY_START, to: `${MAY_START} || this.#pipelinedKey === ${apiKey}` },

@@ -1,16 +1,16 @@
 /**
- * Plants a bug in this process: rewrites the source text of the files concerned while Node loads them, before their
- * types are stripped. So the production code has no switch for it, pays nothing, and what runs is all of it but for the
- * edits. A process in which one of those files is loaded already cannot be planted in: import what is to be broken after.
+ * Plants a bug in this process by rewriting source files while Node loads them, before type stripping. The production code therefore needs
+ * no switches and has no overhead, and runs unchanged except for the edits. A file that is already loaded cannot be patched, so import the
+ * code under test afterwards.
  */
 import { registerHooks } from 'node:module'
 import { assert } from '@ottla/base'
 
-/** Of packages/. */
+/** The packages/ directory. */
 const ROOT = new URL('../../../', import.meta.url).href
 
 export interface Edit {
-  /** Below packages/. */
+  /** Relative to packages/. */
   readonly file: string
   readonly from: string
   readonly to: string
@@ -45,7 +45,7 @@ export function plant(bug: PlantedBug): Planting {
   return { planted }
 }
 
-/** The text of one of the bug's files with its edits. Throws where one of them does not fit. */
+/** Returns the text of one of the bug's files with the edits applied. Throws if an edit does not apply. */
 export function edited({ name, edits }: PlantedBug, { file, source }: { file: string; source: string }): string {
   let text = source
   for (const { from, to } of edits.filter((edit) => edit.file === file)) {

@@ -8,7 +8,7 @@ import { edited } from './plant.ts'
 
 const PACKAGES = fileURLToPath(new URL('../../../', import.meta.url))
 
-test('every planted bug fits the code as it is, and what comes of it is a program', () => {
+test('every planted bug applies to the current source and yields valid code', () => {
   for (const bug of PLANTED_BUGS) {
     for (const file of new Set(bug.edits.map((edit) => edit.file))) {
       const source = readFileSync(`${PACKAGES}${file}`, 'utf8')
@@ -20,7 +20,7 @@ test('every planted bug fits the code as it is, and what comes of it is a progra
   assert.equal(new Set(PLANTED_BUGS.map(({ name }) => name)).size, PLANTED_BUGS.length)
 })
 
-test('a bug that does not fit any more is told, not passed over', () => {
+test('a bug that no longer applies is reported, not skipped', () => {
   const bug = { name: 'gone', what: '', focus: '', edits: [{ file: 'a.ts', from: 'two', to: 'three' }] }
   assert.equal(edited(bug, { file: 'a.ts', source: 'one two' }), 'one three')
   assert.throws(() => edited(bug, { file: 'a.ts', source: 'one' }), /Cannot plant "gone": a.ts has 0 places/)

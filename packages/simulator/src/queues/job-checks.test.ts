@@ -60,13 +60,13 @@ test('a job must not start early, or at all if its transaction has aborted', () 
   assert.deepEqual(kinds(checkAttempts(historyOf(aborted))), ['aborted job'])
 })
 
-test('only an outage since the first delivery excuses that a job runs twice at once', () => {
+test('only an outage since the first delivery allows a job to run twice concurrently', () => {
   const twice = job([attempt('accepted', [10_000, 19_000]), attempt('accepted', [15_000, 16_000])])
   assert.deepEqual(kinds(checkAttempts(historyOf(twice, 9_999 - RECOVERY_MS))), ['twice at once'])
   assert.deepEqual(kinds(checkAttempts(historyOf(twice, 10_000))), [])
 })
 
-test('an accepted job comes again only if its worker was killed before it could acknowledge', () => {
+test('an accepted job is redelivered only if its worker was killed before it could acknowledge', () => {
   const again = job([attempt('accepted', [10_000, 10_100]), attempt('accepted', [15_000, 16_000])])
   const [soon, later] = [10_200, 14_000].map((fromMs) => {
     const history = historyOf(again)
@@ -76,7 +76,7 @@ test('an accepted job comes again only if its worker was killed before it could 
   assert.deepEqual([soon, later], [[], ['redelivered']])
 })
 
-test('a job is archived only after handlers have seen its deliveries, unless an outage took some', () => {
+test('a job is archived only after handlers have seen its deliveries, unless some were lost in an outage', () => {
   const failed = attempt('released', [10_000, 10_001])
   assert.deepEqual(outcomeOf(historyOf(job([failed, failed])), { letter: USED_UP }), [])
   assert.deepEqual(outcomeOf(historyOf(job([failed])), { letter: USED_UP }), ['unseen deliveries'])
@@ -90,7 +90,7 @@ test('no outage excuses a job that is neither accepted nor a dead letter', () =>
   assert.deepEqual(outcomeOf(historyOf(job([]), 10_000), { logStart: 1 }), ['expired'])
 })
 
-test('jobs are late if they wait beside a free worker', () => {
+test('jobs are late if they wait while a worker is idle', () => {
   const jobs = [job([attempt('accepted', [20_000, 20_001])]), job([attempt('accepted', [20_000, 20_001])])]
   const shortage = { ...PLACE, worker: 'client-2', atMs: 10_000 + LATE_MS }
   const check = (fields: Partial<Shortage>, outageEndMs?: number): string[] =>

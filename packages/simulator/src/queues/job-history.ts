@@ -18,14 +18,14 @@ export interface Job extends Place {
   /** Whether the job's transaction aborts. */
   readonly isAborted: boolean
   readonly attempts: Attempt[]
-  /** Set when the producer has the acknowledgement. Only then does the queue owe the job to a handler. */
+  /** Set when the producer receives the acknowledgement. Only then must the queue deliver the job. */
   stored: { readonly offset: number; readonly atMs: number } | null
 }
 
 /** One call of a handler. */
 export interface Attempt {
   readonly worker: string
-  /** The worker has acquired the record no earlier. */
+  /** The earliest time at which the worker can have acquired the record. */
   readonly heldSinceMs: number
   readonly startMs: number
   /** Infinity while the handler runs. */
@@ -91,7 +91,7 @@ export function jobName({ id, topic, partition, stored }: Job): string {
   return `job ${id} (${topic}-${partition}${stored === null ? '' : ` offset ${stored.offset}`})`
 }
 
-/** As in the transcript. */
+/** Formats a time as in the transcript. */
 export function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(3)} s`
 }

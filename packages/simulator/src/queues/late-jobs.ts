@@ -1,10 +1,10 @@
-/** Finds jobs that are due and wait, although a free worker gets nothing from their partition. Pure. */
+/** Finds due jobs that wait although an idle worker receives nothing from their partition. Pure. */
 import { isAt, nameOf, type Place } from '../workloads/workload.ts'
 import { type Job, type JobHistory, jobName, seconds } from './job-history.ts'
 
 export const LATE_MS = 2_000
 
-/** A free worker has got no job of a partition for `LATE_MS`. */
+/** An idle worker has received no job from a partition for `LATE_MS`. */
 export interface Shortage extends Place {
   readonly worker: string
   readonly atMs: number

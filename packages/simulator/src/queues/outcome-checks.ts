@@ -1,6 +1,6 @@
 /**
- * Checks what has become of each job at the end of a run. A handler has accepted it, or the group has archived it: after a rejection, or
- * after handlers have seen all its deliveries. An archived job has a dead letter if the group has a topic for them. Pure.
+ * Checks the outcome of each job at the end of a run. Either a handler accepted it, or the group archived it after a rejection or after
+ * handlers saw all its deliveries. An archived job has a dead letter if the group has a dead-letter topic. Pure.
  */
 import type { DeadRange } from '@ottla/broker/testing/internals.ts'
 import { hasOutcome, type Job, type JobHistory, jobName } from './job-history.ts'
@@ -66,7 +66,7 @@ function checkLetter(
   return job.attempts.length < deliveriesMax ? `unseen deliveries: ${name} was archived` : null
 }
 
-/** A delivery to a worker that is killed, or that does not get the reply, counts although no handler has seen it. */
+/** A delivery increments the delivery count even if the worker is killed or the response is lost before a handler sees it. */
 function mayHaveLostDeliveries(history: JobHistory, { dueMs }: Job, untilMs: number): boolean {
   return history.isDisturbed(dueMs, untilMs) || history.hasKill(dueMs, untilMs)
 }

@@ -18,7 +18,7 @@ export interface QueueContext {
   readonly trial: Trial
   readonly plan: QueuePlan
   readonly history: JobHistory
-  /** Of producers and operators. */
+  /** Used by producers and operators. */
   readonly client: Client
   /** Aborts when the load ends: no jobs are sent, nothing is changed, and slow handlers return. */
   readonly draining: AbortSignal

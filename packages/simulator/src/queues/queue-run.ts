@@ -68,7 +68,7 @@ class QueueRun {
   async run(): Promise<void> {
     const context = this.#context
     const { cluster, trial, plan, client } = context
-    // A group that starts at the end owes no job from before.
+    // A group that starts at the latest offset does not deliver earlier jobs.
     if (plan.group.startsAtLatest) await this.#awaitOffsets()
     const parts = [new JobSource(context), this.#fleet, new TopicOperator(context)]
     const loads = Promise.all(parts.map((part) => part.run()))
@@ -164,7 +164,7 @@ class QueueRun {
     anomalies.push(...checkLibraryLag(lags, await cluster.time.until(listGroupOffsets(client, GROUP))))
   }
 
-  /** Without those of deleted topics. */
+  /** Excludes the jobs of deleted topics. */
   #currentJobs(): Job[] {
     const { cluster, history } = this.#context
     return history.jobs.filter(({ topicId }) => cluster.image.topicsById.has(topicId))

@@ -1,4 +1,4 @@
-/** The scenario `queues`: a share group as a job queue, through the client library. queue-run.ts has the course of a run. */
+/** The `queues` scenario: a share group used as a job queue through the client library. queue-run.ts implements a run. */
 import { SHARE_PROBES } from '@ottla/base/testing/internals.ts'
 import type { Scenario } from '../search/scenario.ts'
 import { runQueue } from './queue-run.ts'

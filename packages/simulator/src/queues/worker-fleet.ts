@@ -1,4 +1,7 @@
-/** The orchestrator of the workers: it keeps their number, rolls them out, scales them and kills them. It also collects their shortages. */
+/**
+ * Orchestrates the workers: maintains their number, performs rolling updates, scales and kills them. Also collects the periods in which
+ * they were starved.
+ */
 import type { Random } from '@ottla/base'
 import { LATE_MS, type Shortage } from './late-jobs.ts'
 import { EXTRA, pause, type QueueContext } from './queue-context.ts'
@@ -11,7 +14,7 @@ export class WorkerFleet {
   readonly shortages: Shortage[] = []
   readonly #context: QueueContext
   readonly #random: Random
-  /** Also those that have exited. */
+  /** Includes workers that have exited. */
   readonly #workers: Worker[] = []
   #wantedCount: number
 

@@ -1,4 +1,7 @@
-/** One worker process, written as docs/develop/client.md teaches it: `forEach` with a handler, and for a graceful stop abort, wait and close. */
+/**
+ * One worker process, written as docs/develop/client.md recommends: `forEach` with a handler, and abort, wait and close for a graceful
+ * shutdown.
+ */
 import { deferred } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -16,13 +19,13 @@ export class Worker {
   /** Its host. */
   readonly name: string
   readonly topics: readonly string[]
-  /** From when the worker holds no record any more. */
+  /** The time from which the worker holds no records. */
   releasedMs = Infinity
   readonly #context: QueueContext
   readonly #stopping = new AbortController()
   readonly #exited = deferred<void>()
   readonly #running = new Set<Attempt>()
-  /** For each partition, since when the worker has read it and got no job from it. */
+  /** For each partition, the time since which the worker has fetched from it without receiving a job. */
   readonly #quietSinceMs = new Map<string, number>()
   #client: Client | null = null
   #consumer: ShareConsumer | null = null

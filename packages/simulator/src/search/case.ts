@@ -1,4 +1,4 @@
-/** A run as data: what replays it, and what came of it. Both pass between processes. Pure. */
+/** A run as data: the input that replays it, and its result. Both are sent between processes. Pure. */
 
 export interface Case {
   /** A scenario, or the path of a file with model or property tests. */
@@ -24,7 +24,7 @@ export interface Result {
   readonly features: readonly string[]
   readonly counts: { readonly [event: string]: number }
   readonly pairs: readonly string[]
-  /** With the start of the process, if this was its first run. For a test file, the elapsed time. */
+  /** Includes process startup if this was the first run. For a test file, the elapsed time. */
   readonly cpuMs: number
 }
 

@@ -15,7 +15,7 @@ export class Coverage {
   readonly totals = new Map<string, Totals>()
   readonly counts = new Map<string, number>()
   readonly #pairs = new Set<string>()
-  /** The states that each scenario has reached. Only states of one scenario can meet. */
+  /** The states that each scenario has reached. Only states of the same scenario can form a pair. */
   readonly #reached = new Map<string, Set<string>>()
   readonly #states: ReadonlySet<string>
 

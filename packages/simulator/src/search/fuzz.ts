@@ -1,4 +1,4 @@
-/** The search for new faults: reports and shrinks each failure, adds it to the list that `npm test` runs, and sums up the coverage. */
+/** The fuzzer: reports and shrinks each failure, adds it to the regression list that `npm test` runs, and summarizes the coverage. */
 import { appendFileSync, readFileSync } from 'node:fs'
 import { regressions } from '@ottla/base/testing/seeds.ts'
 import { PROBE_TABLES } from '../cluster-probes.ts'
@@ -8,7 +8,7 @@ import { SCENARIOS } from './scenarios.ts'
 import { type SearchOptions, search } from './search.ts'
 import type { Worker } from './worker.ts'
 
-/** The runs that one failure may cost. */
+/** The maximum number of runs for shrinking one failure. */
 export const SHRINK_RUNS_MAX = 40
 const FAULTS_MS_MIN = 250
 const SHORTER = [1 / 2, 3 / 4]
@@ -26,7 +26,7 @@ const TRANSCRIPT_LINES_MAX = 40
 const ANOMALIES_MAX = 5
 const PAIRS_MAX = 10
 
-/** Resolves with whether no run has failed. */
+/** Resolves with true if no run failed. */
 export async function fuzz(options: FuzzOptions): Promise<boolean> {
   const { print, isFirst, isDryRun } = options
   const coverage = new Coverage(PROBE_TABLES.flatMap(({ states }) => states))
@@ -36,7 +36,7 @@ export async function fuzz(options: FuzzOptions): Promise<boolean> {
     print(
       `FAILED ${focus}, seed ${seed}: ${failed.anomalies[0]!.split('\n')[0]}\n  replay: ${replayCommand(failed.case)}`,
     )
-    // One fault usually fails many seeds. Only the first of its kind is worth the time for shrinking, and a place in the list.
+    // One bug usually fails many seeds. Only the first failure of each kind is shrunk and added to the list.
     const kind = `${focus} ${kindOf(failed)}`
     if (isDryRun || kinds.has(kind)) return !isFirst
     kinds.add(kind)

@@ -1,4 +1,4 @@
-/** Measures the search: looks for each planted bug or known fault by itself, and reports the CPU time until it is found. */
+/** Measures the fuzzer: searches for each planted bug or known fault separately, and reports the CPU time to find it. */
 import { PLANTED_BUGS } from '../planted/bugs.ts'
 import { type Case, type Result, replayCommand } from './case.ts'
 import { Coverage } from './coverage.ts'
@@ -20,7 +20,7 @@ export interface HuntOptions extends Pick<SearchOptions, 'from' | 'durationMs' |
   readonly print: (line: string) => void
 }
 
-/** A process also crashes if an edit does not fit the source any more. */
+/** A process also crashes if an edit no longer applies to the source. */
 const NO_CRASH = /^(?!crash:)/
 const ANOMALY_CHARACTERS_MAX = 110
 
@@ -36,7 +36,7 @@ export function knownTargets(): Target[] {
   })
 }
 
-/** Each target gets one process, and the whole time limit. Resolves with whether all were found. */
+/** Each target gets one process and the full time budget. Resolves with true if all were found. */
 export async function hunt(targets: readonly Target[], options: HuntOptions): Promise<boolean> {
   const { print, jobs } = options
   const waiting = [...targets]

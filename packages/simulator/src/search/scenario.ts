@@ -26,6 +26,6 @@ export interface KnownFault {
   readonly features: readonly string[]
   /** The scenario of its area, if several list it. */
   readonly focus?: string
-  /** Matches the anomaly by which the fault shows. */
+  /** Matches the anomaly that the fault causes. */
   readonly anomaly: RegExp
 }

@@ -14,15 +14,15 @@ export interface SearchOptions {
   readonly from: number
   /** No run begins after this time. */
   readonly durationMs: number
-  /** The most runs of each focus. */
+  /** The maximum number of runs per focus. */
   readonly runsMax: number
   readonly jobs: number
   readonly coverage: Coverage
-  /** May use the worker, for example to shrink. Resolves with whether the search goes on. */
+  /** May use the worker, for example to shrink. Resolves with true if the search should continue. */
   readonly onFailure: (failed: Result, worker: Worker) => Promise<boolean>
 }
 
-/** A test file runs its usual number of seeds from the first one on, which is less than this. */
+/** A test file runs consecutive seeds from the first one, always fewer than this. */
 const SEEDS_PER_FILE = 1_000
 
 export async function search(options: SearchOptions): Promise<void> {

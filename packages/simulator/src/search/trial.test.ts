@@ -29,7 +29,7 @@ test('switching a feature off changes no other choice', () => {
   }
 })
 
-test('one seed chooses differently in two scenarios', () => {
+test('the same seed makes different choices in different scenarios', () => {
   const [one, other] = ['one', 'other'].map((scenario) =>
     new Trial({ seed: 1, faultsMs: 0, scenario }).random('x').float(),
   )

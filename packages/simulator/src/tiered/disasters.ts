@@ -21,7 +21,10 @@ import type { TopicLoad } from './topic-load.ts'
 const COPY_AGE_MS_MAX = 3000
 const COPY_PAUSE_MS_MAX = 1000
 const COPY_POLL_MS = 250
-/** Once the lease expires, the original counts as stopped, and the copy as its restore (docs/operate/tiered-storage.md). The copy ends before that. */
+/**
+ * Once the lease expires, the original is treated as stopped, and the copy as its restore (docs/operate/tiered-storage.md). The copy stops
+ * before that.
+ */
 const COPY_MARGIN_MS = 3 * COPY_POLL_MS
 const COPY_REQUEST = { timeoutMs: 2000 }
 
@@ -123,7 +126,7 @@ export class Disasters {
     void new ClusterCopy(this.#host).run(() => this.#report('cluster copied', 'the copy starts on the same bucket'))
   }
 
-  /** What the backup or the bucket has must survive. */
+  /** Records in the backup or the bucket must survive. */
   async #keepAfterRestore(topic: TopicLoad, backupEndOffset: number): Promise<void> {
     const copiedEndOffset = (await this.#bucket.manifest(topic.id))?.segments.at(-1)?.endOffset ?? 0
     const isHindered = (): boolean => HINDER_RESTORE.some((event) => this.#trial.counts.has(event))
@@ -182,7 +185,7 @@ export class Disasters {
     await this.#lose(this.#bucket.prefixOf(topic.id) + name)
   }
 
-  /** Its key does not say whose records it has. */
+  /** The key of a shared object does not identify the partitions that it contains. */
   async #loseShared(): Promise<void> {
     const { random } = this.#host
     const keys = await this.#bucket.keys(this.#bucket.sharedPrefix)

@@ -14,7 +14,7 @@ import { type Reading, rangesOf } from './record-history.ts'
 import type { TieredPlan } from './tiered-plan.ts'
 import type { TopicLoad } from './topic-load.ts'
 
-/** For each step. A request that the store never answers takes up to 30 s of it, and the operator may wait for two. */
+/** The timeout of each step. A request that gets no response from the store takes up to 30 s, and the operator may wait for two. */
 const WAIT_MS_MAX = 100_000
 const POLL_MS = 250
 /** Longer than any pause between two runs of a periodic task. */
@@ -42,7 +42,7 @@ export class FinalChecks {
     this.#topics = options.operator.topics
   }
 
-  /** Rejects with Anomaly. The caller lets time pass. */
+  /** Rejects with Anomaly. The caller advances the time. */
   async run(): Promise<void> {
     const { cluster, plan, operator, trial } = this.#options
     await this.#await(() => (operator.isBusy ? 'stuck: an admin request does not succeed' : null))
@@ -221,11 +221,11 @@ function replicaView(id: number, partition: Partition | undefined): ReplicaView[
 
 interface ReplicaView {
   readonly id: number
-  /** Of the partition, as this replica knows it. */
+  /** The partition's log start offset, as this replica knows it. */
   readonly logStartOffset: number
   readonly logEndOffset: number
   readonly highWatermark: number
-  /** Of the local segments. The last one is active. */
+  /** The base offsets of the local segments. The last segment is active. */
   readonly baseOffsets: readonly number[]
 }
 

@@ -73,7 +73,7 @@ export class Operator {
   /** The topics that exist. */
   readonly topics: TopicLoad[] = []
   readonly deletedTopics: TopicLoad[] = []
-  /** Counts the actions that delete data on purpose, or change the set of topics. An earlier backup does not fit after them. */
+  /** Counts the actions that intentionally delete data or change the set of topics. Such an action invalidates earlier backups. */
   deletions = 0
   readonly #options: OperatorOptions
   readonly #running = new Set<Promise<unknown>>()
@@ -205,7 +205,7 @@ export class Operator {
   async #disableTiering(topic: TopicLoad, random: Random): Promise<void> {
     const { trial, cluster } = this.#options
     if (topic.untiered !== null || topic.sent < RECORDS_BEFORE_DISABLING) return
-    // Each time excuses the loss of what only the bucket has, and so hides earlier losses.
+    // Disabling tiering permits the loss of records that are only in the bucket, and so masks earlier losses.
     if (topic.wasTieringDisabled && !trial.has('tiering-disabled-again', 4)) return
     const mode = pick(random, ['keep', 'retention', 'compact'] as const)
     const forMs = random.below(pick(random, UNTIERED_MS_MAX))

@@ -7,7 +7,7 @@ import { Disasters } from './disasters.ts'
 import type { Operation, Operator } from './operator.ts'
 import type { TieredPlan } from './tiered-plan.ts'
 
-/** Those that change leaders, interrupt background work or delay metadata. The cluster scenarios have the others. */
+/** The faults that change leaders, interrupt background work or delay metadata. The cluster scenarios cover the others. */
 const BROKER_FAULTS = [
   'kill',
   'power-loss',
@@ -21,9 +21,9 @@ const BROKER_FAULTS = [
   'slow-store',
   'slow-fsync',
 ]
-/** Of each group, so that the size of a group does not decide how often its faults occur. */
+/** The number of faults offered from each group, so that a group's size does not determine how often its faults occur. */
 const OFFERED = { brokers: 4, objects: 3, operations: 2 }
-/** The share of runs that have a disaster. Most of them excuse losses, which could hide other faults. */
+/** The fraction of runs with a disaster. Most disasters permit data loss, which could mask bugs. */
 const DISASTER_ONE_IN: { readonly [name: string]: number } = {
   'replaced-process': 2,
   'restored-backup': 4,
@@ -82,7 +82,7 @@ function disastersOf(host: FaultHost, options: TieredFaultsOptions): readonly Fa
   return all.filter(([name]) => plan.has(`disaster:${name}`, DISASTER_ONE_IN[name] ?? OTHER_DISASTER_ONE_IN))
 }
 
-/** Also the last copy of some records. */
+/** May lose the last replica of some records. */
 function loseDisk({ cluster, log, later, start }: FaultHost, id: number): void {
   if (cluster.isRunning(id)) cluster.crashBroker(id, { power: true })
   cluster.replaceDisk(id)

@@ -15,7 +15,7 @@ import { tieredFaults } from './tiered-faults.ts'
 import { planOf, type TieredPlan } from './tiered-plan.ts'
 import { rackOf } from './topic-load.ts'
 
-/** Between two checks of the brokers' invariants and logs. */
+/** The interval between checks of the brokers' invariants and logs. */
 const STEP_MS = 250
 const OPERATION_PAUSE_MS_MAX = 2500
 const FREQUENT_OPERATION_PAUSE_MS_MAX = 300
@@ -115,7 +115,7 @@ class TieredTrial {
     }
   }
 
-  /** Lets time pass until `acting` ends or an anomaly shows. Losses come first: they are what a user notices. */
+  /** Advances the time until `acting` ends or an anomaly occurs. Data loss is reported first, because users notice it. */
   async #watch(acting: Promise<void>): Promise<string[]> {
     const { cluster, plan } = this.#options
     const outcome: { isDone: boolean; error?: unknown } = { isDone: false }

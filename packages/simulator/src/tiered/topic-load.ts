@@ -14,7 +14,7 @@ const SEND_PAUSE_MS_MAX = 300
 const READ_PAUSE_MS_MAX = 5000
 const VALUE_BYTES_MIN = 100
 const VALUE_BYTES_MAX = 1000
-/** Twice what a record takes in a log: retention estimates the size of a part of a segment. */
+/** Twice the size of a record in the log, because retention estimates the size of a partial segment. */
 const RETAINED_BYTES_MAX = 2400
 /** The producer of a compacted topic alternates between inserts and updates of one key. These are the average lengths. */
 const BURST_RECORDS = { inserts: 2, updates: 7 }
@@ -50,7 +50,7 @@ export class TopicLoad {
   #isUpdating = false
   #isStopped = false
 
-  /** The topic exists. */
+  /** The topic must already exist. */
   constructor(name: string, options: TopicLoadOptions) {
     const { cluster, trial, client, plan } = options
     this.name = name

@@ -22,7 +22,7 @@ function kinds(records: readonly Seen[], bounds: Partial<Bounds>, ...readings: r
   return checkBounded(log, { startOffset: 2, deletedTo: 0, ...bounds }, all).map((anomaly) => anomaly.split(':')[0]!)
 }
 
-test('records that are missing at the start are no anomaly, whether a reader saw them, skipped them, or part of their segment is left', () => {
+test('accepts records missing at the log start, whether a reader saw or skipped them, or part of their segment remains', () => {
   assert.deepEqual(kinds(seen(2, 3), {}, reading(seen(0, 1, 2, 3)), reading(seen(0, 2, 3)), reading(seen(2, 3))), [])
   assert.deepEqual(kinds(seen(1, 2, 3), { deletedTo: 2 }, reading(seen(2, 3))), [])
 })

@@ -1,6 +1,6 @@
 /**
- * An operator deletes the oldest records of a partition, and changes its `retention.bytes`. A request may have an unknown outcome; only
- * confirmed deletions are held against the cluster.
+ * An operator deletes the oldest records of a partition, and changes its `retention.bytes`. A request may have an unknown outcome, so only
+ * acknowledged deletions are checked.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -12,7 +12,7 @@ import { holders, logOn } from '../final-checks.ts'
 import type { ProduceAndRead, Reading, Sent } from './produce-and-read.ts'
 import { type FinalLog, isAt, nameOf, type Place, type Workload } from './workload.ts'
 
-/** Anomalies of one kind that are reported. */
+/** The maximum number of reported anomalies per kind. */
 const TOLD_MAX = 3
 
 export interface ChurnOptions {

@@ -1,7 +1,7 @@
 /**
- * One program that reads as a member of a group and sends a copy of each record, in transactions that commit the group's offsets
- * too. This is the loop of docs/develop/client.md. After an error the program calls it again, whatever the error was, until it leaves, dies,
- * or its producer is fenced.
+ * A consume-transform-produce application: it consumes as a group member and produces a copy of each record, in transactions that also
+ * commit the group's offsets. This is the loop from docs/develop/client.md. The application restarts the loop after any error, until it
+ * leaves, crashes, or its producer is fenced.
  */
 import type { Random } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -16,7 +16,7 @@ import { TRANSACTION_TIMEOUT_MS } from './transaction-requests.ts'
 export interface CopierOptions extends Pick<LateCopyOptions, 'network' | 'brokers'> {
   readonly time: FakeTime
   readonly random: Random
-  /** Everything has healed: the program causes no faults any more. */
+  /** Aborts when all faults have healed. The application then injects no more faults. */
   readonly calm: AbortSignal
   readonly clients: ClientHosts
   readonly events: Events
@@ -24,10 +24,10 @@ export interface CopierOptions extends Pick<LateCopyOptions, 'network' | 'broker
   readonly protocol: 'classic' | 'consumer'
   readonly group: string
   readonly transactionalId: string
-  /** Brokers are often away for longer. */
+  /** Broker outages often last longer than this. */
   readonly deliveryTimeoutMs: number
   readonly from: string
-  /** With as many partitions. */
+  /** The output topic, with the same number of partitions. */
   readonly to: string
 }
 
@@ -60,7 +60,7 @@ export class Copier {
     return this.#isEnded
   }
 
-  /** In order. Dies where it has not even joined. */
+  /** Leaves gracefully, or crashes if it has not joined yet. */
   async leave(): Promise<void> {
     if (this.#isEnded || this.#consumer === null) return this.crash()
     this.#stop.abort(new Error('The copier leaves'))
@@ -70,7 +70,7 @@ export class Copier {
     this.crash()
   }
 
-  /** Without a word. */
+  /** Exits without notifying the group. */
   crash(): void {
     if (this.#isEnded) return
     this.#isEnded = true
@@ -129,7 +129,7 @@ export class Copier {
     )
   }
 
-  /** Next comes the commit. Its answer, and those to further attempts, may be lost for longer than the program waits. */
+  /** The commit is next. Its response, and those to its retries, may be lost for longer than the application waits. */
   #mayMissTheOutcome(): void {
     const { random, calm, time, deliveryTimeoutMs } = this.#options
     if (calm.aborted || random.below(UNHEARD_ONE_IN) > 0) return

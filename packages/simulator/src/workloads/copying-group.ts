@@ -1,6 +1,6 @@
 /**
- * A group that copies one topic to another in transactions, each record once, while its members come, leave and die, and are started
- * a second time while they still run: what is committed of the copies is what is committed of the originals, in the same order.
+ * A group that copies one topic to another exactly once, using transactions, while its members join, leave, crash, or are started again
+ * while still running. The committed output must equal the committed input, in the same order.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { CommittedLog } from '../checkers/committed-records.ts'
@@ -12,12 +12,12 @@ export interface CopyingGroupOptions
   extends Omit<CopierOptions, 'transactionalId' | 'deliveryTimeoutMs' | 'random' | 'calm'> {
   readonly seed: number | string
   readonly partitions: number
-  /** A reader of what is committed there. */
+  /** Returns a read_committed reader of the partition. */
   readonly readingOf: (place: Place) => Reading
   readonly committed: (place: Place) => CommittedLog
   /**
-   * For originals whose oldest records are deleted: where the log begins. A copier that comes too late finds no record at the offset
-   * of its group, and continues at the beginning.
+   * The log start offset, for input topics whose oldest records are deleted. A lagging copier finds its committed offset out of range, and
+   * resets to the earliest offset.
    */
   readonly startOffset?: (place: Place) => number | null
 }
@@ -26,7 +26,7 @@ const SLOTS = 2
 const LIFE_MS_MIN = 1_000
 const LIFE_MS_MAX = 6_000
 const ABSENCE_MS_MAX = 1_000
-/** What becomes of a program. One that goes on is fenced by the next one. */
+/** How an instance ends. An instance that keeps running is fenced by the next one. */
 const ENDS = ['leaves', 'dies', 'dies', 'goes on'] as const
 const DELIVERY_TIMEOUTS_MS = [600, 1_500, 10_000] as const
 const LOOK_MS = 300
@@ -37,7 +37,7 @@ export class CopyingGroup implements Workload {
   readonly #stop = new AbortController()
   readonly #copiers = new Set<Copier>()
   readonly #running: Promise<void>[]
-  /** As of the last look. */
+  /** The value at the last check. */
   #startOffset = 0
 
   constructor(options: CopyingGroupOptions) {
@@ -90,7 +90,7 @@ export class CopyingGroup implements Workload {
     })
   }
 
-  /** One after another with the same transactional id; when everything has healed the last one stays. */
+  /** Runs successive instances with the same transactional id. The last one keeps running after the faults heal. */
   async #keepCopier(transactionalId: string, random: Random): Promise<void> {
     const { time, events } = this.#options
     const one = <T>(items: readonly T[]): T => items[random.below(items.length)]!
@@ -119,7 +119,7 @@ export class CopyingGroup implements Workload {
   }
 }
 
-/** As `wrongCopy`. There may also be copies of records that are deleted since. */
+/** Like `wrongCopy`, but also accepts copies of records that have since been deleted. */
 export function wrongRemains(original: CommittedLog, copy: CommittedLog): string[] {
   const values = copy.records.map(({ value }) => value)
   const doubled = values.find((value, i) => values.indexOf(value) < i)

@@ -1,6 +1,6 @@
 /**
- * Records of a topic that nobody writes to expire while the disk of their leader is full. Retention has to make room there, and the
- * log stays readable: no write to it has failed.
+ * The records of an idle topic expire while the leader's disk is full. Retention must free space, and the log must stay readable, because
+ * no write to it has failed.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -15,7 +15,7 @@ export interface ExpiringRecordsOptions {
   readonly events: Events
   readonly log: (line: string) => void
   readonly client: Client
-  /** Nobody else writes to it. The leader gives the records their time, and keeps them for `RETENTION_MS`. */
+  /** No other workload writes to this partition. The leader assigns the timestamps, and retains records for `RETENTION_MS`. */
   readonly place: Place
   /** Longer than retention needs to find and delete what has expired. */
   readonly deletionMsMax: number
@@ -25,7 +25,7 @@ export interface ExpiringRecordsOptions {
   readonly lifeOf: (brokerId: number) => string
   /** Null if the broker does not serve. */
   readonly logOn: (brokerId: number) => { readonly isOffline: boolean; readonly segments: number } | null
-  /** Leaves no room on the broker's disk until the function is called that it returns. Null if the disk is full already. */
+  /** Fills the broker's disk. Returns a function that frees the space, or null if the disk is already full. */
   readonly fillDisk: (brokerId: number) => (() => void) | null
 }
 
@@ -44,7 +44,7 @@ export class ExpiringRecords implements Workload {
   readonly #options: ExpiringRecordsOptions
   readonly #random: Random
   readonly #anomalies: string[] = []
-  /** Each disk is full once: a broker waits longer and longer until it opens a log again that fails again and again. */
+  /** Each disk is filled only once, because a broker backs off exponentially before reopening a log that keeps failing. */
   readonly #filled = new Set<number>()
   readonly #calm = new AbortController()
   readonly #running: Promise<void>
@@ -87,7 +87,7 @@ export class ExpiringRecords implements Workload {
     }
   }
 
-  /** Returns whether all replicas in sync have everything. */
+  /** Returns whether all in-sync replicas have all records. */
   async #write(producer: Producer): Promise<boolean> {
     const { topic, partition } = this.#options.place
     const value = Buffer.alloc(RECORD_BYTES, 'x')
@@ -114,7 +114,7 @@ export class ExpiringRecords implements Workload {
         this.#anomalies.push(`offline: ${what}: retention has taken a readable log offline`)
         return
       }
-      // A follower has to write who leads, which a full disk refuses.
+      // A follower must persist the new leader epoch, which fails on a full disk.
       if (leaderId() !== brokerId) return
     }
     events.count('expired on a full disk')

@@ -1,21 +1,21 @@
 /**
- * What members of one consumer group were given and have committed, told by themselves as it happens. A session is one
- * member's time with one partition, from its assignment to its end.
+ * The assignments and commits of the members of one consumer group, recorded by the members as they happen. A session is the period during
+ * which one member owns one partition.
  */
 import type { Place, Seen } from './workload.ts'
 
 export interface GroupCommit {
-  /** The first offset that is not done with. */
+  /** The first unprocessed offset. */
   readonly offset: number
   readonly sentMs: number
-  /** Null while nobody knows whether it was stored. */
+  /** Null while the outcome of the commit is unknown. */
   ackedMs: number | null
 }
 
 export interface GroupSession extends Place {
   readonly member: string
   readonly assignedMs: number
-  /** When the member gave it up, was told that it is lost, or died; null while it has it. */
+  /** When the partition was revoked or lost, or the member crashed. Null while the member owns it. */
   endedMs: number | null
   readonly records: Seen[]
   readonly commits: GroupCommit[]
@@ -34,7 +34,7 @@ export class GroupHistory {
     this.sessions.push({ topic, partition, member, assignedMs: nowMs, endedMs: null, records: [], commits: [] })
   }
 
-  /** All of the member's that go on, or those at the places. */
+  /** Ends all active sessions of the member, or only those for `places`. */
   end(member: string, { places, nowMs }: { places?: readonly Place[]; nowMs: number }): void {
     for (const session of this.of(member)) {
       const isAmong = places?.some(({ topic, partition }) => topic === session.topic && partition === session.partition)
@@ -42,7 +42,7 @@ export class GroupHistory {
     }
   }
 
-  /** What the member has at the moment. */
+  /** The member's active sessions. */
   of(member: string): GroupSession[] {
     return this.sessions.filter((session) => session.member === member && session.endedMs === null)
   }

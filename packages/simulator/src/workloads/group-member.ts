@@ -1,4 +1,4 @@
-/** One program that reads as a member of a group, on a host of its own, until it leaves or dies. */
+/** An application that consumes as a group member, on its own host, until it leaves or crashes. */
 import type { Random } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { GroupConsumer } from '@ottla/client/consumer'
@@ -12,7 +12,7 @@ export interface MemberOptions {
   readonly time: FakeTime
   readonly random: Random
   readonly clients: ClientHosts
-  /** By which some of its commits arrive twice; null: none does. */
+  /** The network through which some commits are duplicated. Null disables duplication. */
   readonly ways: Pick<LateCopyOptions, 'network' | 'brokers'> | null
   readonly events: Events
   readonly history: GroupHistory
@@ -25,7 +25,7 @@ const SESSION_TIMEOUT_MS = 6_000
 const HEARTBEAT_INTERVAL_MS = 1_000
 const REBALANCE_TIMEOUT_MS = 5_000
 const COMMIT_PAUSE_MS_MAX = 500
-/** Of commits. */
+/** One in this many commits is duplicated. */
 const COPIED_ONE_IN = 4
 
 export class GroupMember {
@@ -48,7 +48,7 @@ export class GroupMember {
     return this.#isEnded
   }
 
-  /** In order: commits are done, the group is told. Dies where it has not even joined. */
+  /** Leaves gracefully: completes its commits and notifies the group. Crashes if it has not joined yet. */
   async leave(): Promise<void> {
     if (this.#isEnded || this.#consumer === null) return this.crash()
     this.#stop.abort(new Error('The member leaves'))
@@ -58,7 +58,7 @@ export class GroupMember {
     this.crash()
   }
 
-  /** Without a word. */
+  /** Exits without notifying the group. */
   crash(): void {
     if (this.#isEnded) return
     this.#isEnded = true

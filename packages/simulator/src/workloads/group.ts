@@ -1,6 +1,6 @@
 /**
- * A consumer group in a seed run: members come, leave and die, and commit what they have read. When everything has healed
- * some member stays, reads to the end and commits it.
+ * A simulated consumer group: members join, leave, crash, and commit what they consumed. After the faults heal, some member stays, consumes
+ * to the end, and commits.
  */
 
 import { type Random, seededRandom } from '@ottla/base'
@@ -15,7 +15,7 @@ import { GroupHistory } from './group-history.ts'
 import { GroupMember } from './group-member.ts'
 import { type FinalLogs, isAt, nameOf, type Place, type Workload } from './workload.ts'
 
-/** `both`: as in a rolling upgrade and its way back, each member has the one or the other. Late copies of their commits arrive, too. */
+/** `both`: each member uses either protocol, as during a rolling upgrade or downgrade. Delayed duplicates of their commits also arrive. */
 export type GroupProtocol = 'classic' | 'consumer' | 'both'
 
 export interface GroupOptions {
@@ -28,14 +28,14 @@ export interface GroupOptions {
   readonly events: Events
   readonly places: readonly Place[]
   readonly log: (line: string) => void
-  /** Asks for committed offsets in the end. */
+  /** Fetches the committed offsets at the end. */
   readonly client: Client
-  /** Of a place, as its leader has it. */
+  /** The partition's high watermark on its leader. */
   readonly highWatermark: (place: Place) => number
 }
 
 const SLOTS = 2
-/** With two members, the one that comes finds no other that has to give something up for a third. */
+/** With only two members, a joining member never sees another member revoke partitions for a third. */
 const SLOTS_OF_BOTH = 3
 const ABSENCE_MS_MAX = 1_500
 const LIFE_MS_MAX = 5_000
@@ -46,7 +46,7 @@ const ASK_TIMEOUT_MS = 5_000
 export class Group implements Workload {
   readonly #options: GroupOptions
   readonly #history: GroupHistory
-  /** As the coordinator said last. */
+  /** The offsets that the coordinator last returned. */
   #committed: readonly (Place & { readonly offset: number })[] = []
   readonly #members = new Set<GroupMember>()
   readonly #running: Promise<void>[] = []
@@ -88,7 +88,7 @@ export class Group implements Workload {
     await Promise.all(this.#running)
   }
 
-  /** One after another, with absences between them; the last one stays. */
+  /** Runs successive members, with gaps between them. The last one stays. */
   async #keepMembers(random: Random): Promise<void> {
     const { time, clients, network, brokers, events, places, log, protocol: ofGroup } = this.#options
     const ways = ofGroup === 'both' ? { network, brokers } : null

@@ -1,7 +1,6 @@
 /**
- * The heartbeats of heartbeats.ts in both protocols with which a coordinator gives partitions out: that of consumers (KIP-848), and that of
- * Kafka Streams (KIP-1071), where each partition is a task. What a member has is named by a topic's id, or a part of the topology, and a
- * number.
+ * The heartbeats of heartbeats.ts in both protocols with server-side assignment: consumer groups (KIP-848), and streams groups (KIP-1071),
+ * where each partition is a task. An assigned item is identified by a topic id or subtopology, and a partition number.
  */
 import type { Coordinator } from '@ottla/client'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
@@ -11,7 +10,7 @@ export interface Heartbeat {
   readonly memberId: string
   readonly memberEpoch: number
   readonly topics: readonly string[]
-  /** What the member has. */
+  /** The member's current assignment. */
   readonly owned: Iterable<string>
   readonly timeoutMs: number
   readonly signal: AbortSignal
@@ -20,13 +19,13 @@ export interface Heartbeat {
 export interface HeartbeatAnswer {
   readonly errorCode: number
   readonly memberEpoch: number
-  /** What the member is to have. Null if that has not changed. */
+  /** The member's target assignment, or null if it is unchanged. */
   readonly assigned: readonly string[] | null
 }
 
 export type HeartbeatProtocol = 'consumer' | 'streams'
 
-/** Beyond any of a run: nobody is thrown out for being slow. */
+/** Longer than any run, so that no member is removed for being slow. */
 const REBALANCE_TIMEOUT_MS = 300_000
 const JOIN_EPOCH = 0
 
@@ -79,7 +78,7 @@ async function beatAsStreams(
   return { ...answer, assigned: assigned?.flat() ?? null }
 }
 
-/** Each topic is read by itself, so it has as many tasks as partitions. */
+/** Each topic has its own subtopology, with one task per partition. */
 function topologyOf(topics: readonly string[]) {
   const none = {
     ...{ sourceTopicRegex: [], stateChangelogTopics: [], repartitionSinkTopics: [] },

@@ -4,14 +4,14 @@ import { Ownership, SESSION_MS } from './heartbeats.ts'
 
 const at = (nowMs: number) => ({ sentMs: nowMs, nowMs, coordinatorId: 1, isLeaveInDoubt: false })
 
-test('a partition that is given to a second member while the first is heard and has it is told', () => {
+test('reports a partition assigned to a second member while the first still owns it and heartbeats', () => {
   const ownership = new Ownership()
   ownership.told('a', ['p'], at(0))
   ownership.told('b', ['p'], at(SESSION_MS - 1))
   assert.deepEqual(ownership.anomalies, ['two owners: b was given p, which a has and did not give up'])
 })
 
-test('a partition may pass on once its owner gave it up, has left, was told so, or was not heard for a session', () => {
+test('a partition may be reassigned once its owner revoked it, left, was fenced, or missed heartbeats for a session', () => {
   const ownership = new Ownership()
   ownership.told('a', ['p'], at(0))
   ownership.gaveUp('a', 'p')
@@ -24,7 +24,7 @@ test('a partition may pass on once its owner gave it up, has left, was told so, 
   assert.deepEqual(ownership.anomalies, [])
 })
 
-test('a partition that several members have counts once', () => {
+test('a partition with several owners is counted once', () => {
   const ownership = new Ownership()
   ownership.told('a', ['p', 'q'], at(0))
   ownership.told('b', ['p'], at(SESSION_MS))
@@ -33,7 +33,7 @@ test('a partition that several members have counts once', () => {
   assert.equal(ownership.ownedCount, 1)
 })
 
-test('a member that is thrown out although its last heartbeat was taken within a session is told', () => {
+test('reports a member that is removed although its last heartbeat was accepted within the session timeout', () => {
   const ownership = new Ownership()
   ownership.told('a', [], at(0))
   ownership.thrownOut('a', { error: 'FENCED_MEMBER_EPOCH', ...at(900) })

@@ -1,7 +1,7 @@
 /**
- * A group of which the members do nothing but share partitions, and are hard to serve: they come and go, take their time to give
- * partitions up, and ask again on a new connection while the copy of a heartbeat on the old one is still on its way. Nobody reads.
- * ownership.ts says what must hold. In the end the members stay, and each partition has an owner.
+ * A group whose members only heartbeat, and stress the coordinator: they join and leave, revoke partitions slowly, and retry on a new
+ * connection while the original heartbeat is still in flight. No member consumes. ownership.ts defines the invariants. At the end, the
+ * members stay, and each partition must have an owner.
  */
 
 import { type Random, randomUuid, seededRandom } from '@ottla/base'
@@ -14,7 +14,7 @@ import { HEARTBEAT_PROTOCOLS, type HeartbeatAnswer, type HeartbeatProtocol } fro
 import { copyWhatLeavesNow, pause } from './stale-request.ts'
 import type { Workload } from './workload.ts'
 
-/** From the first moment at which a session may end. */
+/** The earliest time after which a session may expire. */
 export const SESSION_MS = 6_000
 
 export interface HeartbeatsOptions {
@@ -35,11 +35,11 @@ const MEMBERS = 3
 const LIFE_MS_MAX = 6_000
 const ABSENCE_MS_MAX = 1_000
 const INTERVAL_MS_MAX = 700
-/** How long a member works on with what it is to give up. */
+/** How long a member keeps processing a partition that it must revoke. */
 const WORK_MS_MAX = 2_500
 const TIMEOUT_MS = 1_500
 const RETRY_MS_MAX = 300
-/** Of heartbeats. */
+/** One in this many heartbeats is duplicated. */
 const COPIED_ONE_IN = 6
 const JOIN_EPOCH = 0
 const LEAVE_EPOCH = -1
@@ -76,7 +76,7 @@ export class Heartbeats implements Workload {
     await Promise.all(this.#running)
   }
 
-  /** One after another, all on the same host. */
+  /** Runs successive members on the same host. */
   async #keepMember(slot: number): Promise<void> {
     const { clients, seed } = this.#options
     const random = seededRandom(`${groupOf(this.#options)} ${slot} of ${seed}`)
@@ -84,7 +84,7 @@ export class Heartbeats implements Workload {
     const { host, client: opening } = clients.open({ signal })
     const client = await opening.catch(() => null)
     if (client === null) return
-    // Drawn by itself, so that the rest of a run is as it was before members came back under their ids.
+    // A separate random stream, so that rejoining under the same id does not change the rest of a seed's run.
     const habits = seededRandom(`returns of ${groupOf(this.#options)} ${slot} of ${seed}`)
     const shared = { ...this.#options, host, client, random, habits, signal, ownership: this.#ownership }
     let member: Member | null = null
@@ -99,7 +99,7 @@ export class Heartbeats implements Workload {
   }
 }
 
-/** In runs from before there were other protocols, the name of the group of consumers decides what happens. */
+/** The consumer group keeps its original name, because recorded seeds depend on it. */
 function groupOf({ protocol }: HeartbeatsOptions): string {
   return protocol === 'consumer' ? 'heartbeats' : `${protocol} heartbeats`
 }
@@ -108,7 +108,7 @@ interface MemberOptions extends HeartbeatsOptions {
   readonly host: string
   readonly client: Client
   readonly random: Random
-  /** How it leaves and comes back. */
+  /** Decides how the member leaves and rejoins. */
   readonly habits: Random
   readonly signal: AbortSignal
   readonly ownership: Ownership
@@ -118,7 +118,7 @@ class Member {
   readonly #options: MemberOptions
   readonly #id: string
   readonly #coordinator: Coordinator
-  /** By its topic's id and number, with the time at which it is given up where it is to be. */
+  /** By topic id and partition number. The value is the time at which a pending revocation completes. */
   readonly #owned = new Map<string, number>()
   #epoch = JOIN_EPOCH
   /** The member epoch at the last leave request that failed. A rejoin that returns this epoch has not replaced the leave in the log. */
@@ -146,7 +146,7 @@ class Member {
     if (answer === null) this.#epochAtFailedLeave = epoch
   }
 
-  /** False where it has to ask again. */
+  /** Returns false if the heartbeat must be retried. */
   async #beat(): Promise<boolean> {
     const { nowMs, ownership, host } = this.#options
     const sentMs = nowMs()
@@ -200,7 +200,7 @@ class Member {
 
 interface Owner {
   readonly partitions: Set<string>
-  /** When it sent the last heartbeat that was answered: it was heard at that time or later. */
+  /** When the member sent its last answered heartbeat. The coordinator received it at this time or later. */
   readonly heardMs: number
   /** The broker that answered that heartbeat. */
   readonly coordinatorId: number
@@ -220,12 +220,12 @@ interface Assignment extends Response {
 }
 
 /**
- * Who owns which partition of a group whose coordinator gives them out (KIP-848, KIP-1071), as its members were told by answers to their own
- * heartbeats. A member has a partition from such an answer until it sends a heartbeat without it. Pure.
+ * Tracks partition ownership in a group with server-side assignment (KIP-848, KIP-1071), based on the members' heartbeat responses. A
+ * member owns a partition from such a response until it sends a heartbeat without it. Pure.
  *
- * A coordinator may take a partition from a member that it has not heard for a session, and from no other, with one exception. A leave
- * request that failed may be in the uncommitted log of one replica. Another coordinator lets the member rejoin from the committed state,
- * without a write. If that replica is elected next, the leave takes effect, as in Kafka.
+ * A coordinator may take a partition only from a member that has missed heartbeats for a session timeout, with one exception. A failed
+ * leave request may be in the uncommitted log of one replica. Another coordinator lets the member rejoin from the committed state, without
+ * a write. If that replica is elected next, the leave takes effect, as in Kafka.
  */
 export class Ownership {
   readonly anomalies: string[] = []
@@ -236,7 +236,9 @@ export class Ownership {
     return new Set(this.#members.values().flatMap(({ partitions }) => partitions)).size
   }
 
-  /** It has sent a heartbeat at `sentMs`, and is told now that it has these partitions, besides those that it is to give up. */
+  /**
+   * Records the assignment in the response to a heartbeat sent at `sentMs`. The member also still owns the partitions that it must revoke.
+   */
   told(member: string, partitions: readonly string[], response: Assignment): void {
     const { sentMs: heardMs, coordinatorId, isLeaveInDoubt } = response
     const owned = this.#members.get(member)?.partitions ?? new Set<string>()
@@ -259,7 +261,7 @@ export class Ownership {
     this.#members.delete(member)
   }
 
-  /** The coordinator does not know it any more. */
+  /** Records that the coordinator no longer knows the member. */
   thrownOut(member: string, response: Response & { readonly error: string }): void {
     const { error, nowMs } = response
     const own = this.#members.get(member)

@@ -1,7 +1,7 @@
 /**
- * The last replica in sync is lost, and an unclean election decides what is left: by the topic's `unclean.leader.election.enable`, or
- * by the command of an operator. The replica with the most records must lead, so that only those are lost that no live replica has.
- * Brokers stop one after another for it, so it happens when everything has healed.
+ * The last in-sync replica is lost, and an unclean election follows, through `unclean.leader.election.enable` or an operator's command. The
+ * replica with the most records must be elected, so that only records that no live replica has are lost. This workload stops brokers one by
+ * one, so it runs after all faults have healed.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -14,16 +14,16 @@ import type { FinalLogs, Place, Workload } from './workload.ts'
 export interface LastReplicaOptions {
   readonly time: FakeTime
   readonly seed: number | string
-  /** Has no faults. */
+  /** Exempt from faults. */
   readonly client: Client
   readonly events: Events
   readonly log: (line: string) => void
   readonly brokers: readonly number[]
-  /** Since when there is no fault and every broker serves; null if that is not so. */
+  /** The time since which no fault has been active and all brokers have been serving. Null otherwise. */
   readonly calmSinceMs: () => number | null
   readonly leaderOf: (place: Place) => number
   readonly inSync: (place: Place) => readonly number[]
-  /** In an orderly way. */
+  /** Shuts the broker down cleanly. */
   readonly stop: (brokerId: number) => Promise<void>
   /** With `kill -9`. */
   readonly kill: (brokerId: number) => void
@@ -40,11 +40,11 @@ export interface LastReplicaOptions {
 }
 
 const PLACE: Place = { topic: 'last-replica', partition: 0 }
-/** Then clients and brokers know each other again. */
+/** Long enough for clients and brokers to reconnect. */
 const CALM_MS_MIN = 3_000
 const LOOK_MS = 100
 const TIMEOUT_MS = 10_000
-/** Between two brokers that come back. Less than a session, for which an election waits for them. */
+/** The delay between two broker restarts. Shorter than the session timeout, for which an election waits. */
 const START_PAUSE_MS_MAX = 1_000
 const TIMEOUTS = { deliveryTimeoutMs: TIMEOUT_MS, requestTimeoutMs: 2_000 }
 
@@ -138,7 +138,7 @@ export class LastReplica implements Workload {
     log(`broker ${leaderOf(PLACE)} leads ${PLACE.topic} after an unclean election`)
     if (!isDiskLost) await start(last, { isDiskLost })
     if (!isDiskLost) this.#returned = last
-    // Only then all replicas have what the leader has.
+    // Only then do all replicas have the leader's records.
     await this.#until(() => inSync(PLACE).length === brokers.length)
     this.#finalStart = this.#options.logStartOffset(PLACE) ?? 0
   }

@@ -1,6 +1,6 @@
 /**
- * An operator changes the `min.insync.replicas` of a topic while its replicas come and go. Which replicas are eligible leaders depends
- * on it, and brokers learn of a change at different times. In the end the topic has the default of the cluster again.
+ * An operator changes a topic's `min.insync.replicas` while replicas leave and rejoin the ISR. The ELR depends on this setting, and brokers
+ * learn of a change at different times. At the end, the topic reverts to the cluster default.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -16,7 +16,7 @@ export interface MinimumsOptions {
   readonly events: Events
   readonly log: (line: string) => void
   readonly topic: string
-  /** The smallest one that the faults of the run allow. */
+  /** The smallest value that the run's faults allow. */
   readonly least: number
   readonly brokers: readonly number[]
 }
@@ -65,12 +65,12 @@ export class Minimums implements Workload {
       events.count('minimum altered')
       log(`${topic} has ${NAME}=${value}`)
     }
-    // If a change comes later of which nothing was heard, all replicas are in sync by then.
+    // If an unacknowledged change takes effect later, all replicas are in sync by then.
     do this.#isRestored = await this.#change({ name: NAME, operation: 'delete', value: null })
     while (!this.#isRestored && (await this.#pause(TIMEOUT_MS / 10, this.#stop.signal)))
   }
 
-  /** False if the signal has ended it. */
+  /** Returns false if the signal aborted the wait. */
   #pause(delayMs: number, signal: AbortSignal): Promise<boolean> {
     return this.#options.time.sleep(delayMs, { signal }).then(
       () => !signal.aborted,

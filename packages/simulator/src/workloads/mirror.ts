@@ -1,7 +1,7 @@
 /**
- * A topic of another cluster that a link copies while the brokers here have faults. The other cluster is one broker in the same
- * network, which is only cut off now and then. In the end each replica has the log of the source, byte by byte. In some runs the mirror
- * is promoted then, and takes records.
+ * A link mirrors a topic from another cluster while the local brokers experience faults. The source is one broker on the same network,
+ * whose only fault is an occasional partition. At the end, each replica must equal the source log, byte for byte. In some runs, the mirror
+ * is then promoted and accepts writes.
  */
 import { assert, type Random, seededRandom } from '@ottla/base'
 import type { MemoryNetwork } from '@ottla/base/network'
@@ -22,7 +22,7 @@ export interface MirrorOptions {
   readonly seed: number | string
   readonly events: Events
   readonly log: (line: string) => void
-  /** Of the cluster that has the mirror. Has no faults. */
+  /** A client of the destination cluster. Exempt from faults. */
   readonly client: Client
   readonly network: MemoryNetwork
   /** Undefined if the leader does not serve. */
@@ -35,7 +35,7 @@ const SOURCE = 'source'
 const TOPIC = 'mirrored'
 const PLACES: readonly Place[] = [0, 1].map((partition) => ({ topic: TOPIC, partition }))
 const PAUSE_MS_MAX = 400
-/** One in so many records comes in a transaction; every other one of these is aborted. */
+/** One in this many records is transactional, and half of those are aborted. */
 const TRANSACTION_ONE_IN = 5
 const CUT_ONE_IN = 40
 const CUT_MS_MAX = 6_000
@@ -52,7 +52,7 @@ export class Mirror implements Workload {
   readonly #running: Promise<void>
   readonly #isPromoted: boolean
   #left = 'the source still gets records'
-  /** What the source has in the end, by partition. */
+  /** The final log of the source, by partition. */
   #wanted: readonly Buffer[] = []
 
   static async start(options: MirrorOptions): Promise<Mirror> {
@@ -146,7 +146,7 @@ export class Mirror implements Workload {
     await (isAborted ? transacting.catch(() => undefined) : transacting)
   }
 
-  /** Nobody reaches the source for a while. */
+  /** Isolates the source for a while. */
   async #cut(): Promise<void> {
     const { network, log } = this.#options
     log('the source of the mirror is cut off')
@@ -193,7 +193,7 @@ export class Mirror implements Workload {
     events.count('mirror promoted')
   }
 
-  /** Tries again until it is done. */
+  /** Retries until it succeeds. */
   async #set(
     resource: { type: 'link' | 'topic'; name: string },
     values: Readonly<Record<string, string>>,

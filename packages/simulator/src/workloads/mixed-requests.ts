@@ -41,7 +41,7 @@ const CALL = { timeoutMs: TIMEOUT_MS, versionMax: 12 }
 const LATEST = -1
 const APIS = ['Produce', 'Fetch', 'ListOffsets', 'Metadata', 'ApiVersions'] as const
 
-/** What a response shows. Absent or negative: nothing. */
+/** The state that a response reveals. Absent or negative values are unknown. */
 interface Observation {
   readonly endOffset?: number
   readonly leaderEpoch?: number

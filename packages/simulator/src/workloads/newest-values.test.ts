@@ -13,13 +13,13 @@ function kinds(records: readonly ReturnType<typeof put>[], writes: readonly Writ
 
 const ALL = [put(0, 'a'), put(1, 'b'), deletion(2, 'a'), put(3, 'c')]
 
-test('a reader that has seen a key but not its earlier deletion is reported', () => {
+test('reports a reader that saw a key but missed its earlier tombstone', () => {
   assert.deepEqual(kinds([put(0, 'a'), put(1, 'b'), put(3, 'c')], ALL, [0, 1, 2, 3]), ['deleted key'])
   assert.deepEqual(kinds(ALL, ALL, [0, 1, 2, 3]), [])
   assert.deepEqual(kinds([put(1, 'b'), put(3, 'c')], ALL, [1, 3]), [])
 })
 
-test('a deletion after the reader’s end, an unacknowledged one, and a key that was written again are no anomaly', () => {
+test('accepts a tombstone after the reader’s end, an unacknowledged tombstone, and a rewritten key', () => {
   assert.deepEqual(kinds([put(0, 'a'), put(1, 'b')], ALL, [0, 1]), [])
   assert.deepEqual(kinds([put(0, 'a'), put(3, 'c')], [{ key: 'a', isDeletion: true, offset: null }], [0, 3]), [])
   assert.deepEqual(kinds([put(3, 'a')], ALL, [3]), [])
@@ -34,7 +34,7 @@ test('records that were served although the files no longer had them are reporte
   assert.deepEqual(kinds([put(1, 'b'), put(3, 'c')], ALL, [1]), [])
 })
 
-test('a replica that has missed a deletion or the end of a transaction is reported, also if the log ends before it', () => {
+test('reports a replica that missed a tombstone or a transaction marker, even if its log ends before it', () => {
   const log = { topic: 't', partition: 0, open: [], records: [{ offset: 0, key: 'a', value: '0' }] }
   const written = { writes: ALL, abortedKeys: ABORTED }
   assert.match(checkReplica(log, 2, written).join(), /^deleted key: "a" of 0, which was deleted at 2, .* in t-0 on 2$/)

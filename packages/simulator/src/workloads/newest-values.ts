@@ -1,11 +1,11 @@
 /**
- * A compacted topic as its users know it: entities come, change and are deleted for good, some in transactions. Readers make a map
- * of them, from the beginning to the end and again, slowly. A reader that gets there within `delete.retention.ms` has no deleted
- * or aborted entity in its map, and is not served what compaction has removed before it began.
+ * A compacted topic used as a table: entities are created, updated and permanently deleted, some in transactions. Slow readers repeatedly
+ * build a map from the whole log. A reader that reaches the end within `delete.retention.ms` has no deleted or aborted entity in its map,
+ * and receives no record that compaction removed before it started.
  *
- * Each replica is compacted for itself, by its own clock. So a reading counts if one broker led, and lived, all the while, its clock
- * did not jump, and the reader knew that it leads: a leader that was replaced may serve on. In the end each replica has to give the
- * same map.
+ * Each replica compacts independently, by its own clock. So a read is checked only if the same broker process was the leader throughout,
+ * its clock did not jump, and the reader knew this leader: a replaced leader may keep serving. At the end, all replicas must yield the same
+ * map.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -17,7 +17,7 @@ import type { Events } from '../checkers/events.ts'
 import { TRANSACTION_TIMEOUT_MS } from './transaction-requests.ts'
 import { nameOf, OWN_HEADER, type Place, type Seen, type Workload } from './workload.ts'
 
-/** Instead of a value that each record has. */
+/** Stands for the value of a tombstone. */
 export const DELETED = 'deleted'
 
 export interface NewestValuesOptions {
@@ -29,7 +29,7 @@ export interface NewestValuesOptions {
   readonly reader: Client
   /** −1: no broker leads. */
   readonly leaderId: () => number
-  /** Who leads, in which of its lives and by which clock: what is read counts while it stays the same. */
+  /** Identifies the leader, its incarnation and its clock. A read is checked only while this value is unchanged. */
   readonly leadership: () => string
   /** The offsets that the leader's files have now. */
   readonly stored: () => ReadonlySet<number>
@@ -37,7 +37,7 @@ export interface NewestValuesOptions {
   readonly replicas: () => ReadonlyMap<number, CommittedLog>
 }
 
-/** Of the topic. */
+/** The topic's `delete.retention.ms`. */
 export const DELETE_RETENTION_MS = 3_000
 
 const WRITE_PAUSE_MS_MAX = 300
@@ -45,13 +45,13 @@ const ENTITIES_MAX = 4
 const TRANSACTION_PAUSE_MS_MAX = 2_000
 const TRANSACTION_MS_MAX = 1_500
 const ABORTED_ONE_IN = 2
-/** So that a reader comes back for more. */
+/** Small, so that a reader needs several fetches. */
 const FETCH_BYTES_MAX = 400
-/** Together less than `DELETE_RETENTION_MS`, as a rule. */
+/** The pauses usually add up to less than `DELETE_RETENTION_MS`. */
 const READ_PAUSE_MS_MAX = 150
 const OPEN_PAUSE_MS = 300
 const TIMEOUTS = { deliveryTimeoutMs: 10_000, requestTimeoutMs: 3_000 }
-/** Anomalies of one kind that are reported. */
+/** The maximum number of reported anomalies per kind. */
 const TOLD_MAX = 3
 
 export class NewestValues implements Workload {
@@ -63,7 +63,7 @@ export class NewestValues implements Workload {
   readonly #calm = new AbortController()
   readonly #stop = new AbortController()
   readonly #running: Promise<void>[]
-  /** Loops that write. */
+  /** The number of running writer loops. */
   #writers = 2
 
   constructor(options: NewestValuesOptions) {
@@ -121,7 +121,7 @@ export class NewestValues implements Workload {
     await producer[Symbol.asyncDispose]()
   }
 
-  /** Each transaction stays open for a while. Then the program commits it, or fails. */
+  /** Each transaction stays open for a while. Then the application commits it, or fails. */
   async #keepTransacting(): Promise<void> {
     const { writer, time, place, events } = this.#options
     const { signal } = this.#calm

@@ -1,6 +1,6 @@
 /**
- * One partition of a transaction has no leader when the transaction is committed. Its producer tries to begin another one at the other
- * partitions, and dies. Readers of committed records must not wait there. This happens when everything has healed.
+ * One partition of a transaction is offline when the transaction commits. The producer tries to start another transaction on the other
+ * partitions, and crashes. This must not block read_committed consumers of those partitions. Runs after all faults have healed.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -14,24 +14,24 @@ import type { Place, Workload } from './workload.ts'
 export interface AwayPartitionOptions {
   readonly time: FakeTime
   readonly seed: number | string
-  /** Has no faults. */
+  /** Exempt from faults. */
   readonly client: Client
   readonly events: Events
   readonly log: (line: string) => void
   readonly brokers: readonly number[]
-  /** Since when there is no fault and every broker serves; null if that is not so. */
+  /** The time since which no fault has been active and all brokers have been serving. Null otherwise. */
   readonly calmSinceMs: () => number | null
   readonly leaderOf: (place: Place) => number
-  /** Whether readers of committed records can get everything. */
+  /** Whether read_committed consumers can read to the end. */
   readonly isStable: (place: Place) => boolean
-  /** In an orderly way. */
+  /** Shuts the broker down cleanly. */
   readonly stop: (brokerId: number) => Promise<void>
   readonly start: (brokerId: number, options: { isDiskLost: boolean }) => Promise<void>
 }
 
 const AWAY: Place = { topic: 'away', partition: 0 }
 const NEAR = 'near'
-/** Then clients and brokers know each other again. */
+/** Long enough for clients and brokers to reconnect. */
 const CALM_MS_MIN = 3_000
 /** The markers may need a new coordinator, and slow syncs. */
 const HELD_UP_MS_MAX = 10_000

@@ -1,7 +1,7 @@
 /**
- * A committed offset as a linearizable register. One client commits rising offsets, and another asks every broker for the offset, also those
- * that it has no reason to take for the coordinator. A response without an error must have at least the offset that was confirmed before
- * its request was sent. In half of the runs the writer commits only once at each new coordinator, as soon as that is elected.
+ * Treats a committed offset as a linearizable register. One client commits increasing offsets, and another fetches the offset from every
+ * broker, including those that are not the coordinator. A successful response must contain at least the offset that was acknowledged before
+ * the request was sent. In half of the runs, the writer commits only once per new coordinator, right after its election.
  */
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import type { Client } from '@ottla/client'

@@ -1,6 +1,6 @@
 /**
- * Sends batches to a partition without waiting for the answers to earlier ones, and never sends one again. A broker handles the requests of a
- * connection one after the other, so those that it stores have rising offsets. Ottla's own producer does not rely on that; others do.
+ * Pipelines batches to a partition without waiting for responses, and never retries. A broker handles the requests of a connection in
+ * order, so the stored batches must have increasing offsets. Ottla's producer does not rely on this, but other clients do.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -36,7 +36,7 @@ export class Pipeline implements Workload {
   readonly #stop = new AbortController()
   readonly #anomalies: string[] = []
   readonly #running: Promise<void>
-  /** What each connection has got an offset for. */
+  /** The batches that were acknowledged on each connection. */
   readonly #stored = new WeakMap<BrokerConnection, { readonly number: number; readonly offset: number }[]>()
   #underWay = 0
 

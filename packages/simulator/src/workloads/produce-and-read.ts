@@ -1,6 +1,6 @@
 /**
- * What clients do in a seed run: produce numbered records to every partition, and read each from the beginning. Keeps
- * what they were told, for the checkers.
+ * The basic workload: clients produce numbered records to every partition, and consume each from the beginning. Records their history for
+ * the checkers.
  */
 
 import type { Random } from '@ottla/base'
@@ -12,39 +12,39 @@ import { Producer, type ProducerOptions } from '@ottla/client/producer'
 import type { Codec } from '@ottla/protocol/records'
 import { isAt, nameOf, OWN_HEADER, type Place, type Seen, seenOf } from './workload.ts'
 
-/** One record that a producer was given; `offset` once it is acknowledged. */
+/** One record passed to a producer. `offset` is set once it is acknowledged. */
 export interface Sent extends Place {
   readonly producer: string
-  /** Rising from 0 for each producer and partition. */
+  /** Increases from 0 for each producer and partition. */
   readonly number: number
   readonly value: string
-  /** Null where the record has none. */
+  /** Null if the record has no key. */
   readonly key: string | null
   readonly acks: 'all' | 1
   offset: number | null
-  /** When its producer was told. */
+  /** When the producer received the acknowledgement. */
   ackedMs?: number | null
-  /** Why its fate is not known; null while it is under way or acknowledged. */
+  /** Why the outcome is unknown. Null while the record is in flight, or once it is acknowledged. */
   error: Error | null
 }
 
-/** What one consumer has read of one partition, in the order in which it came. */
+/** The records that one consumer read from one partition, in delivery order. */
 export interface Reading extends Place {
   readonly consumer: string
   readonly records: Seen[]
   error: Error | null
-  /** Where it reads on, also where there was nothing to read on the way. */
+  /** The next offset to read. It also advances over offsets without records. */
   position: () => number
 }
 
 const BURST_MAX = 5
 const TOMBSTONES_ONE_IN = 8
 const VALUE_BYTES_MAX = 300
-/** Shorter than a run, so that deliveries that fail are part of it. */
+/** Shorter than a run, so that some deliveries time out. */
 const DELIVERY_TIMEOUT_MS = 15_000
 const REQUEST_TIMEOUT_MS = 4_000
 const REOPEN_PAUSE_MS = 200
-/** Batches. */
+/** A reader restarts after one in this many batches. */
 const LEAVES_OFF_ONE_IN = 30
 
 export interface ReadOptions {
@@ -53,7 +53,7 @@ export interface ReadOptions {
   readonly rack?: string
   readonly leavesOff?: boolean
   readonly isolation?: Isolation
-  /** What is gone at the beginning is passed over. */
+  /** Skips records that were deleted from the start of the log. */
   readonly skipsWhatIsGone?: boolean
 }
 
@@ -61,22 +61,22 @@ export interface ProduceOptions {
   readonly name: string
   readonly acks: 'all' | 1
   readonly places: readonly Place[]
-  /** `none` when left out. */
+  /** Default: `none`. */
   readonly compression?: Codec
-  /** Records have one of so many keys, and some are tombstones. None when left out. */
+  /** The number of distinct keys. Some records are tombstones. Default: no keys. */
   readonly keys?: number
-  /** A record each so many ms, without a pause. Bursts with pauses when left out. */
+  /** Sends one record at this interval, continuously. Default: bursts with pauses. */
   readonly everyMs?: number
-  /** Called for each record: when share groups may get it, in wall ms; null for at once. */
+  /** Returns the wall-clock time in ms at which share groups may receive each record, or null for no delay. */
   readonly deliverAtMs?: (place: Place) => number | null
 }
 
 export interface ProduceAndReadOptions {
   readonly time: FakeTime
   readonly random: Random
-  /** Between the bursts of a producer. */
+  /** The maximum pause between the bursts of a producer. */
   readonly pauseMsMax: number
-  /** What readers let a broker wait for something new. */
+  /** The maximum wait time of the readers' fetches. */
   readonly fetchWaitMs: number
   /** A record was acknowledged with acks=all, or was read. */
   readonly onExposed?: (place: Place, offset: number) => void
@@ -117,13 +117,13 @@ export class ProduceAndRead {
     this.#running.push(this.#keepProducing(producer, options))
   }
 
-  /** Records that are there from the start count as acknowledged at these offsets. */
+  /** Treats pre-existing records as acknowledged at these offsets. */
   found(place: Place, values: readonly string[]): void {
     const common = { ...place, producer: 'another cluster', key: null, acks: 'all', error: null } as const
     this.sent.push(...values.map((value, offset) => ({ ...common, value, number: offset, offset, ackedMs: 0 })))
   }
 
-  /** `leavesOff`: stops now and then, also in the middle of a batch, and goes on there with a consumer of its own. */
+  /** With `leavesOff`, the reader occasionally stops, even in the middle of a batch, and resumes there with a new consumer. */
   read(client: Client, options: ReadOptions): void {
     const readings = options.places.map((place): Reading => {
       return { ...place, consumer: options.name, records: [], error: null, position: () => 0 }
@@ -136,7 +136,7 @@ export class ProduceAndRead {
     this.#isProducing = false
   }
 
-  /** How far the least reading of the place has come. */
+  /** The position of the slowest reader of the partition. */
   readTo(place: Place): number {
     return Math.min(...this.readings.filter(isAt(place)).map(({ position }) => position()))
   }
@@ -207,7 +207,7 @@ export class ProduceAndRead {
           isolation,
           ...(rack === undefined ? {} : { rack }),
         } as const
-        // It may leave off while no broker can be reached. Who never comes back to reading is stuck in the end.
+        // The reader may restart while no broker is reachable. A reader that never resumes is reported as stuck at the end.
         await using consumer = await AssignedConsumer.open(client, options, { signal }).catch(() => null)
         if (consumer === null) await this.#pause(REOPEN_PAUSE_MS)
         else await this.#readFrom(consumer, readings, leavesOff === true)
@@ -217,7 +217,7 @@ export class ProduceAndRead {
     }
   }
 
-  /** To the end of the run, or until it leaves off. */
+  /** Reads until the run ends or the reader restarts. */
   async #readFrom(consumer: AssignedConsumer, readings: readonly Reading[], leavesOff: boolean): Promise<void> {
     const byPlace = new Map(readings.map((reading) => [nameOf(reading), reading]))
     for (const reading of readings) {
@@ -230,7 +230,7 @@ export class ProduceAndRead {
         reading.records.push(seenOf(record))
         this.#options.onExposed?.(reading, record.offset)
         if (--left > 0) continue
-        // The consumer's own position is behind the batch, and the next one is not there yet.
+        // The consumer's own position is after the batch, and the next consumer does not exist yet.
         reading.position = () => record.offset + 1
         return
       }

@@ -1,9 +1,9 @@
 /**
- * What the consumers of a share group saw, and what must hold: a record that is finished stays finished, no record is with two consumers at
- * a time or with one too early, and none is lost.
+ * The history of a share group's consumers, and its invariants: a finished record stays finished, no record is held by two consumers at
+ * once or delivered too early, and no record is lost.
  *
- * A consumer cannot always know what became of its words. So it holds a record for certain only until the last request that its session
- * was answered on; a record may be finished if an answer is missing; and an answer that never came may have had records.
+ * A consumer does not always know the outcome of its requests. So it is certain to hold a record only up to the last answered request of
+ * its session; a record may be finished even if the response is missing; and a lost response may have contained records.
  */
 import { nameOf, type Place } from './workload.ts'
 
@@ -14,14 +14,14 @@ export interface QueueSession {
   heardMs: number
 }
 
-/** One record that a consumer has got. */
+/** One record that a consumer received. */
 export interface Delivery extends Place {
   readonly session: QueueSession
   readonly offset: number
   readonly count: number
   readonly sentMs: number
   readonly receivedMs: number
-  /** Of the broker that has delivered it; null if another one may have led the partition already. */
+  /** Identifies the leader that delivered the record. Null if another broker may already have been the leader. */
   readonly leadership: string | null
   readonly lockMs: number
   /** Whether the record was not due yet, by its header and the leader's clock. */
@@ -32,17 +32,17 @@ export interface Delivery extends Place {
 export interface Said {
   readonly type: 'accept' | 'release' | 'reject'
   readonly sentMs: number
-  /** When the broker answered; null until then, and for good if no answer came. */
+  /** When the broker responded. Null until then, or permanently if the response was lost. */
   heardMs: number | null
   outcome: 'stored' | 'refused' | 'unknown'
 }
 
-/** Beyond it a broker gives a record up. */
+/** The broker archives a record after this many deliveries. */
 export const DELIVERIES_MAX = 10
 
 export class QueueHistory {
   readonly #deliveries = new Map<string, Delivery[]>()
-  /** Fetches without an answer, which may have had records. */
+  /** Fetches without a response, which may have acquired records. */
   readonly #unanswered = new Map<string, number>()
 
   delivered(delivery: Delivery): void {
@@ -54,7 +54,7 @@ export class QueueHistory {
     for (const place of places) this.#unanswered.set(nameOf(place), (this.#unanswered.get(nameOf(place)) ?? 0) + 1)
   }
 
-  /** Whether the record needs no consumer any more. */
+  /** Whether the record needs no further delivery. */
   isFinished(place: Place, offset: number): boolean {
     const deliveries = this.#deliveries.get(`${nameOf(place)} ${offset}`) ?? []
     const isFinal = deliveries.some(
@@ -68,7 +68,7 @@ export class QueueHistory {
     return this.#deliveries.values().reduce((sum, deliveries) => sum + (deliveries.some(isStored) ? 1 : 0), 0)
   }
 
-  /** At the end, when the last answers are known. */
+  /** Call at the end, when the last responses are known. */
   check(): string[] {
     return Array.from(this.#deliveries)
       .flatMap(([key, deliveries]) => {

@@ -1,6 +1,6 @@
 /**
- * One consumer of a share group, by the requests of the protocol. It works on what it gets for a while, and accepts, releases or rejects it,
- * or says nothing and lets the lock end.
+ * One share consumer, implemented with raw protocol requests. It processes records for a while, and then accepts, releases or rejects them,
+ * or lets their locks expire.
  */
 
 import { type Random, randomUuid } from '@ottla/base'
@@ -25,9 +25,9 @@ export interface QueueMemberOptions {
   readonly history: QueueHistory
   readonly group: string
   readonly topic: string
-  /** Names the leader of the partition, with its epoch, its life and its clock, as the cluster knows it now. */
+  /** Identifies the partition's current leader, with its epoch, incarnation and clock. */
   readonly leadership: (place: Place) => { readonly id: number; readonly text: string; readonly wallMs: number }
-  /** Whether everything has healed: the consumer accepts all that it gets. */
+  /** Whether all faults have healed. The consumer then accepts every record. */
   readonly isCalm: () => boolean
 }
 
@@ -54,9 +54,9 @@ export class QueueMember {
   readonly #sessions = new Map<number, BrokerSession>()
   #assigned: readonly number[] = []
   #memberEpoch = 0
-  /** Resolves when it works no more, also because it could not reach any broker. */
+  /** Resolves when the consumer has stopped, including when it could not reach any broker. */
   readonly ended: Promise<void>
-  /** The partitions that the fetch under way is for. */
+  /** The partitions of the in-flight fetch. */
   #asked: readonly Place[] = []
 
   constructor(options: QueueMemberOptions) {
@@ -68,14 +68,14 @@ export class QueueMember {
     this.ended = this.#live().catch(() => undefined)
   }
 
-  /** Without a word. What it waits for never comes. */
+  /** Exits without notifying the group. Pending responses never arrive. */
   crash(): void {
     this.#options.clients.crash(this.#host)
     this.#options.history.missed(this.#asked)
     this.#stop.abort(new Error('The consumer dies'))
   }
 
-  /** Ends its work, and tells the group. */
+  /** Finishes its work and leaves the group. */
   async leave(): Promise<void> {
     this.#stop.abort(new Error('The consumer leaves'))
     await this.ended
@@ -136,7 +136,7 @@ export class QueueMember {
     client.connections.closeLane(lane)
   }
 
-  /** Says what became of the records that it has from the broker, and asks for more. Returns false after an error. */
+  /** Acknowledges the records acquired from the broker, and fetches more. Returns false after an error. */
   async #fetch(
     to: {
       readonly client: Client
@@ -230,13 +230,13 @@ export class QueueMember {
         outcome: code === 0 ? 'stored' : isRefused ? 'refused' : 'unknown',
       })
     }
-    // What it has let go stays locked.
+    // Abandoned records stay locked.
     known.held = []
     const when = { sentMs, receivedMs, lockMs: answer.acquisitionLockTimeoutMs }
     for (const { partitionIndex: partition, acquiredRecords, records } of rows) {
       const dueMs = dueTimesOf(records ?? Buffer.alloc(0))
       const place = { topic, partition }
-      // It is that of the broker that has answered only if it has not changed since the request.
+      // The leadership belongs to the responding broker only if it has not changed since the request.
       const before = led.find((one) => one.place.partition === partition)?.text ?? null
       const { text, wallMs } = this.#options.leadership(place)
       const leadership = before === text ? before : null
@@ -252,7 +252,7 @@ export class QueueMember {
     }
   }
 
-  /** A few records are neither accepted nor rejected: their locks end. */
+  /** A few records are neither accepted nor rejected, so their locks expire. */
   #decide(delivery: Delivery, sentMs: number): Delivery[] {
     const { random, isCalm, events } = this.#options
     const luck = isCalm() ? 0 : random.below(20)
@@ -266,7 +266,7 @@ export class QueueMember {
   }
 }
 
-/** By offset, in wall ms, of the records that have such a header. */
+/** The due times, in wall-clock ms and by offset, of the records with a delay header. */
 function dueTimesOf(records: Buffer): ReadonlyMap<number, number> {
   const dueMs = new Map<number, number>()
   for (const batch of batchesIn(records)) {

@@ -1,6 +1,7 @@
 /**
- * A share group that works on the records of a topic as on a queue: consumers come, leave, die, give records back and let them go. In the
- * end every record is finished or given up, and the group's stored start has reached the end. queue-history.ts says what else must hold.
+ * A share group that processes a topic as a queue: consumers join, leave, crash, release records and abandon them. At the end, every record
+ * must be finished or archived, and the stored share-partition start offset must have reached the log end. queue-history.ts defines the
+ * other invariants.
  */
 import { seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -19,7 +20,7 @@ export interface QueueOptions {
   readonly clients: ClientHosts
   readonly events: Events
   readonly log: (line: string) => void
-  /** All of one topic. */
+  /** All partitions belong to one topic. */
   readonly places: readonly Place[]
   readonly leadership: QueueMemberOptions['leadership']
   readonly highWatermark: (place: Place) => number
@@ -38,7 +39,7 @@ export class Queue implements Workload {
   readonly #stop = new AbortController()
   readonly #calm = new AbortController()
   readonly #running: Promise<void>[]
-  /** Where the group starts in each partition, as its coordinator has said last. */
+  /** The share-partition start offsets that the coordinator last returned. */
   readonly #starts = new Map<string, number>()
 
   constructor(options: QueueOptions) {
@@ -55,7 +56,7 @@ export class Queue implements Workload {
   unrest(): string | null {
     const { places, leadership, time } = this.#options
     for (const place of places) {
-      // Delayed records are due by the leader's clock. By this one it may be only long after the run.
+      // Delayed records are due by the leader's clock, which may reach that time only long after the run.
       if (time.wallMs() - leadership(place).wallMs > CLOCK_BEHIND_MS_MAX) continue
       const end = this.#options.highWatermark(place)
       for (let offset = 0; offset < end; offset++) {
@@ -98,7 +99,7 @@ export class Queue implements Workload {
     }
   }
 
-  /** One after another. */
+  /** Runs successive consumers. */
   async #keepConsumer(slot: number): Promise<void> {
     const random = seededRandom(`queue consumer ${slot} of ${this.#options.seed}`)
     const { signal } = this.#stop

@@ -1,7 +1,6 @@
 /**
- * A topic gets a second replica while it is in use. Its `min.insync.replicas` is 2 already, as the default of a cluster may be.
- * Producers must be served before the new replica has copied anything. That can only be told without other faults, so it happens
- * when everything has healed.
+ * A topic gets a second replica while in use. Its `min.insync.replicas` is already 2, as a cluster default may be. Producers must be served
+ * before the new replica has replicated anything. This can be checked only without other faults, so it runs after all faults have healed.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -15,22 +14,22 @@ export interface RaisedFactorOptions {
   readonly time: FakeTime
   readonly seed: number | string
   /**
-   * Starts a program without faults. It has its connections for itself: a reply waits for those before it, and other records may wait
-   * for the replica that is cut off.
+   * Starts a client that is exempt from faults. It needs its own connections: responses are ordered, and other records may wait for the
+   * partitioned replica.
    */
   readonly openClient: () => Promise<Client>
   readonly events: Events
   readonly brokers: readonly number[]
   readonly controllerId: () => number
-  /** Since when there is no fault and every broker serves; null if that is not so. */
+  /** The time since which no fault has been active and all brokers have been serving. Null otherwise. */
   readonly calmSinceMs: () => number | null
-  /** Separates two brokers until the function is called that it returns. */
+  /** Partitions two brokers from each other. Returns a function that heals the partition. */
   readonly cut: (left: number, right: number) => () => void
 }
 
-/** Then clients and brokers know each other again. */
+/** Long enough for clients and brokers to reconnect. */
 const CALM_MS_MIN = 3_000
-/** Longer than a record needs, and shorter than a follower may be silent. */
+/** Longer than a write takes, and shorter than a follower may go without fetching. */
 const SERVED_MS_MAX = 1_500
 const LOOK_MS = 200
 const TIMEOUT_MS = 5_000
@@ -65,7 +64,7 @@ export class RaisedFactor implements Workload {
     await this.#running
   }
 
-  /** Until a topic has got its second replica without a fault. */
+  /** Retries until a topic gets its second replica without an intervening fault. */
   async #run(): Promise<void> {
     const { time, calmSinceMs } = this.#options
     for (let number = 1; !this.#isDone && !this.#stop.signal.aborted; number++) {
@@ -80,7 +79,7 @@ export class RaisedFactor implements Workload {
     }
   }
 
-  /** Returns how long a record has needed while the new replica could copy nothing. */
+  /** Returns the latency of a write while the new replica could not fetch. */
   async #raise(name: string): Promise<number> {
     const { time, openClient, brokers, controllerId, cut } = this.#options
     await using client = await openClient()

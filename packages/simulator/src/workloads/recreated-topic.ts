@@ -1,6 +1,6 @@
 /**
- * A topic that is deleted and made anew under its name, and grows, while a producer writes to whichever there is. In the
- * end there is one, which takes a record of each partition and shows it to who reads from its beginning.
+ * A topic is repeatedly deleted, recreated under the same name and expanded, while a producer writes to it. At the end, the topic must
+ * exist, accept a record on each partition, and serve it to a consumer that reads from the beginning.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -14,7 +14,7 @@ import type { FinalLog, FinalLogs, Workload } from './workload.ts'
 export interface RecreatedTopicOptions {
   readonly time: FakeTime
   readonly seed: number | string
-  /** Who changes it, and who writes. */
+  /** The admin client and the producer's client. */
   readonly client: Client
   readonly writer: Client
   readonly events: Events
@@ -39,7 +39,7 @@ export class RecreatedTopic implements Workload {
   readonly #calm = new AbortController()
   readonly #stop = new AbortController()
   readonly #running: Promise<unknown>[]
-  /** How often it was made, as far as is known. */
+  /** The number of known creations. */
   #made = 0
   #partitions = 0
   #left = 'its end has not begun'
@@ -85,7 +85,7 @@ export class RecreatedTopic implements Workload {
     await this.#finish()
   }
 
-  /** Until there is one, whoever made it. */
+  /** Retries until the topic exists, regardless of which request created it. */
   async #create(): Promise<void> {
     const { client, brokers, events, log, time } = this.#options
     while (!this.#stop.signal.aborted) {
@@ -101,7 +101,7 @@ export class RecreatedTopic implements Workload {
     log(`${RECREATED} is made, number ${this.#made}`)
   }
 
-  /** Answers whether it is known to be gone. */
+  /** Returns whether the topic is known to be deleted. */
   async #delete(): Promise<boolean> {
     const { client, time, log } = this.#options
     const askedMs = time.monotonicMs()
@@ -109,7 +109,7 @@ export class RecreatedTopic implements Workload {
     const outcome = await outcomeOf(deleteTopics(client, [RECREATED], { timeoutMs: TIMEOUT_MS }))
     log(`${RECREATED} is deleted: ${outcome}`)
     if (outcome === 'NONE' || outcome === 'UNKNOWN_TOPIC_OR_PARTITION') return true
-    // It may be there or not: records of before may still be in it.
+    // The topic may or may not exist, so it may still contain earlier records.
     for (const one of this.#written) if (one.deletedMs === askedMs) one.deletedMs = null
     return false
   }
@@ -140,11 +140,11 @@ export class RecreatedTopic implements Workload {
     return offset
   }
 
-  /** All is well: an old client's record arrives in what is there now, and is read from it. */
+  /** After the faults, a record from a long-lived client must reach the current topic and be readable from it. */
   async #finish(): Promise<void> {
     this.#left = 'it is not there'
     for (let at = 0; this.#left !== '' && !this.#stop.signal.aborted; at++) {
-      // A deletion of before, of which nothing was heard any more, may come now.
+      // An earlier deletion with an unknown outcome may take effect now.
       await this.#create()
       const value = `last ${at}`
       this.#left = 'a last record is not taken'

@@ -1,7 +1,7 @@
 /**
- * Faults of single requests. One arrives twice: what a client sends now hangs on its way, the client takes its connection for broken,
- * and asks again on a new one. The first copy takes effect later, possibly after much else. Another one is carried out, but its answer
- * is lost.
+ * Faults of individual requests. Duplication: a request stalls in the network, and the client considers the connection broken and retries
+ * on a new one; the original takes effect later, possibly after many other requests. Response loss: a request is executed, but its response
+ * is dropped.
  */
 import type { MemoryNetwork } from '@ottla/base/network'
 import type { Timers } from '@ottla/base/time'
@@ -9,7 +9,7 @@ import type { Events } from '../checkers/events.ts'
 
 export interface LateCopyOptions {
   readonly network: MemoryNetwork
-  /** Of the client. */
+  /** The client's host. */
   readonly host: string
   readonly brokers: readonly number[]
   readonly timers: Timers
@@ -17,10 +17,10 @@ export interface LateCopyOptions {
   readonly signal: AbortSignal
 }
 
-/** How late the copy comes, at most. */
+/** The maximum delay of the duplicate. */
 const COPY_MS_MAX = 4_000
 const WORDS_MS_MAX = 400
-/** For a request to reach a broker, and for its question to reach another. */
+/** Long enough for a request to reach a broker, and for that broker's own request to reach another. */
 const MOMENT_MS = 20
 
 /** Call it right before the request is sent. */
@@ -37,8 +37,8 @@ export function copyWhatLeavesNow({ network, host, brokers, timers, events, sign
 }
 
 /**
- * What the other brokers say to this one in this moment arrives late, after what they say to it later on other connections.
- * Resolves when the moment is over.
+ * Briefly delays traffic from the other brokers to this one, so that it arrives after later traffic on other connections. Resolves when the
+ * window ends.
  */
 export async function slowWordsTo(brokerId: number, options: Omit<LateCopyOptions, 'host' | 'events'>): Promise<void> {
   const { network, brokers, timers, signal } = options
@@ -51,7 +51,7 @@ export async function slowWordsTo(brokerId: number, options: Omit<LateCopyOption
   slow(0)
 }
 
-/** Call it right before the request is sent. Requests of this time are carried out, and the client hears nothing. */
+/** Call right before sending the request. Requests in this window are executed, but the client receives no response. */
 export async function loseAnswers(forMs: number, options: Omit<LateCopyOptions, 'events'>): Promise<void> {
   const { network, host, brokers, timers, signal } = options
   const ways = brokers.map((id) => `broker-${id}`)

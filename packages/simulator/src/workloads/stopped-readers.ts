@@ -1,6 +1,6 @@
 /**
- * Readers that stop in the middle of a reply, as a client does that is suspended or has lost its network, while large records arrive.
- * The memory for the newest records of each broker must stay within its limit.
+ * Consumers that stall in the middle of a response, like a suspended or partitioned client, while large records arrive. Each broker's cache
+ * of recent records must stay within its limit.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -17,15 +17,15 @@ export interface StoppedReadersOptions {
   readonly events: Events
   readonly clients: ClientHosts
   readonly writer: Client
-  /** Nobody else uses it. */
+  /** No other workload uses this partition. */
   readonly place: Place
 }
 
 const RECORD_BYTES = 100_000
 const WRITE_MS = 200
-/** More than a connection takes at once. */
+/** More than a connection can buffer. */
 const REPLY_BYTES = 1_000_000
-/** After the reader has asked. Its reply is on its way then. */
+/** Measured from the fetch request, so the response is in flight. */
 const STOP_MS_MAX = 20
 const STOPPED_MS_MAX = 15_000
 const TIMEOUTS = { deliveryTimeoutMs: 5_000, requestTimeoutMs: 2_000 }
@@ -69,7 +69,7 @@ export class StoppedReaders implements Workload {
     }
   }
 
-  /** One reader after another. Each dies without a word. */
+  /** Runs successive readers. Each crashes without closing its connection. */
   async #keepStopping(): Promise<void> {
     const { clients, events } = this.#options
     while (!this.#calm.signal.aborted) {

@@ -4,10 +4,10 @@ import { TransactionHistory } from './transaction-history.ts'
 
 const OWNER = { producerId: 9, protocol: 2, askedMs: 90 } as const
 
-test('a producer that is obeyed after another one has taken over is told; what it had sent before is not', () => {
+test('reports a request accepted from a fenced producer, unless it was sent before the fencing', () => {
   const history = new TransactionHistory()
   history.tookOver('id', { ...OWNER, host: 'new', epoch: 5, sinceMs: 100 })
-  // The answer to the older producer was late.
+  // The response to the older producer was delayed.
   history.tookOver('id', { ...OWNER, host: 'old', epoch: 3, sinceMs: 110 })
   const request = { host: 'old', api: 'EndTxn', producerId: 9, epoch: 3, sinceMs: 110, sentMs: 99 }
   history.obeyed('id', request)
@@ -18,7 +18,7 @@ test('a producer that is obeyed after another one has taken over is told; what i
   assert.match(history.anomalies.join(), /^zombie: EndTxn of old/)
 })
 
-test('epochs begin anew with another producer id', () => {
+test('epochs restart with a new producer id', () => {
   const history = new TransactionHistory()
   history.tookOver('id', { ...OWNER, host: 'old', epoch: 27, sinceMs: 100 })
   const request = { host: 'new', api: 'EndTxn', producerId: 10, epoch: 3, sinceMs: 300, sentMs: 400 }

@@ -1,43 +1,41 @@
 /**
- * What transactional producers have done and were told, kept by themselves as it happens. Says at once where a producer is
- * obeyed whose transactional id another producer has taken over; the rest is for checkers/transactions.ts. Pure.
+ * The requests and responses of transactional producers, recorded as they happen. Immediately reports a request that is accepted from a
+ * producer whose transactional id another producer has taken over. checkers/transactions.ts checks the rest. Pure.
  */
 import type { Place } from './workload.ts'
 
 export interface ToldTransaction {
   readonly transactionalId: string
-  /** Rising from 1 for each transactional id; also the offset that the transaction commits for a group. */
+  /** Increases from 1 for each transactional id. Also the offset that the transaction commits for a group. */
   readonly number: number
   readonly records: (Place & { readonly value: string })[]
-  /** Whether offsets of the group are part of it. */
+  /** Whether the transaction includes offsets of the group. */
   hasOffsets: boolean
-  /**
-   * `open`: nobody has asked to commit it. `unknown`: its producer has asked, and does not know what came of it.
-   */
+  /** `open`: no commit was requested. `unknown`: the producer requested a commit, and does not know the outcome. */
   outcome: 'open' | 'aborted' | 'committed' | 'unknown'
 }
 
-/** What InitProducerId has answered. */
+/** The result of InitProducerId. */
 interface Identity {
-  /** The coordinator may change it. Then the epochs begin anew. */
+  /** The coordinator may change the producer id, which resets the epoch. */
   readonly producerId: number
   readonly epoch: number
   /** When the producer learned of it. */
   readonly sinceMs: number
 }
 
-/** A request that was carried out, of a producer with this identity. */
+/** An accepted request from a producer with this identity. */
 export interface Obeyed extends Identity {
   readonly host: string
   readonly api: string
   readonly sentMs: number
 }
 
-/** The producer that has a transactional id. */
+/** The producer that owns a transactional id. */
 export interface Owner extends Identity {
   readonly host: string
   readonly protocol: 1 | 2
-  /** When it asked for the id. */
+  /** When the producer sent InitProducerId. */
   readonly askedMs: number
 }
 
@@ -56,10 +54,10 @@ export class TransactionHistory {
     return transaction
   }
 
-  /** InitProducerId was answered with this epoch. Returns the owner before. */
+  /** Records that InitProducerId returned this epoch. Returns the previous owner. */
   tookOver(transactionalId: string, owner: Owner): Owner | null {
     const before = this.#owners.get(transactionalId) ?? null
-    // Answers may come in another order than the epochs were given.
+    // Responses may arrive in a different order than the epochs were assigned.
     if (before === null || isOlder(before, owner)) this.#owners.set(transactionalId, owner)
     return before
   }
@@ -73,7 +71,7 @@ export class TransactionHistory {
   }
 }
 
-/** Whether the identity was certainly given before the owner's. */
+/** Whether the identity was certainly assigned before the owner's. */
 function isOlder({ producerId, epoch, sinceMs }: Identity, owner: Owner): boolean {
   return producerId === owner.producerId ? epoch < owner.epoch : sinceMs < owner.askedMs
 }

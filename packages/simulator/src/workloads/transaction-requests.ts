@@ -1,6 +1,6 @@
 /**
- * The requests of one transactional producer, each as one attempt that answers with the name of its error. Protocol 2 (KIP-890)
- * raises the epoch with each transaction and leaves it to the leaders of partitions to add them; protocol 1 does neither.
+ * The requests of one transactional producer. Each makes one attempt and returns the error name. Protocol 2 (KIP-890) bumps the epoch with
+ * each transaction, and lets partition leaders add their partitions to it; protocol 1 does neither.
  */
 import type { Clock } from '@ottla/base/time'
 import { type Client, Coordinator } from '@ottla/client'
@@ -26,7 +26,7 @@ export interface TransactionRequestsOptions {
   readonly clock: Clock
   readonly transactionalId: string
   readonly protocol: 1 | 2
-  /** −1 where nobody leads the partition. */
+  /** −1 if the partition has no leader. */
   readonly leaderOf: (place: Place) => number
   readonly signal: AbortSignal
 }
@@ -34,7 +34,7 @@ export interface TransactionRequestsOptions {
 /** The coordinator aborts a transaction that is open for longer. */
 export const TRANSACTION_TIMEOUT_MS = 4_000
 const REQUEST_TIMEOUT_MS = 1_500
-/** By protocol: the last version of it. */
+/** The highest request version for each transaction protocol. */
 const PRODUCE = { 1: 11, 2: 12 } as const
 const END = { 1: 4, 2: 5 } as const
 const OFFSETS = { 1: 4, 2: 5 } as const
@@ -45,7 +45,7 @@ export class TransactionRequests {
   readonly #group: Coordinator
   identity = NO_IDENTITY
 
-  /** Offsets are committed for a group that has the transactional id for its name. */
+  /** Offsets are committed for a group named after the transactional id. */
   constructor(options: TransactionRequestsOptions) {
     this.#options = options
     const { client, transactionalId } = options
@@ -53,7 +53,7 @@ export class TransactionRequests {
     this.#group = new Coordinator(client, transactionalId)
   }
 
-  /** A new producer; or this one in its next epoch, so that nothing that it has sent before counts any more. */
+  /** Initializes a new producer, or bumps this producer's epoch to fence its earlier requests. */
   async begin(isSame: boolean): Promise<ErrorName> {
     const { producerId, epoch: producerEpoch } = isSame ? this.identity : NO_IDENTITY
     const { transactionalId } = this.#options
@@ -68,7 +68,7 @@ export class TransactionRequests {
     return errorName(answer.errorCode)
   }
 
-  /** Of protocol 1. */
+  /** Protocol 1 only. */
   async add(places: readonly Place[]): Promise<ErrorName> {
     const topics = Map.groupBy(places, ({ topic }) => topic)
     const { producerId, epoch } = this.identity
@@ -116,7 +116,7 @@ export class TransactionRequests {
     return errorName(answer.responses[0]!.partitionResponses[0]!.errorCode)
   }
 
-  /** Of protocol 1. */
+  /** Protocol 1 only. */
   async addOffsets(): Promise<ErrorName> {
     const { transactionalId } = this.#options
     const { producerId, epoch: producerEpoch } = this.identity

@@ -1,6 +1,6 @@
 /**
- * Instances of an application that run one transaction after the other through the real producer, as a stream processor does. Now and then
- * one continues under a new transactional id, so that no later transaction ends one that was left hanging.
+ * Application instances that run back-to-back transactions through the real producer, like a stream processor. Occasionally an instance
+ * switches to a new transactional id, so that no later transaction can complete a hanging one.
  */
 import type { Random } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -21,7 +21,7 @@ export interface TransactionStreamOptions {
   readonly client: Client
   /** Partitions of one topic, to which no other workload writes. */
   readonly places: readonly Place[]
-  /** Of readers with `read_committed`. Null if the topic may lose records: then transactions only must not hang. */
+  /** The read_committed readers. Null if the topic may lose records, in which case only hanging transactions are checked. */
   readonly readings: readonly Reading[] | null
   /** A record was acknowledged. */
   readonly onExposed: (place: Place, offset: number) => void
@@ -32,7 +32,7 @@ export interface TransactionStreamOptions {
 const TIMEOUTS = { deliveryTimeoutMs: 6_000, requestTimeoutMs: 2_000, transactionTimeoutMs: TRANSACTION_TIMEOUT_MS }
 /** Between two records of a transaction. */
 const WORK_MS_MAX = [100, 20, 250] as const
-/** The transactions of one transactional id. */
+/** The maximum number of transactions per transactional id. */
 const TRANSACTIONS_MAX = [40, 4] as const
 const INSTANCES = 3
 const RECORDS_MAX = 3

@@ -1,7 +1,6 @@
 /**
- * One life of a transactional producer that speaks to the brokers by the protocol, and does what clients do at their worst: it
- * gives up on requests that are under way, asks again while a copy is on its way, and dies in the middle. It goes on until it
- * learns that another producer has its transactional id.
+ * One incarnation of a transactional producer that sends raw protocol requests and behaves like a worst-case client: it abandons in-flight
+ * requests, retries while the original is still in flight, and crashes mid-transaction. It runs until it learns that it is fenced.
  */
 
 import type { Random } from '@ottla/base'
@@ -27,7 +26,7 @@ export interface ProducerLifeOptions extends Omit<TransactionRequestsOptions, 'c
   readonly nowMs: () => number
 }
 
-/** For one request with all its repeats: longer than a transaction may be open. */
+/** The timeout of one request, including retries. Longer than the transaction timeout. */
 const ASK_MS_MAX = 8_000
 const RETRY_MS_MAX = 200
 /** Between two requests of a transaction. */
@@ -35,9 +34,9 @@ const WORK_MS_MAX = 250
 const PAUSE_MS_MAX = 600
 const BATCHES_MAX = 4
 const RECORDS_MAX = 3
-/** Of requests. */
+/** One in this many requests is duplicated. */
 const COPIED_ONE_IN = 12
-/** Of transactions. */
+/** One in this many transactions is aborted. */
 const ABORTED_ONE_IN = 4
 const DIES_ONE_IN = 12
 const HASTY_ONE_IN = 10
@@ -57,10 +56,10 @@ const AGAIN: readonly ErrorName[] = [
   'NETWORK_EXCEPTION',
   'UNKNOWN_TOPIC_OR_PARTITION',
 ]
-/** Nothing that a producer does calls for them. */
+/** Errors that no producer behavior justifies. */
 const NEVER: readonly ErrorName[] = ['UNKNOWN_SERVER_ERROR', 'INVALID_REQUEST', 'OUT_OF_ORDER_SEQUENCE_NUMBER']
 
-/** `gave up`: nobody knows whether the request was carried out. */
+/** `gave up`: the outcome of the request is unknown. */
 type Outcome = ErrorName | 'gave up'
 
 export class ProducerLife {
@@ -78,7 +77,7 @@ export class ProducerLife {
     this.#requests = new TransactionRequests({ ...options, clock: options.client.ports.clock })
   }
 
-  /** Ends with the transaction that is under way when `calm` aborts, or where the producer has died or was fenced. */
+  /** Ends after the current transaction when `calm` aborts, or when the producer crashes or is fenced. */
   async live(forMs: number, calm: AbortSignal): Promise<void> {
     const { nowMs, random, signal, client } = this.#options
     const endMs = nowMs() + forMs
@@ -103,7 +102,7 @@ export class ProducerLife {
     return true
   }
 
-  /** False where the producer's life ends with it. */
+  /** Returns false if the producer ends with this transaction. */
   async #transact(): Promise<boolean> {
     const { history, transactionalId, random, events } = this.#options
     const transaction = history.begin(transactionalId)
@@ -117,7 +116,7 @@ export class ProducerLife {
     return await this.#commit(transaction)
   }
 
-  /** Null where everything was taken. */
+  /** Returns null if all requests were accepted. */
   async #fill(transaction: ToldTransaction): Promise<Outcome | 'hasty' | null> {
     const { places, random, protocol } = this.#options
     const batches = Array.from({ length: 1 + random.below(BATCHES_MAX) }, () => places[random.below(places.length)]!)
@@ -141,9 +140,9 @@ export class ProducerLife {
     transaction.records.push(...values.map((value) => ({ ...place, value })))
     const baseSequence = this.#sequences.get(nameOf(place)) ?? 0
     const attempt = (): Promise<ErrorName> => this.#requests.produce(place, { values, baseSequence })
-    // With the first batch its leader has to ask for the transaction.
+    // The first batch makes the leader verify the transaction with the coordinator.
     if (random.below(batch === 0 ? HASTY_ONE_IN / 2 : HASTY_ONE_IN) === 0) {
-      // It aborts while the leader may still ask the coordinator, and hear of the end before it has its answer.
+      // Aborts while the leader may still be verifying the transaction, so the marker may arrive before the verification response.
       this.#isUncertain = true
       void attempt().catch(() => undefined)
       await slowWordsTo(leaderOf(place), { ...this.#options, timers: client.ports.timers })
@@ -177,7 +176,7 @@ export class ProducerLife {
       this.#options.events.count('transaction committed')
       return await this.#next()
     }
-    // Its time was over before.
+    // The transaction has already timed out.
     if (outcome === 'INVALID_TXN_STATE') return await this.#abort(transaction)
     return this.#fenced()
   }
@@ -190,7 +189,7 @@ export class ProducerLife {
     return await this.#next()
   }
 
-  /** Protocol 1 has to keep late requests of this transaction out of the next one by itself. */
+  /** With protocol 1, the producer itself must keep delayed requests of this transaction out of the next one. */
   async #next(): Promise<boolean> {
     if (this.#options.protocol === 2) {
       this.#sequences.clear()
@@ -204,7 +203,7 @@ export class ProducerLife {
     return false
   }
 
-  /** Again and again, until there is an answer that says something. */
+  /** Retries until it receives a conclusive response. */
   async #ask(api: string, attempt: () => Promise<ErrorName>): Promise<Outcome> {
     const { nowMs, signal, random, client, history, transactionalId, host, log } = this.#options
     const endMs = nowMs() + ASK_MS_MAX

@@ -1,7 +1,7 @@
 /**
- * Transactional producers in a seed run. Two of them share each transactional id, so that each fences the other when it begins
- * anew. Each new life may speak the other protocol, as after an upgrade or a downgrade of the application. When everything has
- * healed, all of them end; then no transaction may stay open, and offsets are looked up.
+ * Simulated transactional producers. Two producers share each transactional id, so that each fences the other when it restarts. Each
+ * incarnation may use either protocol, as after an application upgrade or downgrade. After the faults heal, all producers stop; then no
+ * transaction may remain open, and the committed offsets are fetched.
  */
 
 import { seededRandom } from '@ottla/base'
@@ -24,19 +24,19 @@ import type { Place, Workload } from './workload.ts'
 export interface TransactionsOptions {
   readonly seed: number | string
   readonly clients: ClientHosts
-  /** Asks about transactions in the end. */
+  /** Queries the transactions at the end. */
   readonly client: Client
   readonly network: MemoryNetwork
   readonly brokers: readonly number[]
   readonly events: Events
   readonly log: (line: string) => void
   readonly nowMs: () => number
-  /** To which nobody else writes. */
+  /** Partitions to which no other workload writes. */
   readonly places: readonly Place[]
   readonly leaderOf: (place: Place) => number
-  /** Of readers of committed records. */
+  /** The read_committed readers. */
   readonly readings: readonly Reading[]
-  /** When all brokers have stopped. */
+  /** Called when all brokers have stopped. */
   readonly committed: (place: Place) => CommittedLog
 }
 
@@ -45,7 +45,7 @@ const TRANSACTIONAL_IDS = ['first', 'second'] as const
 const PROTOCOLS = [1, 2] as const
 const PRODUCERS_EACH = 2
 const LIFE_MS_MAX = 5_000
-/** Sometimes long enough for the coordinator to abort what was left open. */
+/** Sometimes long enough for the coordinator to abort an open transaction. */
 const ABSENCE_MS_MAX = 2 * TRANSACTION_TIMEOUT_MS
 const ASK_PAUSE_MS = 300
 const ASK_TIMEOUT_MS = 5_000
@@ -58,9 +58,9 @@ export class Transactions implements Workload {
   readonly #stop = new AbortController()
   readonly #running: Promise<void>[] = []
   #livingCount = 0
-  /** Transactions that are not over; null before anybody has asked. */
+  /** The unfinished transactions. Null before the first query. */
   #open: readonly string[] | null = null
-  /** By transactional id, as the group's coordinator said last. */
+  /** The offsets that the group coordinator last returned, by transactional id. */
   readonly #offsets = new Map<string, number>()
 
   constructor(options: TransactionsOptions) {
@@ -101,7 +101,7 @@ export class Transactions implements Workload {
     await Promise.all(this.#running)
   }
 
-  /** One life after another, all on the same host. */
+  /** Runs successive incarnations on the same host. */
   async #keepProducer(own: { transactionalId: string; slot: number }): Promise<void> {
     const { clients, seed } = this.#options
     const random = seededRandom(`producer ${own.slot} of ${own.transactionalId} in ${seed}`)
@@ -143,7 +143,7 @@ export class Transactions implements Workload {
       const [row] = await listGroupOffsets(client, transactionalId, { timeoutMs: ASK_TIMEOUT_MS })
       if (row !== undefined) this.#offsets.set(transactionalId, row.offset)
     }
-    // What was said before the last producer had ended may be old.
+    // A response from before the last producer stopped may be stale.
     if (isOver) this.#open = open
   }
 }

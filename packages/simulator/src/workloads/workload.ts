@@ -1,15 +1,15 @@
-/** What every kind of client work in a seed run offers, and the words in which it tells what it saw. */
+/** The interface of all simulated workloads, and the types in which they report their observations. */
 
 import type { ConsumerRecord } from '@ottla/client/consumer'
 
 export interface Workload extends AsyncDisposable {
-  /** Everything has healed: nothing new is begun, what was begun comes to its end. */
+  /** Called when all faults have healed. The workload starts no new work, and finishes what is in progress. */
   calmDown(): void
-  /** What is not yet as it should be in the end; null at rest. Time goes on between two calls. */
+  /** Describes the pending work, or returns null if the workload is quiescent. Time advances between calls. */
   unrest(): string | null
   /** Called every few simulated milliseconds. */
   look?(): void
-  /** Called when all clients and brokers have stopped. Answers what was not kept, in words. */
+  /** Called when all clients and brokers have stopped. Returns descriptions of the violated guarantees. */
   check(logs: FinalLogs): string[]
 }
 
@@ -20,9 +20,9 @@ export interface Place {
 
 export interface Seen {
   readonly offset: number
-  /** Each record's own: no two are sent alike. A tombstone has it in its header. */
+  /** Unique per record. A tombstone carries it in a header. */
   readonly value: string
-  /** Absent where the record has none. */
+  /** Absent if the record has no key. */
   readonly key?: string
 }
 
@@ -31,10 +31,10 @@ export function seenOf({ offset, key, value, headers }: ConsumerRecord): Seen {
   return { offset, value: String(own), ...(key === null ? {} : { key: String(key) }) }
 }
 
-/** Of tombstones: what tells them apart. */
+/** The header that identifies a tombstone. */
 export const OWN_HEADER = 'own'
 
-/** What is left of a partition. */
+/** The final log of a partition. */
 export interface FinalLog extends Place {
   readonly records: readonly Seen[]
 }
