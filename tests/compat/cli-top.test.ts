@@ -8,7 +8,7 @@ import { needs } from '../support/debian.ts'
 import { ottlaAt } from '../support/ottla-command.ts'
 import { OTTLA, PYTHON, REPOSITORY, succeed } from '../support/processes.ts'
 
-test('without a terminal, ottla top prints the cluster once: the fullest topic first, and the lag of groups', async () => {
+test('without a terminal, ottla top prints one snapshot, with the largest topic first and the lag of groups', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const { bootstrap } = broker
   await using client = await openClient({ bootstrap })
@@ -38,7 +38,7 @@ test('without a terminal, ottla top prints the cluster once: the fullest topic f
 })
 
 test(
-  'the shell has its terminal back while ottla top is stopped by Ctrl-Z, and after its end',
+  'ottla top restores the terminal on Ctrl-Z and on exit',
   await needs('python3'),
   async () => {
     await using broker = await Broker.start({ storage: 'memory', port: 0 })

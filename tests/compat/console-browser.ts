@@ -1,6 +1,6 @@
 /**
- * Opens the console's pages in Debian's Chromium, for a broker in this process. Each page is of a new visitor. `problems` has what no
- * page may do: errors, requests to another host, and what the content policy has stopped.
+ * Opens the console of an in-process broker in Debian's Chromium. Each page has a fresh browser context. `problems` collects what no page
+ * may cause: errors, requests to other hosts, and content security policy violations.
  */
 
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
@@ -50,7 +50,7 @@ export class ConsoleBrowser implements AsyncDisposable {
     const page = await context.newPage()
     page.on('pageerror', (error) => this.problems.push(`${path}: ${error.message}`))
     page.on('console', (message) => {
-      // The browser notes each refusal of the server, as that there are no rights to list.
+      // The browser logs every error response, such as a denied list request.
       const isRefusal = message.text().startsWith('Failed to load resource: the server responded')
       if (message.type() === 'error' && !isRefusal) this.problems.push(`${path}: ${message.text()}`)
     })

@@ -1,4 +1,4 @@
-/** The main ways through the console, in Chromium. */
+/** The main user flows of the console, in Chromium. */
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { stripTypeScriptTypes } from 'node:module'
@@ -33,7 +33,7 @@ const PAGES = [
   '/access',
 ]
 
-/** Chromium opens no more to one server. */
+/** Chromium's connection limit per server. */
 const CONNECTIONS_MAX = 6
 
 const available = await needs('chromium')
@@ -73,7 +73,7 @@ describe('the console', available, () => {
     await consumer.commit()
   }
 
-  test('the first visit leads from a topic to a record that is seen', async () => {
+  test('a first-time user gets from creating a topic to viewing a record', async () => {
     const page = await console.open('/')
     await page.getByRole('button', { name: 'New topic' }).click()
     await page.getByLabel('Name').fill('greetings')
@@ -88,7 +88,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a name is copied where browsers have no clipboard for programs: without TLS on another machine', async () => {
+  test('copies a name without the Clipboard API, as on a remote host without TLS', async () => {
     await fill()
     const page = await console.open('/topics')
     await page.addInitScript('delete Navigator.prototype.clipboard')
@@ -100,7 +100,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('the browser forgets with the tab what was searched for', async () => {
+  test('search history is discarded with the tab', async () => {
     await fill()
     const page = await console.open('/topics/orders')
     await page.getByLabel('Search in the records').fill('customer-77')
@@ -112,7 +112,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a page that stands open when the password has changed asks for the new one once', async () => {
+  test('an open page prompts once for the new password after a password change', async () => {
     await fill()
     const page = await console.open('/topics')
     await page.clock.install()
@@ -130,7 +130,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a search stands in the address, and back and forward go through what was open', async () => {
+  test('a search is stored in the URL, and back and forward navigate through the opened views', async () => {
     await fill()
     const page = await console.open('/topics/orders')
     await page.getByLabel('Search in the records').fill('customer-77')
@@ -148,7 +148,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('the time where a search begins can be typed, and its year changed', async () => {
+  test('the start time of a search can be typed, and its year changed', async () => {
     await fill()
     const page = await console.open('/topics/orders')
     await page.getByLabel('Start', { exact: true }).selectOption('time')
@@ -166,7 +166,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a time or an offset that is typed in part stays in its field when the page is drawn again', async () => {
+  test('a partly typed time or offset survives a re-render', async () => {
     await fill()
     const page = await console.open(`/topics/orders?from=time:${Date.UTC(2026, 11, 22, 9)}`, { timezoneId: 'UTC' })
     // The event leaves the focus where it is.
@@ -187,7 +187,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a search that waits counts no records of the last one, and goes on by itself when the broker is back', async () => {
+  test('a waiting search does not count the previous search’s records, and resumes when the broker is back', async () => {
     await fill()
     const page = await console.open('/topics/orders')
     await page.clock.install()
@@ -200,7 +200,7 @@ describe('the console', available, () => {
     await page.getByText('0 read, 0 found.').waitFor()
     await page.clock.fastForward(2_000)
     await page.getByText('Waiting for the brokers').waitFor()
-    // The connection ends before the answer does.
+    // The connection closes before the response is complete.
     await held[0]!.fulfill({ body: '' })
     await page.unroute(/search=customer-77/)
     await page.getByText('The broker does not answer').waitFor()
@@ -209,7 +209,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a broker that stands still is not well: the page says of when it is', async () => {
+  test('an unresponsive broker is not shown as healthy, and the page shows the age of its data', async () => {
     const page = await console.open('/')
     await page.clock.install()
     await page.reload()
@@ -222,14 +222,14 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a search for a key that its partition does not have goes on in the other partitions', async () => {
+  test('a search for a key that is not in its partition continues in the other partitions', async () => {
     await fill()
     const page = await console.open('/topics/orders?exactKey=nobody')
     await page.getByText('204 read, 0 found. That is all.').waitFor()
     await page.context().close()
   })
 
-  test('a field of JSON becomes a column, and finds the records that have the same', async () => {
+  test('a JSON field can be added as a column, and used to find records with the same value', async () => {
     await fill()
     const page = await console.open('/topics/orders?key=customer-42')
     await page.getByRole('row', { name: 'customer-42' }).getByRole('link').click()
@@ -242,7 +242,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('text of users is text: records, headers, groups and clients', async () => {
+  test('user input is rendered as text in records, headers, groups and clients', async () => {
     await fill()
     const query = `search=${encodeURIComponent(HTML)}`
     const page = await console.open(`/topics/orders?${query}`)
@@ -256,7 +256,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('what was found is saved digit for digit, and no cell is a formula', async () => {
+  test('exported results keep every digit, and no cell is a formula', async () => {
     await fill()
     const page = await console.open('/topics/orders')
     await page.getByRole('cell', { name: '=1+2', exact: true }).waitFor()
@@ -273,7 +273,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('what has failed is sent again, the oldest record first', async () => {
+  test('failed records are resent, oldest first', async () => {
     await createTopics(console.client, [
       { name: 'mails', partitions: 1 },
       { name: 'mails.dead-letter', partitions: 1 },
@@ -302,7 +302,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('of a list that shows the newest of many failed records, all are sent back, the oldest first', async () => {
+  test('when the list shows only the newest of many failed records, all are resent, oldest first', async () => {
     await createTopics(console.client, [
       { name: 'bills', partitions: 2 },
       { name: 'bills.dlq', partitions: 2 },
@@ -326,7 +326,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a column shows a field of a long value, also if it comes behind what the list has of it', async () => {
+  test('a column shows a field of a long value, even if it lies beyond the truncated preview', async () => {
     await createTopics(console.client, [{ name: 'invoices', partitions: 1 }])
     await using producer = new Producer(console.client)
     const value = JSON.stringify({ items: 'x'.repeat(3_000), total: 12_345 })
@@ -340,7 +340,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a value with a schema is shown as people read it, and sent again with its own bytes', async () => {
+  test('a value with a schema is shown decoded, and resent with its original bytes', async () => {
     await createTopics(console.client, [{ name: 'with-schema', partitions: 1 }])
     await using producer = new Producer(console.client)
     const value = Buffer.concat([Buffer.from([0, 0, 0, 0, 9]), Buffer.from('{"id":5}')])
@@ -357,7 +357,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('the live view shows a record when it arrives, and holds it back in a pause', async () => {
+  test('the live view shows a record on arrival, and buffers it while paused', async () => {
     await fill()
     await createTopics(console.client, [{ name: 'live', partitions: 1 }])
     await using producer = new Producer(console.client)
@@ -374,7 +374,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('live views in hidden tabs leave the connections of the browser to other pages, and go on when they are seen', async () => {
+  test('live views in hidden tabs release their connections, and resume when visible', async () => {
     await createTopics(console.client, [{ name: 'hidden', partitions: 1 }])
     await using producer = new Producer(console.client)
     const first = await console.open('/topics')
@@ -401,7 +401,7 @@ describe('the console', available, () => {
     await context.close()
   })
 
-  test('a live view that has ended opens again, as when a broker was started again', async () => {
+  test('a closed live view reconnects, as after a broker restart', async () => {
     await createTopics(console.client, [{ name: 'restarted', partitions: 1 }])
     const page = await console.open('/topics')
     let requests = 0
@@ -419,7 +419,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('offsets move after the plan was shown', async () => {
+  test('offsets are reset only after the plan was shown', async () => {
     await fill()
     const page = await console.open(`/groups/${encodeURIComponent(HTML)}`)
     await page.getByRole('button', { name: 'Move offsets' }).click()
@@ -429,7 +429,7 @@ describe('the console', available, () => {
       .first()
       .waitFor()
     await dialog.getByText('--to earliest --execute').waitFor()
-    // While the plan of another place is awaited, the one that is shown cannot be taken for it.
+    // While the plan for a new position is loading, the previous plan cannot be mistaken for it.
     await page.route('**/offsets/plan', () => {})
     await dialog.getByText('End', { exact: true }).click()
     await dialog.getByRole('button', { name: 'Move offsets', disabled: true }).waitFor()
@@ -441,7 +441,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a topic that has grown too large keeps records for a shorter time, and loses the old ones', async () => {
+  test('shortening the retention of an oversized topic deletes its old records', async () => {
     await createTopics(console.client, [{ name: 'grown', partitions: 1 }])
     await using producer = new Producer(console.client)
     const dayMs = 86_400_000
@@ -473,14 +473,14 @@ describe('the console', available, () => {
     ]) {
       const page = await console.open('/access?tab=quotas', { viewport })
       for (const text of ['1 MiB/s', '0.5/s', '20/s']) await page.getByText(text, { exact: true }).waitFor()
-      // A missing limit is a dash in the table. On a phone each limit stands with its name, and a missing one takes no place.
+      // A missing limit is shown as a dash in the table. On a phone, each limit has its own label, and missing ones are hidden.
       const isPhone = viewport.width < 700
       assert.equal(await page.getByText('–', { exact: true }).first().isVisible(), !isPhone)
       await page.context().close()
     }
   })
 
-  test('a broker that does not answer stands among the brokers', async () => {
+  test('an unresponsive broker is still listed', async () => {
     const page = await console.open('/topics')
     await page.route(/api\/v1\/cluster$/, async (route) => {
       const response = await route.fetch()
@@ -494,7 +494,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a share group shows the records that its members have, and those that it gave up', async () => {
+  test('a share group shows its acquired and archived records', async () => {
     const { client } = console
     await createTopics(client, [{ name: 'jobs', partitions: 1 }])
     const changes = [{ name: 'share.auto.offset.reset', operation: 'set', value: 'earliest' }] as const
@@ -552,7 +552,7 @@ describe('the console', available, () => {
   test('everything can be reached with the keyboard', async () => {
     await fill()
     const page = await console.open('/')
-    // After a minute without commits the group of `fill` counts as behind.
+    // After a minute without commits, the group from `fill` is shown as lagging.
     await page
       .getByText(/is well/)
       .first()
@@ -584,7 +584,7 @@ describe('the console', available, () => {
   }
 
   for (const locale of ['en-US', 'zh-CN']) {
-    test(`nothing is cut off on a phone of 360 pixels (${locale})`, async () => {
+    test(`nothing is clipped on a 360-pixel phone screen (${locale})`, async () => {
       await fill()
       const page = await console.open('/', { locale, viewport: { width: 360, height: 740 } })
       for (const path of [...PAGES, '/topics/no-such-topic']) {
@@ -598,14 +598,14 @@ describe('the console', available, () => {
     })
   }
 
-  test('no page fails, asks another host, or does what the content policy forbids', () => {
+  test('no page fails, contacts another host, or violates the content security policy', () => {
     assert.deepEqual(console.problems, [])
   })
 
   async function open(page: Page, path: string): Promise<void> {
     // The page listens for popstate from when it first asks for the cluster, whose version it then shows.
     await page.locator('.version').waitFor({ state: 'attached' })
-    // As "back" does it: the page stays loaded.
+    // Navigates like the back button, without reloading the page.
     await page.evaluate(
       `history.pushState(null, '', ${JSON.stringify(path)}); dispatchEvent(new PopStateEvent('popstate'))`,
     )

@@ -1,6 +1,6 @@
 /**
- * The start script of the container image, with environment variables that users have for the image apache/kafka. The
- * image itself is tried by hand (deploy/README.md).
+ * Tests the container's start script with the environment variables of the apache/kafka image. The image itself is tested manually
+ * (deploy/README.md).
  */
 import assert from 'node:assert/strict'
 import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -17,7 +17,7 @@ import { TempDirectory } from '../support/temp-directory.ts'
 const SCRIPT = `${REPOSITORY}deploy/run`
 const HEALTH = `${REPOSITORY}deploy/health`
 
-/** A directory with what the container has: the command in its path, and a place for data. */
+/** A directory that imitates the container: the command on the PATH, and a data directory. */
 function container(): TempDirectory {
   const directory = new TempDirectory('container')
   mkdirSync(directory.of('bin'))
@@ -32,7 +32,7 @@ function launch(directory: TempDirectory, variables: readonly string[], command:
   return BrokerProcess.of(['env', path, ...places, 'OTTLA_HTTP=127.0.0.1:0', ...variables, ...command])
 }
 
-test("Testcontainers' module for apache/kafka starts it and learns when it serves", { timeout: 60_000 }, async () => {
+test("Testcontainers' apache/kafka module starts the container and detects readiness", { timeout: 60_000 }, async () => {
   using directory = container()
   const [port, innerPort] = await freePorts(2)
   const variables = [
@@ -69,7 +69,7 @@ function endChildOf(pid: number): void {
   process.kill(Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')))
 }
 
-test("a compose file's variables and arguments count, and the health check tells", { timeout: 60_000 }, async () => {
+test("a compose file's variables and arguments take effect, and the health check reports the state", { timeout: 60_000 }, async () => {
   using directory = container()
   const variables = ['KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0', 'KAFKA_NUM_PARTITIONS=3', 'KAFKA_HEAP_OPTS=-Xmx1G']
   await using broker = launch(directory, variables, [SCRIPT, 'KAFKA_NUM_PARTITIONS=4'])
@@ -86,7 +86,7 @@ test("a compose file's variables and arguments count, and the health check tells
   assert.notEqual((await run(HEALTH, [], { env: { OTTLA_HTTP_PORT: httpPort } })).exitCode, 0)
 })
 
-test('the health check asks an endpoint with TLS, too', { timeout: 60_000 }, async () => {
+test('the health check also works with a TLS endpoint', { timeout: 60_000 }, async () => {
   using directory = container()
   const { key, chain } = selfSigned('container')
   const keyStore = directory.of('broker.pem')
@@ -102,7 +102,7 @@ test('the health check asks an endpoint with TLS, too', { timeout: 60_000 }, asy
   assert.notEqual((await run(HEALTH, [], { env })).exitCode, 0)
 })
 
-test("a compose file's key stores and passwords for TLS are those in the directory for secrets", {
+test("a compose file's TLS key stores and passwords are read from the secrets directory", {
   ...(await needs('openssl')),
   timeout: 60_000,
 }, async () => {
@@ -131,7 +131,7 @@ test("a compose file's key stores and passwords for TLS are those in the directo
   assert.equal((await producer.send('t', { value: 'a' })).offset, 0)
 })
 
-test('with OTTLA_BROKERS it runs several brokers, where the variables say', { timeout: 60_000 }, async () => {
+test('OTTLA_BROKERS runs several brokers at the configured addresses', { timeout: 60_000 }, async () => {
   using directory = container()
   const variables = ['KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0', 'OTTLA_BROKERS=2']
   await using broker = launch(directory, variables, [SCRIPT])
@@ -146,7 +146,7 @@ test('with OTTLA_BROKERS it runs several brokers, where the variables say', { ti
   assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
 })
 
-test('a mounted server.properties is read, and variables win over it', { timeout: 60_000 }, async () => {
+test('a mounted server.properties is read, and variables take precedence', { timeout: 60_000 }, async () => {
   using directory = container()
   const file = ['listeners=PLAINTEXT://127.0.0.1:0', 'num.partitions=2', 'auto.create.topics.enable=true']
   writeFileSync(directory.of('server.properties'), file.join('\n'))
@@ -158,7 +158,7 @@ test('a mounted server.properties is read, and variables win over it', { timeout
   assert.equal(client.metadata.topic('t')?.partitions.length, 5)
 })
 
-/** The variables with which the script starts a program of this text instead of the broker, and the path of the settings. */
+/** Returns the variables that make the script run this source text instead of the broker, and the path of the settings. */
 function instead(directory: TempDirectory, program: string): { env: Record<string, string>; file: string } {
   const [file, command] = [directory.of('server.properties'), directory.of('told', 'ottla')]
   mkdirSync(directory.of('told'))
@@ -208,7 +208,7 @@ test('a mounted server.properties without listeners or directories gets those of
   assert.equal(String((await run(SCRIPT, [], { env })).output), ' \n', 'PowerShell writes UTF-16')
 })
 
-test('a mounted server.properties out of reach stops the start, as the broker would be open without it', async () => {
+test('an unreadable mounted server.properties fails startup, because the broker would be unsecured without it', async () => {
   using directory = container()
   const { env, file } = instead(directory, 'echo started')
   symlinkSync('gone', file)
@@ -218,7 +218,7 @@ test('a mounted server.properties out of reach stops the start, as the broker wo
   assert.equal((await run(SCRIPT, [], { env: { ...env, OTTLA_CONFIG: directory.of('none') } })).exitCode, 0)
 })
 
-test('so does one behind a directory that the user of the broker may not search, however far above it', async () => {
+test('startup also fails if any parent directory of server.properties is not searchable by the broker’s user', async () => {
   using directory = container()
   const { env } = instead(directory, 'echo started')
   const [above, place] = [directory.of('above'), directory.of('above/config')]

@@ -47,14 +47,14 @@ const store = (location: string, password = PASSWORD) => ({
 const subjects = (pem: string) =>
   pem.match(/-----BEGIN[\s\S]+?-----END.*\n/g)!.map((one) => new X509Certificate(one).subject)
 
-test('a trust store needs no password if it is not encrypted, as that of Java', openssl, () => {
+test('an unencrypted trust store, like Java’s, needs no password', openssl, () => {
   const settings = { 'ssl.truststore.location': 'open.p12' }
   assert.deepEqual(subjects(clientTls(sources(settings)).trusted!), ['O=Tests\nCN=broker', 'O=Tests\nCN=other'])
   const encrypted = sources({ 'ssl.truststore.location': 'trusted.p12' })
   assert.throws(() => clientTls(encrypted), /ssl\.truststore\.password is missing/)
 })
 
-test('half a trust store does not let in everybody whom a public authority knows', openssl, () => {
+test('an incomplete trust store configuration does not fall back to the public CAs', openssl, () => {
   const rows: [settings: Readonly<Record<string, string>>, wrong: RegExp][] = [
     [{ 'ssl.truststore.location': '' }, /"ssl\.truststore\.location" cannot be used: it is empty/],
     [{ 'ssl.truststore.certificates': ' ', 'ssl.truststore.type': 'PEM' }, /certificates" cannot be used: it is empty/],
@@ -100,7 +100,7 @@ test('trusted certificates come from PEM and PKCS#12', openssl, () => {
 })
 
 test(
-  'a key store as trust store trusts the certificate of the key, but not the authority that has signed it',
+  'a key store used as a trust store trusts the key’s certificate, but not the CA that signed it',
   openssl,
   () => {
     const settings = { 'ssl.truststore.location': 'with-authority.p12', 'ssl.truststore.password': PASSWORD }
@@ -108,12 +108,12 @@ test(
   },
 )
 
-test('every public authority can be named as trusted, whatever the length of its certificate', openssl, () => {
+test('every public CA can be configured as trusted, regardless of its certificate’s length', openssl, () => {
   const texts = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': rootCertificates.join('\n') }
   assert.equal(subjects(clientTls(sources(texts)).trusted!).length, rootCertificates.length)
 })
 
-test('a version of which no cipher is named is not used, as in Java', openssl, () => {
+test('a TLS version without a configured cipher is disabled, as in Java', openssl, () => {
   const versionsOf = (suites: string): string[] => {
     const { versionMin, versionMax } = clientTls(sources({ 'ssl.cipher.suites': suites }))
     return [versionMin, versionMax]
@@ -163,7 +163,7 @@ const REFUSED: readonly (readonly [settings: Readonly<Record<string, string>>, t
 
 for (const [settings, told] of REFUSED) {
   test(
-    `${Object.keys(settings).join(', ')}: ${told.source} is refused without a secret in the message`,
+    `${Object.keys(settings).join(', ')}: ${told.source} is rejected without a secret in the message`,
     openssl,
     () => {
       assert.throws(
@@ -179,7 +179,7 @@ for (const [settings, told] of REFUSED) {
   )
 }
 
-test('a key store and a trust store that cannot be read are told together', openssl, () => {
+test('an unreadable key store and trust store are reported together', openssl, () => {
   const settings = {
     ...store('own.jks'),
     'ssl.truststore.location': 'damaged.p12',

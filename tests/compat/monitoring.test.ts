@@ -1,4 +1,4 @@
-/** The alert rules and the dashboard in deploy/monitoring: they can be loaded, and ask for metrics that a broker has. */
+/** The alert rules and the dashboard in deploy/monitoring must load, and query only metrics that a broker exposes. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
@@ -13,7 +13,7 @@ test('promtool accepts the alert rules, and they fire when they should', await n
   await succeed('promtool', ['test', 'rules', 'alerts.test.yml'], { cwd: FOLDER })
 })
 
-test('each metric of the rules and of the dashboard is one of a broker', async () => {
+test('a broker exposes every metric that the rules and the dashboard use', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, http: { host: '127.0.0.1', port: 0 } })
   const metrics = await (await fetch(`http://127.0.0.1:${broker.httpPort}/metrics`)).text()
   const known = new Set([...metrics.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name))

@@ -25,7 +25,7 @@ async function twoRacks(stack: AsyncDisposableStack): Promise<Broker[]> {
 }
 
 test(
-  'librdkafka with client.rack reads from the replica of its rack, all there is and in order',
+  'librdkafka with client.rack reads all records, in order, from the replica in its rack',
   skip === undefined ? {} : { skip },
   async () => {
     await using stack = new AsyncDisposableStack()

@@ -1,4 +1,4 @@
-/** New topics on three machines, made by clients and commands that name no number of replicas. */
+/** Topics created on three machines by clients and commands that specify no replication factor. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { Broker } from '@ottla/broker'
@@ -42,12 +42,12 @@ test('a topic that a client creates by writing to it has three replicas', skip ?
   assert.deepEqual(await settingOf({ type: 'topic', name: 'written' }, 'min.insync.replicas'), ['2', 'topic'])
 })
 
-test('the brokers tell how many replicas a new topic gets', async () => {
+test('the brokers report the default replication factor', async () => {
   assert.deepEqual(await settingOf({ type: 'broker', name: '2' }, 'default.replication.factor'), ['3', 'default'])
   assert.equal(await ottla(['topic', 'create', 'a']), 'Created topic a with 1 partition, replication factor 3\n')
 })
 
-test('one copy on several machines is told, with the command that adds copies', async () => {
+test('a single replica on a multi-machine cluster causes a warning with the command that adds replicas', async () => {
   const said = await ottla(['topic', 'create', 'single', '-p', '2', '-r', '1'])
   const [created, warning, advice] = said.split('\n')
   assert.equal(created, 'Created topic single with 2 partitions, replication factor 1')
@@ -63,7 +63,7 @@ test('one copy on several machines is told, with the command that adds copies', 
   assert.match(await ottla(['topic', 'alter', 'none', '-r', '2'], { code: 4 }), /"none"/)
 })
 
-test('such a topic is read and written when the machine of its leader is lost', skip ? { skip } : {}, async () => {
+test('such a topic stays readable and writable when its leader’s machine is lost', skip ? { skip } : {}, async () => {
   const [topic] = await describeTopics(client, ['written'])
   const { leader } = topic!.partitions[0]!
   await brokers[leader - 1]![Symbol.asyncDispose]()

@@ -1,4 +1,4 @@
-/** Clients log in with tokens of an identity provider (OAUTHBEARER): our own, Java's, librdkafka and kafkajs. */
+/** Clients authenticate with tokens from an identity provider (OAUTHBEARER): Ottla's client, Java, librdkafka and kafkajs. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -31,7 +31,7 @@ const settingsOf = (authority: CertificateAuthority, provider: IdentityProvider)
   `super.users=User:${PROVIDER_CLIENT.id}`,
 ]
 
-test('clients of four kinds log in with a token, and a token for somebody else is refused', {
+test('four kinds of clients authenticate with a token, and a token for another audience is rejected', {
   ...(await needs('python3-confluent-kafka', 'openssl')),
 }, async (t) => {
   using authority = await CertificateAuthority.make()
@@ -41,7 +41,7 @@ test('clients of four kinds log in with a token, and a token for somebody else i
   const ssl = { ca: readFileSync(authority.cert, 'utf8') }
   const token = (claims = {}) => provider.token(PROVIDER_CLIENT.id, claims)
 
-  await t.test('our library and kafkajs take a function', async () => {
+  await t.test('Ottla’s client and kafkajs accept a token provider function', async () => {
     await using client = await openClient({ bootstrap, ssl, sasl: { mechanism: 'oauthbearer', token: () => token() } })
     await createTopics(client, [{ name: 'caves' }])
     const oauthBearerProvider = async () => ({ value: token() })
@@ -55,7 +55,7 @@ test('clients of four kinds log in with a token, and a token for somebody else i
     await other.disconnect()
   })
 
-  await t.test('a refused token is told to the client, and its reason to the log', async () => {
+  await t.test('a rejected token is reported to the client, and the reason is logged', async () => {
     const before = broker.logLines.length
     const sasl = { mechanism: 'oauthbearer', token: () => token({ aud: 'web' }) } as const
     await assert.rejects(openClient({ bootstrap, ssl, sasl }), (error: Error) => {
@@ -86,13 +86,13 @@ test('clients of four kinds log in with a token, and a token for somebody else i
     `sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required ${trustIn(authority)};`,
   ])
 
-  await t.test('our commands get their token from the provider', async () => {
+  await t.test('Ottla’s commands fetch their token from the provider', async () => {
     const { output } = await succeed(OTTLA, ['topic', 'list', '-b', bootstrap, '--command-config', config])
     assert.match(output.toString(), /caves/)
   })
 
   const obstacle = kafkaObstacle()
-  await t.test('Java’s tools do so with the same file', obstacle === null ? {} : { skip: obstacle }, async () => {
+  await t.test('Java’s tools fetch their token with the same properties file', obstacle === null ? {} : { skip: obstacle }, async () => {
     const allowed = `-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=${provider.urlOf('token')}`
     const words = [allowed, '-Xmx256M', '-cp', join(await kafkaJars(), '*'), 'org.apache.kafka.tools.TopicCommand']
     const args = ['--bootstrap-server', bootstrap, '--command-config', config, '--list']

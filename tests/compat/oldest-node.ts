@@ -1,6 +1,6 @@
 /**
- * Gets the oldest version of Node that the package supports, as package.json names it. npm brings it, as it brings the Node of this
- * repository, but only for the tests that need it: it is as large as everything else together.
+ * Installs the oldest Node version that package.json supports. It comes from npm, like the repository's own Node, but only on demand,
+ * because it is as large as all other dependencies together.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +8,7 @@ import { REPOSITORY, run, succeed } from '../support/processes.ts'
 
 const INSTALL_MS_MAX = 300_000
 
-/** Returns null if npm does not bring it, for example without a network. Throws instead if CI=true. */
+/** Returns null if npm cannot install it, for example without a network. Throws instead if CI=true. */
 export async function oldestNode(): Promise<string | null> {
   const { engines } = JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8'))
   const version = `${/\d+\.\d+/.exec(engines.node)![0]}.0`

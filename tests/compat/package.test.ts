@@ -1,7 +1,6 @@
 /**
- * The package as users get it: packed, installed into an empty folder, and used by the command, by a foreign client and
- * by programs in TypeScript and CommonJS. The programs run on the Node that runs these tests, and one of them also on the oldest
- * that the package supports.
+ * Tests the package as users receive it: packed, installed into an empty folder, and used by the CLI, a third-party client, and TypeScript
+ * and CommonJS applications. The applications run on the Node version of these tests, and one also on the oldest supported version.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -70,7 +69,7 @@ const { createRequire } = require('node:module')
 const { dirname } = require('node:path')
 const vm = require('node:vm')
 
-// What a context has not by itself.
+// The globals that a new context lacks.
 const names = ['Buffer', 'process', 'console', 'performance', 'AbortController', 'AbortSignal', 'URL', 'TextDecoder', 'TextEncoder']
 names.push(...['Event', 'EventTarget', 'MessageChannel', 'Uint8Array', 'ArrayBuffer', 'queueMicrotask'])
 for (const timer of ['Timeout', 'Interval', 'Immediate']) names.push('set' + timer, 'clear' + timer)
@@ -254,7 +253,7 @@ function usersEnvironment(): void {
   process.env['PATH'] = `${dirname(process.execPath)}:${process.env['PATH']}`
 }
 
-test('the package holds what was built, its manual and examples, and nothing else', () => {
+test('the package contains only the build output, the manual and the examples', () => {
   const isUsual = /^(dist\/[\w-]+\.(cjs|d\.cts)|docs\/[\w/.-]+\.md|examples\/(README\.md|programs\/[\w.-]+\.ts))$/
   const others = packed.files.map(({ path }) => path).filter((path) => !isUsual.test(path))
   assert.deepEqual(others.toSorted(), [
@@ -268,7 +267,7 @@ test('the package holds what was built, its manual and examples, and nothing els
   assert.ok(packed.size < PACKED_BYTES_MAX, `${packed.size} bytes`)
 })
 
-test('the package depends on what it loads and does not hold, in the version that was tested', () => {
+test('the package depends on the modules that it loads but does not bundle, in the tested versions', () => {
   const dependencies = (path: string): Dependencies =>
     JSON.parse(readFileSync(join(REPOSITORY, path, 'package.json'), 'utf8')).dependencies
   const { '@types/node': _ofDeclarations, ...own } = dependencies('.')
@@ -288,13 +287,13 @@ test('the package depends on what it loads and does not hold, in the version tha
 function packagesIn(path: string): string[] {
   const text = readFileSync(user.of('node_modules/ottla', path), 'utf8')
   const loads = /\b(?:require|import|LazyModule[\w$]*)\("([^"]+)"[),]/g
-  // ajv has texts of programs that it could write to files, and an error message of AWS's client tells to load a package.
+  // ajv contains source templates that it can write to files, and an error message of the AWS client suggests loading a package.
   const isText = (name: string): boolean => /^(ajv|@aws-sdk)\//.test(name)
   const isOther = (name: string): boolean => !name.startsWith('.') && !isText(name) && !isBuiltin(name)
   return [...text.matchAll(loads)].map(([, name]) => name!).filter(isOther)
 }
 
-test('the installed command tells what it can, starts a broker, and is one process that obeys signals', async () => {
+test('the installed command prints its help, starts a broker, and runs as one process that handles signals', async () => {
   const help = await succeed('npx', ['ottla', '--help'], { cwd: user.path })
   assert.match(help.output.toString(), /^Usage: ottla/)
   const ottla = user.of('node_modules/.bin/ottla')
@@ -309,13 +308,13 @@ test('the installed command tells what it can, starts a broker, and is one proce
   assert.match(broker.logLines.join('\n'), /^\{[^\n]*console for the browser[^\n]*\n\{[^\n]*Stopping: SIGTERM[^\n]*$/)
 })
 
-test('a start loads a few files in ASCII with the code that each broker needs, and no parts of Node that it does not use', async () => {
+test('startup loads only a few ASCII files with essential code, and no unused Node modules', async () => {
   const { files, ofNode } = await modulesOfStart(user, user.of('node_modules/.bin/ottla'))
   const texts = files.filter((path) => path.includes('/dist/')).map((path) => readFileSync(path, 'latin1'))
   assert.ok(texts.length > 3 && texts.length <= START_FILES_MAX, files.join('\n'))
   const bytes = texts.join('').length
   assert.ok(bytes > 0.5 * MEGABYTE && bytes < START_BYTES_MAX, `${bytes} bytes`)
-  // One other character doubles the memory for a file.
+  // A single non-ASCII character doubles a file's memory usage.
   assert.ok(texts.every((text) => !/[^\0-\x7f]/.test(text)))
   assert.deepEqual(
     UNUSED_OF_NODE.filter((name) => ofNode.includes(name)),
@@ -323,7 +322,7 @@ test('a start loads a few files in ASCII with the code that each broker needs, a
   )
 })
 
-test('a broker with a bucket has the client of AWS', async () => {
+test('a broker with a bucket can load the AWS client', async () => {
   await using server = await S3Server.start()
   useKeys()
   const settings = [
@@ -342,7 +341,7 @@ test('a broker with a bucket has the client of AWS', async () => {
   assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
 })
 
-test('foreign clients use a broker that npx has started', needsKcat, async () => {
+test('third-party clients can use a broker started by npx', needsKcat, async () => {
   const args = ['ottla', 'start', '--data', user.of('data'), '--listen', '127.0.0.1:0', '--end-with-stdin']
   const npx = spawn('npx', args, { cwd: user.path, stdio: ['pipe', 'pipe', 'inherit'] })
   const [ready] = await Promise.race([once(npx.stdout, 'data'), once(npx, 'close')])
@@ -354,7 +353,7 @@ test('foreign clients use a broker that npx has started', needsKcat, async () =>
   assert.deepEqual(await once(npx, 'close'), [0, null])
 })
 
-test('a program in TypeScript passes the strictest checks and runs, and the transaction of the manual passes them', async () => {
+test('a TypeScript application passes the strictest type checks and runs, and the manual’s transaction example type-checks', async () => {
   const manual = readFileSync(`${REPOSITORY}docs/develop/client.md`, 'utf8')
   writeFileSync(user.of('transaction.ts'), /^## Transactions$.*?^```ts\n(.*?)^```$/ms.exec(manual)![1]!)
   writeFileSync(user.of('program.ts'), PROGRAM)
@@ -369,14 +368,14 @@ test('a program in TypeScript passes the strictest checks and runs, and the tran
   assert.equal(output.toString(), 'hello, Franz\n')
 })
 
-test('the program of the README runs as it stands there', async () => {
+test('the README example runs unmodified', async () => {
   const [, program] = /^```ts\n(.*?)^```$/ms.exec(readFileSync(`${REPOSITORY}README.md`, 'utf8'))!
   writeFileSync(user.of('hello.mjs'), program!)
   const { output } = await succeed(process.execPath, ['hello.mjs'], { cwd: user.path })
   assert.equal(output.toString(), 'hello, Franz\n')
 })
 
-test('a program in CommonJS runs, also in a context like that of Jest', async () => {
+test('a CommonJS application runs, including in a Jest-like context', async () => {
   writeFileSync(user.of('program.cjs'), COMMON_PROGRAM)
   writeFileSync(user.of('like-jest.cjs'), LIKE_JEST)
   for (const args of [['program.cjs'], ['like-jest.cjs', 'program.cjs']]) {
@@ -407,7 +406,7 @@ test('ES modules and CommonJS share one copy of the code', async () => {
   assert.equal(output.toString(), 'true\n')
 })
 
-test('a bundler can make one file of a program, in both formats', async () => {
+test('a bundler can bundle an application into one file, in both module formats', async () => {
   writeFileSync(user.of('bundled.mjs'), BUNDLED_PROGRAM)
   for (const [format, name] of [
     ['cjs', 'bundle.cjs'],
@@ -422,14 +421,14 @@ test('a bundler can make one file of a program, in both formats', async () => {
   }
 })
 
-test('the files that older tools look for are there', () => {
+test('the package contains the files that older tools expect', () => {
   const { main, types, typesVersions } = JSON.parse(readFileSync(user.of('node_modules/ottla/package.json'), 'utf8'))
   for (const path of [main, types, ...Object.values<string[]>(typesVersions['*']).flat()]) {
     assert.ok(existsSync(user.of('node_modules/ottla', path)), path)
   }
 })
 
-test('who does not use NestJS installs nothing of it, and who does gets its transport', async () => {
+test('NestJS is not installed with the package, and NestJS applications can use the transport', async () => {
   const loading = ['--input-type=module', '--eval', "import 'ottla/nestjs'"]
   const without = await run(process.execPath, loading, { cwd: user.path })
   assert.match(without.errors, /Cannot find module '@nestjs\/microservices'/)

@@ -30,7 +30,7 @@ const file = await dataFile()
 const tools = await needs('kcat', 'python3-confluent-kafka')
 const skip = 'skip' in file ? file.skip : tools.skip
 
-describe('a real file comes out as it went in', { concurrency: 2, ...(skip !== undefined && { skip }) }, () => {
+describe('a real file survives a round trip unchanged', { concurrency: 2, ...(skip !== undefined && { skip }) }, () => {
   const directory = new TempDirectory('round-trip')
   const dataDir = directory.of('data')
   const path = directory.of('lines')

@@ -8,12 +8,12 @@ function partition(...lines: readonly string[]): Buffer {
   return Buffer.from(lines.map((line) => `${line}\n`).join(''), 'latin1')
 }
 
-test('a file that is spread over partitions in its order is the same', () => {
+test('accepts a file whose lines are spread over partitions in order', () => {
   assert.equal(difference(FILE, [partition('a', 'x', 'x'), partition(), partition('b', 'c', 'd')]), null)
   assert.equal(difference(FILE, [partition(...FILE)]), null)
 })
 
-test('lost, repeated, swapped and changed lines are found', () => {
+test('detects lost, duplicated, swapped and changed lines', () => {
   assert.match(difference(FILE, [partition('a', 'b', 'x', 'c', 'd')])!, /1 times missing: "x"/)
   assert.match(difference(FILE, [partition(...FILE), partition('a')])!, /partition 1: record 0 is there too often/)
   assert.match(difference(FILE, [partition('b', 'a', 'x', 'c', 'x', 'd')])!, /record 1 is out of order: "a"/)

@@ -1,6 +1,6 @@
 /**
- * Foreign clients, our own client and our command log in with a user and a password, with and without TLS. A wrong password
- * ends with the client's own error, and one line in the log that names the user and the address.
+ * Third-party clients, Ottla's client and the CLI authenticate with a username and password, with and without TLS. A wrong password results
+ * in the client's own error, and one log line with the user and the address.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -53,7 +53,7 @@ async function logInByToken(bootstrap: string, ssl: SslOptions): Promise<void> {
   assert.equal((await listTopics(client))[0]!.name, 'caves')
 }
 
-test('clients of four kinds log in, and a wrong password is told', {
+test('four kinds of clients authenticate, and a wrong password is reported', {
   ...(await needs('kcat', 'openssl')),
 }, async (t) => {
   using authority = await CertificateAuthority.make()
@@ -102,13 +102,13 @@ test('clients of four kinds log in, and a wrong password is told', {
     assert.deepEqual(output.toString().trim().split('\n'), ['from ottla', 'from kafkajs', 'from kcat'])
   })
 
-  await t.test('a token of Java’s tool logs in', OF_JAVA, () => logInByToken(bootstrap, ssl))
+  await t.test('a delegation token from Java’s tool authenticates', OF_JAVA, () => logInByToken(bootstrap, ssl))
 
-  await t.test('users that are stored log in with SCRAM', async () => {
+  await t.test('stored users authenticate with SCRAM', async () => {
     const config = directory.of('client.properties')
     for (const mechanism of ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const) {
       const args = ['user', 'set', 'bea', '--mechanism', mechanism, '-b', bootstrap, '--command-config', config]
-      // An editor of Windows puts a byte order mark in front.
+      // Windows editors prepend a byte order mark.
       await succeed(OTTLA, args, { input: `\uFEFF${PASSWORD}\r\n` })
       const own = { username: 'bea', password: PASSWORD }
       await using client = await openClient({ bootstrap, ssl, sasl: { ...own, mechanism } })
@@ -116,7 +116,7 @@ test('clients of four kinds log in, and a wrong password is told', {
         openClient({ bootstrap, ssl, sasl: { ...own, mechanism, password: 'x' } }),
         AuthenticationError,
       )
-      // No right to see the topic, so none is listed. But it has logged in.
+      // The user is authenticated but may not describe the topic, so none is listed.
       assert.deepEqual(await listTopics(client), [])
       const kafkajsMechanism = mechanism === 'SCRAM-SHA-256' ? 'scram-sha-256' : 'scram-sha-512'
       const login = { ...own, mechanism: kafkajsMechanism } as Extract<SASLOptions, { mechanism: 'scram-sha-256' }>

@@ -1,6 +1,6 @@
 /**
- * A broker that has every kind of secret in its settings tells none of them: not in its log, its answers, its errors or its list of
- * settings, and neither the arguments of its process nor its metadata store have them. A secret is a text that nothing else contains.
+ * A broker configured with every kind of secret leaks none of them: not in its log, responses, errors, config descriptions, process
+ * arguments or metadata store. Each secret is a unique string.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -35,7 +35,7 @@ const SECRETS = {
   provider: 'hush-provider-secret',
   etcd: 'hush-etcd-password',
 }
-/** What clients try, and what an operator writes in the wrong place. */
+/** A password that clients guess, and a secret that an operator enters in the wrong place. */
 const GUESS = 'hush-guess'
 
 interface Places {
@@ -94,7 +94,7 @@ async function createToken(client: Client): Promise<{ username: string; password
   return { username: tokenId, password: hmac.toString('base64') }
 }
 
-/** Secrets where a setting is changed, and what the broker says. */
+/** Sets secrets through config changes, and collects the broker's responses. */
 async function alterSecrets(client: Client): Promise<string> {
   const names = [
     ...['ssl.keystore.password', 'ssl.key.password', 'ssl.keystore.key', 'ssl.truststore.password', 'sasl.jaas.config'],
@@ -122,7 +122,7 @@ const RESOURCES: readonly ConfigResource[] = [
   { type: 'group', name: 'readers' },
 ]
 
-/** Starts brokers with one wrong setting each. Yields the setting with everything that the broker says. */
+/** Starts brokers with one invalid setting each. Yields the setting and the broker's whole output. */
 async function* failedStarts(
   settings: readonly string[],
   { directory, etcd }: Places,
@@ -146,7 +146,7 @@ async function* failedStarts(
   }
 }
 
-/** Yields paths with what they answer, to the right password and to a wrong one. */
+/** Yields paths with their responses, for the right password and for a wrong one. */
 async function* httpAnswers(url: string): AsyncGenerator<[string, string]> {
   yield ['metrics', await (await fetch(`${url}/metrics`)).text()]
   for (const path of ['brokers/1/settings', 'topics/letters/settings', 'cluster']) {
@@ -159,7 +159,7 @@ async function* httpAnswers(url: string): AsyncGenerator<[string, string]> {
   }
 }
 
-/** Logs in rightly and wrongly by each way. Returns the errors. */
+/** Authenticates with valid and invalid credentials by each mechanism. Returns the errors. */
 async function refusedLogins(
   options: { bootstrap: string; ssl: { ca: string } },
   token: { username: string; password: string },
@@ -191,7 +191,7 @@ test('no secret of a broker can be read anywhere', await needs('etcd-server', 'o
   const lockedKey = read(directory.of('locked.key')).split('\n')[2]!
   const secrets = new Set([...Object.values(SECRETS), GUESS, lockedKey])
 
-  /** Also as they look in an address, in JSON, and in a header. */
+  /** Includes their encodings in URLs, JSON and headers. */
   const isHidden = (place: string, text: string): void => {
     const found = [...secrets].filter((secret) => {
       return [secret, encodeURIComponent(secret), btoa(secret)].some((form) => text.includes(form))
@@ -238,7 +238,7 @@ test('no secret of a broker can be read anywhere', await needs('etcd-server', 'o
     isHidden('the metadata store', JSON.stringify(entries))
   })
 
-  await t.test('in what a broker says that does not start', async () => {
+  await t.test('in the output of a broker that fails to start', async () => {
     const places = { directory, authority, etcd }
     for await (const [setting, said] of failedStarts(settings, places)) isHidden(setting, said)
   })

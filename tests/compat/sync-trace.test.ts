@@ -17,7 +17,7 @@ test('a sync between a write and the reply covers the write', () => {
   assert.equal(syncedAtReply(WRITE, `8 fdatasync(5<${LOG}>) = 0`, REPLY), 70)
 })
 
-test('a reply that leaves before the end of the sync is not covered', () => {
+test('a response sent before the sync completes is not covered', () => {
   assert.equal(syncedAtReply(WRITE, REPLY, `8 fdatasync(5<${LOG}>) = 0`), undefined)
   const [begun, ended] = [`8 fdatasync(5<${LOG}> <unfinished ...>`, '8 <... fdatasync resumed>) = 0']
   assert.equal(syncedAtReply(WRITE, begun, REPLY, ended), undefined)

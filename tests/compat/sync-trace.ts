@@ -1,10 +1,9 @@
 /**
- * Reads from a trace of system calls whether data was durable: when a reply began to leave on a connection, were all
- * bytes that had been written to a log also synced?
+ * Determines durability from a system call trace: when a response started to be sent, were all bytes written to a log also synced?
  *
- * The trace comes from strace with -f and -yy. A call has one line, or two (`<unfinished ...>`, `<... resumed>`) if
- * another thread made a call meanwhile. A thread waits until strace has written its call, so the lines are in the order
- * of cause and effect. A sync covers the bytes that were written before it began. It counts when it has returned 0.
+ * The trace comes from strace with -f and -yy. A call has one line, or two (`<unfinished ...>`, `<... resumed>`) if another thread made a
+ * call meanwhile. A thread waits until strace has logged its call, so the lines are in causal order. A sync covers the bytes written before
+ * it started, and takes effect when it returns 0.
  */
 
 /** The kernel has taken the first byte of a reply. */

@@ -27,7 +27,7 @@ const directory = new TempDirectory('sync')
 after(() => directory[Symbol.dispose]())
 const options = await needs('strace')
 
-test('each reply to acks=all leaves after the sync that covers it', options, async (context) => {
+test('each acks=all response is sent after the fsync that covers it', options, async (context) => {
   const replies = await traceOf({ name: 'all', acks: -1, args: ['--set', 'log.journal=false'] })
   assert.equal(replies.length, PARTITIONS * BATCHES)
   for (const { written, synced } of replies) {
@@ -37,9 +37,9 @@ test('each reply to acks=all leaves after the sync that covers it', options, asy
   context.diagnostic(`${replies.length} replies, ${PARTITIONS} partitions at once`)
 })
 
-test('each reply to acks=all leaves after the sync of the journal that covers it', options, async () => {
+test('each acks=all response is sent after the journal fsync that covers it', options, async () => {
   const args = ['--set', 'log.journal=true']
-  // With several requests in flight the next group may be on its way already.
+  // With several requests in flight, the next group commit may already be in progress.
   const replies = await traceOf({ name: 'journal', acks: -1, args, perRequest: JOURNALED })
   assert.equal(replies.length, BATCHES)
   for (const { written, synced, journal } of replies)
@@ -50,7 +50,7 @@ test('each reply to acks=all leaves after the sync of the journal that covers it
   )
 })
 
-test('replies to acks=1 do not wait for a sync', options, async () => {
+test('acks=1 responses do not wait for an fsync', options, async () => {
   const replies = await traceOf({ name: 'one', acks: 1 })
   assert(
     replies.some(({ written, synced }) => synced < written),
@@ -58,7 +58,7 @@ test('replies to acks=1 do not wait for a sync', options, async () => {
   )
 })
 
-test('replies to acks=all do not wait where write caching is asked for', options, async () => {
+test('acks=all responses do not wait for an fsync when write caching is enabled', options, async () => {
   const replies = await traceOf({ name: 'cached', acks: -1, args: ['--set', 'log.write.caching=true'] })
   assert(
     replies.some(({ written, synced }) => synced < written),

@@ -1,6 +1,6 @@
 /**
- * Foreign clients, our own client and our command on a listener with TLS that wants certificates. A client that has none, or
- * none that is trusted, gets its own error quickly, and one line in the log names its address.
+ * Third-party clients, Ottla's client and the CLI on a TLS listener that requires client certificates. A client with a missing or untrusted
+ * certificate fails quickly with its own error, and one log line names its address.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -37,7 +37,7 @@ const kcatOptions = (ca: string, own: CertifiedKey): string[] =>
     'ssl.key.location': own.key,
   }).flatMap(([name, value]) => ['-X', `${name}=${value}`])
 
-test('clients of four kinds share a topic over TLS, and those without the right certificate are told', {
+test('four kinds of clients share a topic over TLS, and those without a valid certificate receive an error', {
   ...(await needs('kcat', 'openssl')),
 }, async (t) => {
   using authority = await CertificateAuthority.make()
@@ -82,7 +82,7 @@ test('clients of four kinds share a topic over TLS, and those without the right 
     assert.match(String(outcome!.error), /AUTHORIZATION_FAILED/)
   })
 
-  await t.test('a wrong one, or none, ends with an error and a line in the log', async () => {
+  await t.test('a wrong or missing certificate results in an error and a log line', async () => {
     const before = broker.logLines.length
     // Node's server seldom closes the connection before it has sent the reason.
     const refused = (error: Error) =>

@@ -1,4 +1,4 @@
-/** Batches that a broker must refuse. Each has one fault. */
+/** Batches that a broker must reject. Each has one defect. */
 import { BATCH_OVERHEAD, sealCrc } from '@ottla/protocol/records'
 import { batchOf } from '../support/requests.ts'
 

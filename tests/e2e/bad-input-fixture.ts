@@ -1,6 +1,6 @@
 /**
- * Owns a broker that gets bad input, and a second client, the bystander, whose connection must stay open and served
- * meanwhile. Tests can ask which log lines a piece of bad input has caused.
+ * A broker that receives bad input, and a second client, the bystander, whose connection must stay open and be served meanwhile. Tests can
+ * query the log lines that an input caused.
  */
 import assert from 'node:assert/strict'
 import type { BrokerConnection } from '@ottla/client/connection'
@@ -34,7 +34,7 @@ export class BadInputFixture implements AsyncDisposable {
 
   async createTopic(): Promise<void> {
     await createTopic(this.bystander, { name: this.topic })
-    // Who creates a topic is logged.
+    // Topic creation is logged.
     await this.newLogLines()
   }
 

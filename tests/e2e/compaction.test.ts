@@ -32,7 +32,7 @@ function logBytes(folder: string): number {
   return logs.reduce((sum, name) => sum + statSync(`${folder}/${name}`).size, 0)
 }
 
-test('committed offsets survive the compaction of __consumer_offsets and kill -9, and take little room', async () => {
+test('committed offsets survive the compaction of __consumer_offsets and kill -9, and use little space', async () => {
   using directory = new TempDirectory('compaction')
   const dataDir = directory.of('data')
   const rounds = 400

@@ -1,6 +1,6 @@
 /**
- * The programs of examples/programs as a user has them: beside the built package, checked by the compiler, and run against a broker.
- * The broker tells what they have done.
+ * Tests examples/programs as a user would use them: next to the built package, type-checked, and run against a broker. Their effects are
+ * verified on the broker.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -74,7 +74,7 @@ class Service {
   async until(holds: () => boolean | Promise<boolean>): Promise<void> {
     await waitUntil('the program', async () => {
       if (await holds()) return true
-      if (this.#process.exitCode !== null) throw new Error(`The program has ended with ${this.#process.exitCode}`)
+      if (this.#process.exitCode !== null) throw new Error(`The program exited with code ${this.#process.exitCode}`)
       return false
     })
   }
@@ -100,7 +100,7 @@ test('the programs pass the strictest checks', async () => {
   assert.equal(output.toString(), '')
 })
 
-test('web-server.ts answers when an order is stored, and exactly-once.ts makes one invoice of each', async () => {
+test('web-server.ts responds once an order is stored, and exactly-once.ts creates one invoice per order', async () => {
   const server = new Service('web-server.ts')
   await server.until(() => server.output.endsWith('\n'))
   const { port } = JSON.parse(server.output)
@@ -151,7 +151,7 @@ test('pause.ts waits for longer than a handler may take, and stores everything; 
   }
 })
 
-test('import.ts sends each line, topics.ts shows what there is, and orders.test.ts passes', async () => {
+test('import.ts sends each line, topics.ts lists the topics, and orders.test.ts passes', async () => {
   const lines = Array.from({ length: 5000 }, (_, index) => `line ${index}`)
   writeFileSync(user.of('lines.txt'), lines.join('\n'))
   await succeed(NODE26, ['import.ts', 'lines.txt'], { cwd: user.path, env })

@@ -1,6 +1,6 @@
 /**
- * A broker whose disk is full reports an error for each partition and keeps running. When there is room again, it has
- * every record that it acknowledged.
+ * A broker with a full disk reports an error for each partition and keeps running. Once space is freed, it has every record that it
+ * acknowledged.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
@@ -29,7 +29,7 @@ after(async () => {
 })
 
 test(
-  'a full disk is KAFKA_STORAGE_ERROR, and where there is room again it is used without a restart',
+  'a full disk causes KAFKA_STORAGE_ERROR, and freed space is used without a restart',
   skip,
   async (context) => {
     assert(!('skip' in disk))
@@ -72,7 +72,7 @@ async function fill(broker: BrokerProcess, client: BrokerConnection): Promise<Ma
   return acknowledged
 }
 
-/** Produces until the broker has noticed that there is room. Returns the offset of the record. */
+/** Produces until the broker has detected the free space. Returns the offset of the record. */
 async function produceInTheEnd(client: BrokerConnection): Promise<number> {
   const produced = async () => {
     const { error, baseOffset } = await produce(client, { topic: TOPIC }, batchOf(['room again ']))

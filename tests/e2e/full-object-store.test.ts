@@ -1,4 +1,4 @@
-/** A directory of objects without room, on a file system of its own. */
+/** A directory object store that fills up, on its own file system. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { listOffsets, openClient } from '@ottla/client'
@@ -21,7 +21,7 @@ const RECORDS = 17
 
 const disk = await SmallDisk.mount(4 * MEBIBYTE)
 
-test('a full object store is told, and copying goes on when there is room', 'skip' in disk ? disk : {}, async (t) => {
+test('a full object store is reported, and uploads resume when space is freed', 'skip' in disk ? disk : {}, async (t) => {
   assert(!('skip' in disk))
   t.after(() => disk[Symbol.asyncDispose]())
   using directory = new TempDirectory('full-store')

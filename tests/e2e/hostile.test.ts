@@ -86,7 +86,7 @@ const REFUSED: Readonly<Record<string, readonly [ErrorName, () => Promise<ErrorN
 }
 
 for (const [kind, [error, provoke]] of Object.entries(REFUSED)) {
-  test(`${kind} is answered ${error}, with one line in the log`, async () => {
+  test(`${kind} is rejected with ${error}, with one line in the log`, async () => {
     const { bystander, topic } = fixture
     const endBefore = await endOffset(bystander, topic)
     assert.equal(await provoke(), error)
@@ -104,7 +104,7 @@ test('a bad batch sent with acks=0 closes the connection, with one line in the l
   await fixture.saidOneLine()
 })
 
-test('a client that goes away in the middle of a frame is forgotten', async () => {
+test('a client that disconnects in the middle of a frame is cleaned up', async () => {
   const client = await RawConnection.open(fixture.broker)
   client.write(Buffer.concat([int32(1_000_000), Buffer.alloc(500_000)]))
   client.end()
@@ -113,7 +113,7 @@ test('a client that goes away in the middle of a frame is forgotten', async () =
   assert.deepEqual(await fixture.newLogLines(), [])
 })
 
-test('no API answers in a version that it does not advertise', async (context) => {
+test('no API responds in a version that it does not advertise', async (context) => {
   const { apiKeys } = await fixture.bystander.request(ApiVersions, {}, { versionMax: 2 })
   const lastVersions = new Map(apiKeys.map(({ apiKey, maxVersion }) => [apiKey, maxVersion]))
   let count = 0
@@ -130,7 +130,7 @@ test('no API answers in a version that it does not advertise', async (context) =
   context.diagnostic(`${count} requests of ${everyApi.size} APIs, ${lastVersions.size} of them served`)
 })
 
-test('ApiVersions of an unknown version is answered in version 0 with what there is', async () => {
+test('ApiVersions with an unknown version gets a version 0 response with the supported versions', async () => {
   const frame = await fixture.answerTo(framed(headerBytes({ key: ApiVersions.key, version: 99 })))
   assert(frame !== null)
   const { errorCode, apiKeys } = decodeResponse(ApiVersions, 0, frame)
@@ -139,7 +139,7 @@ test('ApiVersions of an unknown version is answered in version 0 with what there
   assert.deepEqual(apiKeys, [{ apiKey: ApiVersions.key, minVersion, maxVersion }])
 })
 
-test('small batches that unpack to much are inspected in a thread, and stored or refused as others are', async () => {
+test('highly compressed batches are validated in a worker thread, and stored or rejected like others', async () => {
   const zeros = (codec: Codec, bytes: number): Buffer => {
     const builder = new BatchBuilder({ codec, bytesMax: 2 ** 30 })
     builder.append({ timestampMs: systemClock.wallMs(), key: null, value: Buffer.alloc(bytes) })
@@ -155,7 +155,7 @@ test('small batches that unpack to much are inspected in a thread, and stored or
     batches.map((batch) => [compressionOf(batchAttributes(batch, 0)), readRecords(batch)[0]!.value!.length]),
     Array.from({ length: 4 }, () => [compressionNumber('zstd'), 5_000_000]),
   )
-  // A warning would tell that the thread has failed.
+  // A warning would indicate that the thread failed.
   assert.deepEqual(
     (await fixture.newLogLines()).filter((line) => line.includes('thread')),
     [],

@@ -279,7 +279,7 @@ test('the offsets of an earlier retry do not hide the letters of a recreated top
   assert.equal((await it.queue.retryDead()).retried, 1)
 })
 
-test('dead jobs go back once, also with two calls at a time, and letters without a job stay', async () => {
+test('dead jobs are requeued once, even with two concurrent calls, and dead letters without a job stay', async () => {
   await using it = await fixture()
   for (const value of ['a', 'b', 'c']) await it.queue.add(value)
   await it.fail(3)

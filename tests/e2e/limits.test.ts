@@ -1,4 +1,4 @@
-/** How a broker starts, refuses to start, and stops. Each broker is a process of its own. */
+/** Broker startup, startup failures and shutdown. Each broker runs in its own process. */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -19,7 +19,7 @@ const LONG_POLL_MS = 60_000
 const directory = new TempDirectory('limits')
 after(() => directory[Symbol.dispose]())
 
-test('a second broker on the same data directory is refused by name, and the first goes on', async () => {
+test('a second broker on the same data directory fails with an error that names it, and the first keeps running', async () => {
   const dataDir = directory.of('shared')
   await using first = await BrokerProcess.start({ dataDir })
   const errors = await refusal({ dataDir }, CANNOT_START)
@@ -30,7 +30,7 @@ test('a second broker on the same data directory is refused by name, and the fir
   await createTopic(client, { name: 'topic' })
 })
 
-test('a broker that was killed leaves no lock behind', async () => {
+test('a killed broker leaves no stale lock', async () => {
   const dataDir = directory.of('killed')
   const first = await BrokerProcess.start({ dataDir })
   await first.kill()
@@ -38,20 +38,20 @@ test('a broker that was killed leaves no lock behind', async () => {
   assert(second.isRunning)
 })
 
-test('a port in use is refused by name', async () => {
+test('a port in use fails startup with an error that names it', async () => {
   await using first = await BrokerProcess.start({ dataDir: directory.of('holder') })
   const errors = await refusal({ dataDir: directory.of('late'), listen: first.bootstrap }, CANNOT_START)
   assert.match(errors, new RegExp(`${first.host}:${first.port}`))
   assert.match(errors, /in use/)
 })
 
-test('advertising 0.0.0.0 is refused with the remedy', async () => {
+test('advertising 0.0.0.0 is rejected with a remedy', async () => {
   const errors = await refusal({ dataDir: directory.of('everywhere'), listen: '0.0.0.0:0' }, WRONG_ARGUMENTS)
   assert.match(errors, /Cannot advertise 0\.0\.0\.0/)
   assert.match(errors, /Set advertised\.listeners=PLAINTEXT:\/\/<.+>/)
 })
 
-test('a broker that listens everywhere advertises what it is told', async () => {
+test('a broker that listens on all interfaces advertises the configured address', async () => {
   const options = { dataDir: directory.of('advertised'), listen: '0.0.0.0:0', args: ['--advertise', 'localhost:0'] }
   await using broker = await BrokerProcess.start(options)
   assert.equal(broker.host, 'localhost')
@@ -59,20 +59,20 @@ test('a broker that listens everywhere advertises what it is told', async () => 
   await createTopic(client, { name: 'topic' })
 })
 
-test('an unknown key is refused and the nearest one named', async () => {
+test('an unknown key is rejected, and the closest one is suggested', async () => {
   const args = ['--set', 'log.retention.huors=1']
   const errors = await refusal({ dataDir: directory.of('unknown'), args }, WRONG_ARGUMENTS)
   assert.match(errors, /Unknown configuration key "log\.retention\.huors"/)
   assert.match(errors, /did you mean "log\.retention\.hours"/)
 })
 
-test('a malformed value is refused with its key', async () => {
+test('a malformed value is rejected with its key', async () => {
   const args = ['--set', 'num.partitions=many']
   const errors = await refusal({ dataDir: directory.of('malformed'), args }, WRONG_ARGUMENTS)
   assert.match(errors, /num\.partitions=many/)
 })
 
-test("Kafka's own server.properties starts a broker, and each key without meaning is told once", async () => {
+test("Kafka's own server.properties starts a broker, and each ignored key is logged once", async () => {
   const text = readFileSync(`${REPOSITORY}tests/support/fixtures/server.properties`, 'utf8')
   const path = directory.of('server.properties')
   writeFileSync(
@@ -129,7 +129,7 @@ test('--http serves /live, /ready, /metrics and the console, and nothing else', 
   assert.equal((await get('/secret')).status, 404)
 })
 
-/** Starts a broker that must refuse to start. Returns its error message. */
+/** Starts a broker that must fail to start. Returns its error message. */
 async function refusal(options: BrokerProcessOptions, exitCode: number): Promise<string> {
   await using broker = BrokerProcess.launch(options)
   try {

@@ -1,6 +1,6 @@
 /**
- * What the programs of the manual take for granted: names that an earlier block has declared, and the application's own functions and
- * modules. A block that uses another name fails with a ReferenceError until that name is added here.
+ * What the manual's examples assume: names that an earlier block declared, and the application's own functions and modules. A block that
+ * uses any other name fails with a ReferenceError until that name is added here.
  */
 
 /** What a handler of the application prints. */
@@ -38,7 +38,7 @@ export const MODULES: Readonly<Record<string, string>> = {
     Controller()(Billing)
     export class AppModule {}
     Module({ controllers: [Billing] })(AppModule)`,
-  // As the real package is without an SDK: it does nothing.
+  // A no-op, like the real package without an SDK.
   'node_modules/@opentelemetry/api/index.js': `
     const span = { setAttributes() {}, recordException() {}, setStatus() {}, end() {} }
     exports.trace = { getTracer: () => ({ startActiveSpan: (_name, _options, _context, act) => act(span) }) }
@@ -70,7 +70,7 @@ export function contextFor(code: string): string {
   ].join('\n')
 }
 
-/** Not as a property or the key of one. */
+/** Ignores uses as a property or property key. */
 function uses(code: string, name: string): boolean {
   return new RegExp(`(?<![\\w]|[^.]\\.)${name}\\b(?!:)`).test(code)
 }

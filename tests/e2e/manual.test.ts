@@ -52,7 +52,7 @@ before(async () => {
 
 after(() => registry.close())
 
-/** Puts the addresses of this test in place of the manual's. No program may reach for another one. */
+/** Replaces the manual's addresses with those of this test. No example may contact any other address. */
 function withAddresses(code: string, { bootstrap }: TestCluster): string {
   const { port } = registry.address() as AddressInfo
   return code.replaceAll(/\b[\w.-]+:\d{4,5}\b/g, (address) => {
@@ -89,7 +89,7 @@ async function runToItsEnd(block: CodeBlock): Promise<void> {
   const closed = once(child, 'close')
   if (/\.(forEach|forEachBatch|listen|work)\(/.test(block.code) && !block.code.includes("'node:test'")) {
     while (!output.includes(HANDLED) && (await cluster.records('invoices')).length === 0) {
-      assert.ok(child.exitCode === null && child.signalCode === null, `It has ended without a record:\n${output}`)
+      assert.ok(child.exitCode === null && child.signalCode === null, `The example exited without handling a record:\n${output}`)
       await producer.send('orders', { key: 'customer 7', value: '{"book":"Emma","count":2}' })
       await sleep(FEED_INTERVAL_MS)
     }
@@ -103,7 +103,7 @@ async function runToItsEnd(block: CodeBlock): Promise<void> {
 
 const blocks = manualBlocks().filter(({ page }) => page !== FOR_CONTRIBUTORS)
 
-test('each block of the manual is in a language that a test runs, or is no program', () => {
+test('each block of the manual is in a tested language, or is not code', () => {
   const known = ['ts', ...OTHER_PROGRAMS, ...NO_PROGRAMS]
   assert.deepEqual(
     blocks.filter(({ language }) => !known.includes(language)).map(({ place }) => place),
@@ -111,7 +111,7 @@ test('each block of the manual is in a language that a test runs, or is no progr
   )
 })
 
-describe('the programs of the manual', { concurrency: 3 }, () => {
+describe('the examples of the manual', { concurrency: 3 }, () => {
   for (const block of blocks.filter(({ language }) => language === 'ts')) {
     test(`${block.place} runs to its end`, () => runToItsEnd(block))
   }

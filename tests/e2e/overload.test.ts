@@ -1,7 +1,6 @@
 /**
- * A thousand clients request much and read no replies. At the same time two hundred clients send large batches, and
- * most of them stop in the middle of a request. The broker stays within its byte budget and serves another client
- * meanwhile.
+ * A thousand clients send large fetches and read no responses. At the same time, two hundred clients send large batches, and most of them
+ * stall in the middle of a request. The broker stays within its memory budget and serves another client meanwhile.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -47,7 +46,7 @@ after(async () => {
   directory[Symbol.dispose]()
 })
 
-test('slow readers and large producers stay inside the byte budget and starve nobody', async (context) => {
+test('slow readers and large producers stay within the memory budget and starve no other client', async (context) => {
   await using bystander = await connect(broker)
   for (const name of ['history', 'steady']) await createTopic(bystander, { name })
   await createTopic(bystander, { name: 'large', partitions: LARGE_PARTITIONS })

@@ -1,4 +1,4 @@
-/** The settings in docs/operate/production.md. The steps of the page are tried by hand. */
+/** The settings in docs/operate/production.md. The steps on that page are tested manually. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
@@ -8,7 +8,7 @@ import { REPOSITORY } from '../support/processes.ts'
 
 const PAGE = readFileSync(`${REPOSITORY}docs/operate/production.md`, 'utf8')
 
-test('a broker accepts the settings of the page for production, and each has an effect', () => {
+test('a broker accepts the settings of the production guide, and each has an effect', () => {
   const text = /```properties\n(node\.id=1\n[^`]*)```/.exec(PAGE)![1]!
   const { config, ignored } = loadConfig({ files: [{ name: 'server.properties', text }] })
   assert.deepEqual(ignored, [])
@@ -19,7 +19,7 @@ test('a broker accepts the settings of the page for production, and each has an 
   assert.ok(config.hasAuthorizer)
 })
 
-test('the users of the page are those of its settings and of its commands', () => {
+test('the production guide uses the same users in its settings and its commands', () => {
   const users = [...PAGE.matchAll(/^SCRAM-SHA-256=\[name=(\w+),password=([\w-]+)\]$/gm)].map(([, ...user]) => user)
   const logins = [...PAGE.matchAll(/^(?:listener|sasl)\..*username="(\w+)" password="([\w-]+)";$/gm)].map(
     ([, ...one]) => one,

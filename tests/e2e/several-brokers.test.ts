@@ -16,7 +16,7 @@ const TOPIC = 't'
 /** Records that are sent together, and awaited. */
 const TOGETHER = 20
 
-test('a killed broker of several comes back, no acknowledged record is lost, and SIGTERM ends all', async () => {
+test('a killed broker is restarted, no acknowledged record is lost, and SIGTERM stops all brokers', async () => {
   await using cluster = await BrokerProcess.start({ dataDir: directory.of('killed'), args: BROKERS })
   await using client = await openClient({ bootstrap: cluster.bootstrap })
   await createTopic(client)
@@ -32,11 +32,11 @@ test('a killed broker of several comes back, no acknowledged record is lost, and
     brokers.map(({ host, port }) => `${host}:${port}`).toSorted(),
     cluster.bootstrap.split(',').toSorted(),
   )
-  // The output of a process closes when all that have it have ended: the brokers have it too.
+  // A process's output closes only when all processes that inherited it have exited, including the brokers.
   assert.deepEqual(await cluster.stop(), { exitCode: 0, signal: null })
 })
 
-test('with the first process all brokers end, and their data open in one process and in several', async () => {
+test('all brokers exit with the supervisor, and their data opens in both single-process and multi-process mode', async () => {
   const dataDir = directory.of('first')
   const sent = await whileRunning({ dataDir, args: BROKERS }, async (client) => {
     await createTopic(client)
@@ -49,7 +49,7 @@ test('with the first process all brokers end, and their data open in one process
   await assert.rejects(BrokerProcess.start({ dataDir }), { exitCode: 1, errors: /Start them together with --brokers/ })
 })
 
-test('what stops a broker from starting is told once, with the exit code of a single one', async () => {
+test('a startup failure is reported once, with the same exit code as for a single broker', async () => {
   const start = (...args: string[]) =>
     BrokerProcess.start({ dataDir: directory.of('refused'), args: [...BROKERS, ...args] })
   await assert.rejects(start('--set', 'num.partitions=many'), { exitCode: 2, errors: /^ottla: .*num\.partitions.*\n$/ })
@@ -86,7 +86,7 @@ async function produce(producer: Producer, sent: string[], more: () => boolean |
   return sent
 }
 
-/** The process of a broker, as the log tells it. */
+/** Returns a broker's pid from the log. */
 async function pidOf(cluster: BrokerProcess, id: number): Promise<number> {
   const lines = await cluster.logLinesFrom(0, BROKERS.length)
   const told = lines

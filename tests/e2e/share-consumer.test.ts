@@ -26,7 +26,7 @@ async function fixture(values: readonly string[] = JOBS, settings: Record<string
   return { kafka, events, [Symbol.asyncDispose]: end }
 }
 
-test('each job goes to one worker, and one whose handler fails is tried again', async () => {
+test('each job goes to one worker, and a job whose handler fails is retried', async () => {
   await using queue = await fixture()
   const done: string[] = []
   const failed = new Set<string>()
@@ -53,7 +53,7 @@ test('each job goes to one worker, and one whose handler fails is tried again', 
   assert.equal(queue.events.filter(({ type }) => type === 'record-released').length, 5)
 })
 
-test('a program decides on each record, and what it has not settled goes to the next member', async () => {
+test('an application acknowledges each record, and unacknowledged records go to the next member', async () => {
   await using queue = await fixture(['a', 'b', 'c', 'd'])
   const seen = async (settle: (value: string, deliveryCount: number) => 'accept' | 'release' | 'reject' | null) => {
     await using worker = await queue.kafka.shareConsumer({ group: 'workers', topics: ['jobs'] })
@@ -77,7 +77,7 @@ test('a program decides on each record, and what it has not settled goes to the 
   }
 })
 
-test('a handler keeps its record for longer than a lock lasts', async () => {
+test('a handler keeps its record beyond the lock duration', async () => {
   const short = { 'group.share.min.record.lock.duration.ms': '3000', 'group.share.record.lock.duration.ms': '3000' }
   await using queue = await fixture(['slow'], short)
   const stop = new AbortController()
@@ -98,7 +98,7 @@ test('a handler keeps its record for longer than a lock lasts', async () => {
   assert.equal(deliveries, 1)
 })
 
-test('a group that cannot be joined ends the calls that read', async () => {
+test('consume calls fail if the group cannot be joined', async () => {
   await using queue = await fixture([])
   const { promise: assigned, resolve: onAssigned } = deferred<void>()
   await using _ = await queue.kafka.consumer({ group: 'workers', topics: ['jobs'], onAssigned: () => onAssigned() })
@@ -110,7 +110,7 @@ test('a group that cannot be joined ends the calls that read', async () => {
   )
 })
 
-test('a failed job comes back after its backoff, and its handler is free meanwhile', async () => {
+test('a failed job is redelivered after its backoff, and its handler is free meanwhile', async () => {
   await using queue = await fixture(['a', 'b'])
   await using worker = await queue.kafka.shareConsumer({ group: 'workers', topics: ['jobs'] })
   const [counts, stop]: [number[], AbortController] = [[], new AbortController()]

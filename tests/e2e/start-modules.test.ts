@@ -1,6 +1,6 @@
 /**
- * What a start of a broker loads from a clone. Each module costs time and memory at every start. package.test.ts has the same for the
- * installed package.
+ * The modules that a broker loads at startup from a source checkout. Each costs time and memory at every start. package.test.ts checks the
+ * same for the installed package.
  */
 import assert from 'node:assert/strict'
 import { before, test } from 'node:test'
@@ -32,7 +32,7 @@ before(async () => {
   loaded = await modulesOfStart(directory, OTTLA_OF_SOURCES)
 })
 
-test('a start loads only code that each broker needs', () => {
+test('startup loads only code that every broker needs', () => {
   const files = loaded.files.map((path) => path.replace(REPOSITORY, ''))
   assert.deepEqual(
     files.filter((path) => LATER.some((pattern) => pattern.test(path))),
@@ -41,7 +41,7 @@ test('a start loads only code that each broker needs', () => {
   assert.ok(files.length <= FILES_MAX, `${files.length} files`)
 })
 
-test('a start loads no parts of Node that it does not use', () => {
+test('startup loads no unused Node modules', () => {
   assert.deepEqual(
     UNUSED_OF_NODE.filter((name) => loaded.ofNode.includes(name)),
     [],

@@ -13,7 +13,7 @@ import { manualBlocks } from '../support/manual-blocks.ts'
 import { OTTLA, succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
-/** Output that has not appeared by then never will. This is a guard, not a measurement. */
+/** The timeout for expected output. It only guards against hangs. */
 const WAIT_MS_MAX = 50_000
 const POLL_INTERVAL_MS = 1_000
 

@@ -1,6 +1,6 @@
 /**
- * What a request or a change costs must not grow with what else the broker holds. Counted in statements, not in time: once
- * with 20 others, and once with 2,000. A promise is broken if a loop goes through all of them.
+ * The cost of a request or change must not grow with the broker's unrelated state. The cost is counted in statements, not time: once with
+ * 20 other entities, and once with 2,000. A test fails if a loop iterates over all of them.
  */
 import assert from 'node:assert/strict'
 import { Session } from 'node:inspector/promises'
@@ -18,7 +18,7 @@ import {
 
 interface Promised {
   readonly name: string
-  /** Adds others, with numbers from `first` on. */
+  /** Adds unrelated entities, numbered from `first`. */
   readonly fill: (client: Client, first: number, count: number) => Promise<unknown>
   /** The measured change. `turn` is a higher number each time, and `others` says how many were added. */
   readonly change: (client: Client, turn: number, others: number) => Promise<unknown>
@@ -61,7 +61,7 @@ async function limit(client: Client, first: number, count: number, rate = 1e9): 
   )
 }
 
-/** Makes the topic, or raises the number of its partitions. */
+/** Creates the topic, or increases its partition count. */
 async function grow(client: Client, first: number, count: number): Promise<void> {
   const outcomes =
     first === 0
@@ -105,7 +105,7 @@ const PROMISES: readonly Promised[] = [
 ]
 
 for (const { name, fill, change } of PROMISES) {
-  test(`${name} with the same work, be they ${FEW} or ${MANY}`, { timeout: 60_000 }, async () => {
+  test(`${name} with the same work, whether there are ${FEW} or ${MANY}`, { timeout: 60_000 }, async () => {
     using counter = await WorkCounter.start()
     await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
     await using client = await openClient({ bootstrap: broker.bootstrap })
@@ -126,8 +126,8 @@ for (const { name, fill, change } of PROMISES) {
 }
 
 /**
- * Counts how often the statements of the broker run, from V8's coverage. So a test can promise that a request costs the same
- * however many topics there are, without measuring time. Loops inside V8, as in `new Map(other)`, count once.
+ * Counts the broker's executed statements with V8's coverage, so that a test can assert a constant cost without measuring time. Loops
+ * inside V8, as in `new Map(other)`, are counted once.
  */
 class WorkCounter implements Disposable {
   readonly #session = new Session()

@@ -1,7 +1,7 @@
 /**
- * Owns Apache Kafka on this machine: its jars, which Maven fetches into a cache outside the repository; a process that
- * is broker and controller, on free ports; and its command-line tools. Needs `java` (17 or later) and, the first time,
- * `mvn`. OTTLA_KAFKA_JARS names a directory of jars to use instead. Callers choose the settings of the broker.
+ * Runs Apache Kafka locally: its jars, which Maven fetches into a cache outside the repository; a combined broker and controller process on
+ * free ports; and its command-line tools. Needs `java` (17 or later) and, the first time, `mvn`. OTTLA_KAFKA_JARS names a directory of jars
+ * to use instead. Callers choose the broker's settings.
  */
 import { type ChildProcessByStdio, spawn, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
@@ -59,7 +59,7 @@ export interface ToolResult {
 const TOOL_HEAP = '-Xmx256M'
 const CLUSTER_ID = 'b3R0bGEtb3JhY2xlLW9uZQ'
 const METADATA_VERSION = 12
-/** A broker that does not serve by then hangs. This is a guard, not a measurement. */
+/** The startup timeout. It only guards against hangs. */
 const READY_MS_MAX = 180_000
 const READY_RETRY_MS = 10
 /** The request is sent again if a broker accepts a connection and does not answer in this time. */
@@ -171,7 +171,7 @@ export class ApacheKafka implements AsyncDisposable {
     this.#startedMs = performance.now()
     const env = { ...process.env, ...places.environment }
     this.#child = spawn('java', words, { stdio: ['ignore', 'pipe', 'pipe'], env })
-    // If a test fails before it disposes the broker, the process must not stay behind.
+    // A test that fails before disposing the broker must not leak the process.
     const end = (): void => void this.#child.kill('SIGKILL')
     process.once('exit', end)
     const keep = (chunk: Buffer): void => {

@@ -1,4 +1,4 @@
-/** The one way to run several brokers in their own processes on etcd. Owns their data directories, which outlive a process. */
+/** Runs several broker processes on etcd. Owns their data directories, which outlive the processes. */
 import { assert } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
@@ -25,7 +25,7 @@ export interface ClusterOptions {
   readonly brokers: number
   /** The address of each broker. Default: a free port of 127.0.0.1. Null: the settings have the listeners. */
   readonly listen?: (id: number) => string | null
-  /** A command in front of each broker's command. */
+  /** A prefix for each broker's command line. */
   readonly wrapper?: (id: number) => readonly string[]
   /** More settings for each broker, as `name=value`. */
   readonly settings?: readonly string[]
@@ -148,7 +148,7 @@ export async function stateOf(client: Client, topic: string): Promise<PartitionS
   return (await statesOf(client, topic))[0]!
 }
 
-/** Resolves with the state of partition 0, when every partition has this in-sync set. */
+/** Resolves with the state of partition 0 once every partition has this ISR. */
 export async function untilIsr(
   client: Client,
   topic: string,

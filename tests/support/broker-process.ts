@@ -1,6 +1,6 @@
 /**
- * Owns one broker in its own process, started as users start it. The broker is ready when it has printed its `ready`
- * line. Its log, the standard error stream, is kept as lines, so that tests can check what was logged.
+ * One broker in its own process, started as users start it. The broker is ready when it prints its `ready` line. Its log (standard error)
+ * is stored as lines, so that tests can check it.
  */
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import type { Readable } from 'node:stream'
@@ -13,24 +13,24 @@ export interface BrokerProcessOptions {
   readonly listen?: string | null
   /** More arguments: `--set name=value`, `--http HOST:PORT`, a file. */
   readonly args?: readonly string[]
-  /** A command in front of the broker's command, such as strace. Signals then go to the process of that command. */
+  /** A prefix for the broker's command line, such as strace. Signals then go to the wrapper process. */
   readonly wrapper?: readonly string[]
   /** The `ottla` command to start the broker with. Default: that of this version. */
   readonly ottla?: string
 }
 
-/** A broker that is not ready by then hangs. This is a guard, not a measurement. */
+/** The startup timeout. It only guards against hangs. */
 const READY_MS_MAX = 30_000
 const LOG_LINES_MAX = 100_000
 const READY = /^ready kafka:\/\/(.+):(\d+)$/m
 
 /**
- * Settings for all brokers of this version, as `log.journal=false`: an older one may not know them. What a test sets itself comes later, and so
- * wins.
+ * Settings for all brokers of this version, such as `log.journal=false`; an older version may not know them. A test's own settings take
+ * precedence.
  */
 const SETTINGS = (process.env['OTTLA_SET'] ?? '').split(' ').flatMap((one) => (one === '' ? [] : ['--set', one]))
 
-/** The broker ended before it was ready. */
+/** The broker exited before it was ready. */
 export class NotReadyError extends Error {
   readonly exitCode: number | null
   readonly errors: string
@@ -78,7 +78,7 @@ export class BrokerProcess implements AsyncDisposable {
 
   private constructor(command: string, args: readonly string[]) {
     this.#child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] })
-    // If a test fails before it disposes the broker, the process must not stay behind.
+    // A test that fails before disposing the broker must not leak the process.
     const end = (): void => void this.#child.kill('SIGKILL')
     process.once('exit', end)
     this.#ready = deferred()

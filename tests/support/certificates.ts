@@ -1,7 +1,4 @@
-/**
- * Makes certificates for tests with openssl: a certificate authority, and certificates for 127.0.0.1 that it has
- * signed.
- */
+/** Creates test certificates with openssl: a CA, and certificates for 127.0.0.1 that it signs. */
 import { succeed } from './processes.ts'
 import { TempDirectory } from './temp-directory.ts'
 
@@ -23,12 +20,12 @@ export class CertificateAuthority implements Disposable {
     return authority
   }
 
-  /** The certificate of the authority, which clients and servers trust: the path of a PEM file. */
+  /** The path of the CA's PEM certificate, which clients and servers trust. */
   get cert(): string {
     return this.#directory.of('ca.pem')
   }
 
-  /** The certificate fits a server at 127.0.0.1 and a client. */
+  /** The certificate is valid for a server at 127.0.0.1 and for a client. */
   async certify(name: string): Promise<CertifiedKey> {
     const signer = ['-CA', this.cert, '-CAkey', this.#directory.of('ca.key')]
     const uses = ['basicConstraints=CA:FALSE', 'subjectAltName=IP:127.0.0.1', 'extendedKeyUsage=serverAuth,clientAuth']

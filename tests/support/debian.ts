@@ -1,7 +1,7 @@
 /**
- * Owns the Debian packages that the tests and the benchmark need. As root it installs missing packages with apt-get, one process at a
- * time. Elsewhere the tests are skipped, with the name of the missing package. With CI=true a missing package is a failure, so that no
- * test is skipped unnoticed.
+ * The Debian packages that the tests and the benchmark need. As root, installs missing packages with apt-get, one process at a time.
+ * Otherwise the tests are skipped, naming the missing package. With CI=true, a missing package is a failure, so that no test is skipped
+ * unnoticed.
  */
 import { existsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -46,7 +46,7 @@ const TOOLS = {
 
 export type ToolName = keyof typeof TOOLS
 
-/** Only programs that are run by hand need these. */
+/** Only manual tests need these. */
 const NOT_FOR_TESTS: readonly ToolName[] = ['iptables']
 const TEST_TOOLS = (Object.keys(TOOLS) as ToolName[]).filter((name) => !NOT_FOR_TESTS.includes(name))
 

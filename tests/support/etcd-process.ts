@@ -21,11 +21,9 @@ const EPHEMERAL_PORT_MIN = 32_768
 const ETCD_PORTS = { clientPort: 2379, peerPort: 2380, securePort: 2381 }
 
 export interface MemberOptions {
-  /** More arguments for etcd. If an option is there several times, the last one counts. */
+  /** More arguments for etcd. If an option is repeated, the last one takes precedence. */
   readonly args?: readonly string[]
-  /**
-   * The certificate for TLS, and the authority that must have signed the certificates of clients. TLS has its own port.
-   */
+  /** The server certificate, and the CA that must have signed client certificates. TLS has its own port. */
   readonly tls?: CertifiedKey & { readonly ca: string }
 }
 
@@ -110,7 +108,7 @@ export class EtcdMember implements AsyncDisposable {
   /** Resolves when the member answers and its cluster has a leader. */
   async serves(): Promise<void> {
     await waitUntil(`etcd at ${this.address} to serve`, async () => {
-      if (this.#child?.exitCode !== null) throw new Error(`etcd has ended: ${this.#errors}`)
+      if (this.#child?.exitCode !== null) throw new Error(`etcd exited: ${this.#errors}`)
       return (await isHealthy(this.address)) ? { found: true } : { missing: 'it does not' }
     })
   }

@@ -1,4 +1,4 @@
-/** Sleeps end at once, so that code which waits for minutes or looks twice a second is tested quickly. */
+/** Sleeps return immediately, so that code that waits for minutes or polls can be tested quickly. */
 import { type Clock, systemClock, systemTimers, type Timers } from '@ottla/base/time'
 
 export const HASTY: Timers = {
@@ -8,7 +8,7 @@ export const HASTY: Timers = {
   sleep: (_, options) => systemTimers.sleep(0, options),
 }
 
-/** As HASTY, with a clock on which the sleeps have taken their time. So code that gives up after a time gives up at once. */
+/** Like HASTY, with a clock that each sleep advances, so that timeouts expire immediately. */
 export function hastyPorts(): { readonly timers: Timers; readonly clock: Clock } {
   let skippedMs = 0
   const sleep: Timers['sleep'] = async (delayMs, options) => {

@@ -1,4 +1,4 @@
-/** Tells what a start of a broker loads: its time and its memory are mostly the modules. */
+/** Lists the modules that a broker loads at startup. They dominate its startup time and memory. */
 import { readFileSync } from 'node:fs'
 import { BrokerProcess } from './broker-process.ts'
 import type { TempDirectory } from './temp-directory.ts'

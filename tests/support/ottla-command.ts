@@ -16,7 +16,7 @@ export interface Expected {
   readonly file?: string
   /** Sleeps of the client end at once, so that a long wait is a short test. */
   readonly isHasty?: boolean
-  /** The brokers carry out the first change, but the command does not get the answer. */
+  /** The brokers apply the first change, but the response is lost. */
   readonly losesAnswer?: boolean
   /** A file that the command can open, by its path. */
   readonly files?: Readonly<Record<string, string>>

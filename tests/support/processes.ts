@@ -1,4 +1,4 @@
-/** Runs foreign programs to their end, and keeps their output. broker-process.ts has the brokers, which run longer. */
+/** Runs external programs to completion, and captures their output. broker-process.ts handles long-running brokers. */
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { deferred } from '@ottla/base'
@@ -16,7 +16,7 @@ export const NODE26 = `${REPOSITORY}scripts/node26`
 /** Debian's Python. Other interpreters do not find the package python3-confluent-kafka. */
 export const PYTHON = '/usr/bin/python3'
 
-/** A program that has not ended by then hangs. This is a guard, not a measurement. */
+/** The timeout of a program. It only guards against hangs. */
 const RUN_MS_MAX = 120_000
 /** The output that is kept in memory, for each of the two streams. */
 const OUTPUT_BYTES_MAX = 256 * 1024 * 1024
@@ -66,7 +66,7 @@ export async function succeed(command: string, args: readonly string[], options:
   const finished = await run(command, args, options)
   if (finished.exitCode === 0) return finished
   const how = finished.signal ?? `exit code ${finished.exitCode}`
-  throw new Error(`Cannot go on: "${command} ${args.join(' ')}" ended with ${how}\n${finished.errors}`)
+  throw new Error(`"${command} ${args.join(' ')}" ended with ${how}\n${finished.errors}`)
 }
 
 /** The largest resident memory of a process so far, in bytes. Linux only. */
@@ -87,7 +87,7 @@ function statusBytes(pid: number, field: string): number {
   return Number(match[1]) * 1024
 }
 
-/** Keeps the output of one stream. Beyond a limit it ends the program. */
+/** Captures the output of one stream. Kills the program if the output exceeds a limit. */
 class Capture {
   readonly #chunks: Buffer[] = []
   readonly #child: { kill(signal: NodeJS.Signals): boolean }

@@ -4,12 +4,12 @@ import { chosenParts } from './run-parts.ts'
 
 const all = [{ name: 'kafka-topics: create' }, { name: 'kafka-topics: alter' }, { name: 'kafka-configs' }]
 
-test('a word chooses every part that has it in its name; without words all parts are chosen', () => {
+test('an argument selects every part whose name contains it, and no arguments select all parts', () => {
   assert.deepEqual(chosenParts(all, []), all)
   assert.deepEqual(chosenParts(all, ['topics']), all.slice(0, 2))
   assert.deepEqual(chosenParts(all, ['configs', 'alter']), all.slice(1))
 })
 
-test('a word that chooses no part is an error', () => {
+test('an argument that selects no part is an error', () => {
   assert.throws(() => chosenParts(all, ['topics', 'tpoics']), /Cannot run "tpoics"/)
 })

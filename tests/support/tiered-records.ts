@@ -23,7 +23,7 @@ async function untilTiered(broker: BrokerProcess, startOffset: number): Promise<
   }
 }
 
-/** Records leave the disk for the object store, and come back from there after kill -9. `objectStore`: as in the setting. */
+/** Checks that records are offloaded to the object store, and are read from it after kill -9. `objectStore` is the setting's value. */
 export async function readBackAfterKill(objectStore: string): Promise<void> {
   using directory = new TempDirectory('tiered')
   const settings = {

@@ -1,11 +1,11 @@
-/** The one way for a test with real time to wait for a condition: it polls until a timeout. */
+/** Lets a real-time test wait for a condition by polling until a timeout. */
 import { systemClock, systemTimers } from '@ottla/base/time'
 
 /** A guard against a hang, not a measurement. */
 const TIMEOUT_MS = 60_000
 const INTERVAL_MS = 50
 
-/** The state, or a sentence that says what is there instead. */
+/** The awaited state, or a description of the current one. */
 export type Looked<T> = { readonly found: T } | { readonly missing: string }
 
 export interface WaitOptions {

@@ -32,7 +32,7 @@ export class ConfluentProducer implements CrashProducer, Disposable {
     this.#ended.promise.catch(() => {})
   }
 
-  /** librdkafka notices this itself. */
+  /** librdkafka reconnects by itself. */
   brokerIsBack(): void {}
 
   async finish(): Promise<void> {
@@ -63,7 +63,7 @@ export class ConfluentProducer implements CrashProducer, Disposable {
   #acknowledge(line: string): void {
     const [partition = -1, offset = -1, first = -1] = line.split(' ').map(Number)
     const lane = this.lanes[partition]
-    if (lane === undefined) throw new Error(`Cannot understand "${line}" of ${this.name}`)
+    if (lane === undefined) throw new Error(`Cannot parse the line "${line}" from ${this.name}`)
     lane.acknowledge({ first, count: 1, offset })
   }
 }

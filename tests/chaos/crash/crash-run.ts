@@ -1,8 +1,8 @@
 /**
- * A crash run: idempotent producers load a broker, and SIGKILL ends it at random moments, sometimes again during its
- * start. After each start, every acknowledged record must be there.
+ * A crash test: idempotent producers load a broker, which is killed with SIGKILL at random times, sometimes again during startup. After
+ * each restart, every acknowledged record must be present.
  *
- * The random moments come from a seed. The speed of the machine does not, so two runs with one seed are not identical.
+ * The kill times come from a seed, but machine speed varies, so two runs with the same seed are not identical.
  */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
@@ -30,7 +30,7 @@ export interface CrashRunOptions {
   readonly kills: number
   readonly seed: string
   readonly producers: readonly ('raw' | 'confluent')[]
-  /** Of each producer. Default: `PARTITIONS_DEFAULT`. */
+  /** The number of partitions per producer. Default: `PARTITIONS_DEFAULT`. */
   readonly partitions?: number
   /** How long a broker runs at most, once it is ready. Default: `UP_MS_MAX_DEFAULT`. */
   readonly upMsMax?: number
@@ -46,16 +46,16 @@ export interface CrashSummary {
   readonly kills: number
   /** The number of kills before the broker was ready. */
   readonly killsWhileStarting: number
-  /** The number of kills that left a journal, and of those that left a later file of it than the first. */
+  /** The number of kills that left a journal, and of those that left a journal file other than the first. */
   readonly killsWithJournal: number
   readonly killsAfterTurn: number
-  /** What the kills have taken from segments and journal. */
+  /** The bytes that the kills removed from the segments and the journal. */
   readonly bytesLost: number
   /** Records acknowledged with acks=all, by producer. */
   readonly acknowledged: { readonly [producer: string]: number }
 }
 
-/** Rejects with AssertionError when a promise does not hold. */
+/** Rejects with AssertionError if a guarantee is violated. */
 export async function crashRun(options: CrashRunOptions): Promise<CrashSummary> {
   await using run = await CrashRun.start(options)
   while (run.summary.kills < options.kills) {
@@ -139,7 +139,7 @@ class CrashRun implements AsyncDisposable {
   /** Lets the broker work for a moment, kills it, starts it again, and checks its records. */
   async killOnce(): Promise<void> {
     await systemTimers.sleep(this.#random.below(this.#upMsMax))
-    assert(this.#broker.isRunning, `The broker has ended by itself:\n${this.#broker.logLines.join('\n')}`)
+    assert(this.#broker.isRunning, `The broker exited unexpectedly:\n${this.#broker.logLines.join('\n')}`)
     await this.#kill(this.#broker)
     while (this.#kills < this.#killsMax && this.#random.below(STARTS_PER_CUT) === 0) await this.#cutStart()
     this.#broker = await BrokerProcess.start({ ...this.#launch, listen: this.#listen })
@@ -148,9 +148,7 @@ class CrashRun implements AsyncDisposable {
     for (const producer of this.#producers) producer.brokerIsBack()
   }
 
-  /**
-   * Waits until every record is acknowledged, stops the broker in order, and reads all records again after its start.
-   */
+  /** Waits until every record is acknowledged, restarts the broker cleanly, and reads all records again. */
   async finish(): Promise<void> {
     await Promise.all(this.#producers.map((producer) => producer.finish()))
     assert.deepEqual(await this.#broker.stop(), { exitCode: 0, signal: null })

@@ -24,7 +24,7 @@ async function laneHolding(topic: string, numbers: readonly number[]): Promise<L
   return new Lane(topic, 0)
 }
 
-test('a lane with each record once passes, also when it is checked in parts', async () => {
+test('accepts a lane that contains each record once, including when checked incrementally', async () => {
   const lane = await laneHolding('whole', [0, 1, 2])
   lane.acknowledge({ first: 0, count: 3, offset: 0 })
   await lane.check(connection)
@@ -33,13 +33,13 @@ test('a lane with each record once passes, also when it is checked in parts', as
   await lane.checkAll(connection)
 })
 
-test('a missing acknowledged record is found', async () => {
+test('detects a missing acknowledged record', async () => {
   const lane = await laneHolding('short', [0, 1])
   lane.acknowledge({ first: 0, count: 3, offset: 0 })
   await assert.rejects(lane.check(connection), /3 records were acknowledged and 2 are there/)
 })
 
-test('a repeated record, a gap and a moved record are found', async () => {
+test('detects a duplicate, a gap and a moved record', async () => {
   for (const [topic, numbers] of [
     ['twice', [0, 1, 1]],
     ['hole', [0, 2]],
@@ -50,7 +50,7 @@ test('a repeated record, a gap and a moved record are found', async () => {
   }
 })
 
-test('an acknowledgement with a wrong offset is found', () => {
+test('detects an acknowledgement with a wrong offset', () => {
   const lane = new Lane('somewhere', 0)
   assert.throws(() => lane.acknowledge({ first: 5, count: 1, offset: 4 }), /record 5 is acknowledged at its own offset/)
 })

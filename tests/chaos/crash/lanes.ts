@@ -1,8 +1,7 @@
 /**
- * What a crash run expects of a partition. Each partition is a lane: one idempotent producer writes records with the
- * numbers 0, 1, 2 … and sends each again until it is acknowledged. So the record at offset n always has the number n.
- * Lost, repeated and swapped records and gaps between offsets break this rule, so the run need not remember anything
- * else.
+ * The invariant of a partition in a crash test. Each partition is a lane: one idempotent producer writes records numbered 0, 1, 2 … and
+ * retries each until it is acknowledged. The record at offset n therefore always has the number n. Lost, duplicated or reordered records
+ * and offset gaps all violate this rule, so the test needs no other state.
  */
 import assert from 'node:assert/strict'
 import type { BrokerConnection } from '@ottla/client/connection'
@@ -14,7 +13,7 @@ export class Lane {
   readonly partition: number
   /** The records below this number were acknowledged with acks=all. */
   #acknowledged = 0
-  /** The records below this offset were read and are right. */
+  /** The records below this offset have been verified. */
   #checked = 0
 
   constructor(topic: string, partition: number) {
@@ -32,14 +31,11 @@ export class Lane {
     this.#acknowledged = Math.max(this.#acknowledged, first + count)
   }
 
-  /**
-   * Checks that every record is there that was acknowledged before this call, and that all records since the last check
-   * are right.
-   */
+  /** Checks that every record acknowledged before this call is present, and verifies all records since the last check. */
   async check(connection: BrokerConnection): Promise<void> {
     const acknowledged = this.#acknowledged
     const end = await endOffset(connection, this.topic, this.partition)
-    assert(end >= acknowledged, `${this}: ${acknowledged} records were acknowledged and ${end} are there`)
+    assert(end >= acknowledged, `${this}: ${acknowledged} records were acknowledged, but the log has ${end}`)
     const { topic, partition } = this
     const records = await recordsOf(connection, { topic, partition, offset: this.#checked })
     for (const { offset, value } of records) assert.equal(numberOf(value), offset, `${this}: the record at ${offset}`)

@@ -1,13 +1,12 @@
 /**
- * Kills a broker under load with SIGKILL, many times. After each start it checks that no record acknowledged with
- * acks=all is missing, that no record of an idempotent producer is there twice, and that there are no gaps between
- * offsets.
+ * Repeatedly kills a broker under load with SIGKILL. After each restart, checks that no record acknowledged with acks=all is missing, that
+ * no record of an idempotent producer is duplicated, and that offsets have no gaps.
  *
  * Usage: npm run interop -- crash [--kills N] [--seed TEXT] [--producers raw,confluent] [--partitions N] [--up-ms N] [--power]
  *                                 [--set NAME=VALUE …] [--keep]
- * The exit code is 0 if every promise held. Each producer writes to --partitions, and each broker runs for --up-ms at most. For a journal
- * on any disk give it many partitions, and some seconds, in which its files fill up. With --power each kill also loses what was not synced, which
- * needs a C compiler. With --keep the data directory stays.
+ * The exit code is 0 if all guarantees held. Each producer writes to --partitions partitions, and each broker runs for at most --up-ms. To
+ * exercise the journal on any disk, use many partitions and an uptime of several seconds, so that its files fill up. With --power, each
+ * kill also drops unsynced data; this needs a C compiler. --keep preserves the data directory.
  */
 import { parseArgs } from 'node:util'
 import { needs } from '../../support/debian.ts'

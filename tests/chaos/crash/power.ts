@@ -1,7 +1,7 @@
 /**
- * Lets a killed broker lose what a loss of power would take from its segments and its journal: everything behind the last sync of each
- * file. The broker runs with a library that notes these sizes (synced-sizes.c). A journal is cut behind its last synced group, which reads as
- * the zeros that were there.
+ * Simulates a power failure for a killed broker by dropping everything after the last fsync of each segment and journal file. The broker
+ * runs with a library that records the synced sizes (synced-sizes.c). A journal is truncated after its last synced group, which reads the
+ * same as its original zero padding.
  */
 import { existsSync, readdirSync, readFileSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
@@ -13,7 +13,7 @@ const SOURCE = fileURLToPath(new URL('synced-sizes.c', import.meta.url))
 const LOSING = /(\/\d{20}\.log|\/\.ottla_journal_[^/]*)$/
 
 export class Power {
-  /** In front of the broker's command. */
+  /** The prefix of the broker's command line. */
   readonly wrapper: readonly string[]
   readonly #notes: string
   readonly #dataDir: string
@@ -32,7 +32,7 @@ export class Power {
     return new Power({ wrapper: ['env', `LD_PRELOAD=${library}`, `SYNCED_SIZES=${notes}`], notes, dataDir })
   }
 
-  /** No process uses the directory. Returns the number of bytes that were lost. */
+  /** Call only while no process uses the directory. Returns the number of bytes lost. */
   fail(): number {
     const lines = existsSync(this.#notes) ? readFileSync(this.#notes, 'utf8').trimEnd().split('\n') : []
     const synced = new Map(lines.map((line) => [line.slice(line.indexOf(' ') + 1), Number.parseInt(line, 10)]))
@@ -43,7 +43,7 @@ export class Power {
       const { size } = statSync(path)
       const left = Math.min(size, synced.get(path) ?? 0)
       if (left === size) continue
-      // The zeros at the end of a journal are no data.
+      // The zero padding at the end of a journal is not data.
       lost +=
         readFileSync(path)
           .subarray(left)

@@ -57,7 +57,7 @@ export class RawProducer implements CrashProducer {
 
   async #run(): Promise<void> {
     while (!this.#isDone()) {
-      // The promise is taken first, so that the return of the broker during the next lines is not missed.
+      // Take the promise first, so that a broker restart during the next lines is not missed.
       const { promise: back } = this.#back
       const connection = await this.#connect()
       if (connection !== null) await this.#driveAll(connection)
@@ -69,7 +69,7 @@ export class RawProducer implements CrashProducer {
     return this.#isFinishing && this.lanes.every((lane) => this.#unanswered.get(lane)!.length === 0)
   }
 
-  /** Null if the broker is not there, or ends meanwhile. */
+  /** Returns null if the broker is down, or goes down meanwhile. */
   async #connect(): Promise<BrokerConnection | null> {
     try {
       const connection = await connect(this.#address, 'crash')

@@ -1,7 +1,7 @@
 /**
- * One of two log directories is read-only for a while. A file system that somebody writes to cannot be remounted, so a
- * read-only view of it is mounted over it: what is opened by name is refused with EROFS, as after the kernel's own
- * remount; only files that were open already can still be written to.
+ * Makes one of two log directories temporarily read-only. A file system with open writers cannot be remounted, so a read-only bind mount
+ * covers it. Opening a file for writing then fails with EROFS, as after a remount by the kernel; only files that were already open remain
+ * writable.
  */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
@@ -23,7 +23,7 @@ export const OWN_MOUNTS = 'OTTLA_OWN_MOUNTS'
 const DISK_BYTES = 512 * 1024 * 1024
 const TOPIC = 'read-only'
 const PARTITIONS = 4
-/** The least that a topic may have: a file is created several times in a second. */
+/** The minimum segment size, so that several files are created per second. */
 const SEGMENT_BYTES = 1024 * 1024
 
 export async function readOnlyDirectory(steps: Step[]): Promise<string> {
@@ -75,7 +75,7 @@ function partitionIn(path: string): number {
   return Number(name.slice(TOPIC.length + 1))
 }
 
-/** Whatever goes wrong, no mount is left on the machine. */
+/** Ensures that no mount is left on the machine, even after a failure. */
 function refuseSharedMounts(): void {
   if (process.env[OWN_MOUNTS] === undefined) throw new SkipError('needs unshare, and root, for mounts of its own')
 }

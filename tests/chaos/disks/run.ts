@@ -1,7 +1,6 @@
 /**
- * A broker whose disk is in trouble: `npm run interop -- disks [NAME…] [--transcript FILE]`. In each part,
- * clients must get an error, no acknowledged record may be lost, other partitions must be served, and the broker must
- * recover by itself. See tests/README.md.
+ * Disk faults on a broker: `npm run interop -- disks [NAME…] [--transcript FILE]`. In each case, clients must receive an error, no
+ * acknowledged record may be lost, other partitions must stay available, and the broker must recover automatically. See tests/README.md.
  */
 
 import assert from 'node:assert/strict'
@@ -21,7 +20,7 @@ import { checkKept, goThrough } from './trouble.ts'
 const HIT = 'rolling'
 const SPARED = 'one-file'
 const SEGMENT_BYTES = 1024 * 1024
-/** Node itself has more files open, so the broker can open none, whatever it closes. */
+/** Node alone has more open files than this, so the broker cannot open any, regardless of what it closes. */
 const FILES_WHILE_SHORT = 16
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { transcript: { type: 'string' } } })
@@ -60,8 +59,8 @@ async function runHere(): Promise<number> {
 }
 
 /**
- * The limit on open files is lowered below the number that a running broker has open. Then no file can be opened and no
- * connection accepted. This stops a partition that must create files, and spares a partition whose file is open.
+ * Lowers the open file limit below the broker's current usage, so that it cannot open files or accept connections. This stops a partition
+ * that must create files, but not one whose segment is already open.
  */
 async function tooManyOpenFiles(steps: Step[]): Promise<string> {
   if ((await run('prlimit', ['--version'])).exitCode !== 0) throw new SkipError('needs prlimit')

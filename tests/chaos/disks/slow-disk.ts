@@ -1,6 +1,6 @@
 /**
- * An embedded broker whose syncs take seconds, on its whole disk or in one of two log directories. No producer may get
- * a reply before the sync. Requests that need no sync, or a sync on the other disk, must not wait.
+ * An embedded broker whose fsyncs take seconds, on its whole disk or in one of two log directories. No producer may be acknowledged before
+ * the fsync. Requests that need no fsync, or only one on the other disk, must not wait.
  */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -74,7 +74,7 @@ export async function slowDisk(_steps: Step[]): Promise<string> {
     disk.slowPath = null
     const backMs = await load.untilAcknowledged(2 * SYNC_MS + PROMPT_MS_MAX)
     await load.stop()
-    assert(during.slowestMs >= SYNC_MS, 'Nobody is told before the sync')
+    assert(during.slowestMs >= SYNC_MS, 'No producer is acknowledged before the fsync')
     assert.deepEqual([during.refused.size, during.acknowledged > 0], [0, true], 'It is late, and no error')
     assert(askedMs < PROMPT_MS_MAX, `Metadata and reads are prompt, not ${askedMs} ms`)
     const kept = await load.checkStored(connection)
@@ -109,7 +109,7 @@ export async function slowDirectory(_steps: Step[]): Promise<string> {
     for (const load of [quickLoad, ...slowLoads]) await load.stop()
     for (const load of [quickLoad, ...slowLoads]) await load.checkStored(connection)
     const told = `${slowLoads.length} partitions with syncs of ${SYNC_MS} ms, one of them: ${slowDuring.text}; in the other directory: ${during.text}`
-    assert(during.slowestMs < PROMPT_MS_MAX, `The other directory is not held up; ${told}`)
+    assert(during.slowestMs < PROMPT_MS_MAX, `The other directory is not blocked; ${told}`)
     return told
   })
 }
@@ -129,7 +129,7 @@ async function withBroker(directories: readonly string[], act: (slowed: Slowed) 
   return await act({ disk, broker: address, connection })
 }
 
-/** In ms, of metadata and of a read of what is known to be durable, asked in turn for so long. */
+/** Alternates metadata requests and reads of durable data for the given time. Returns the highest latency in ms. */
 async function slowestAnswer(connection: BrokerConnection, forMs: number): Promise<number> {
   const endMs = systemClock.monotonicMs() + forMs
   let slowestMs = 0

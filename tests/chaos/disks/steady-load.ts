@@ -42,7 +42,7 @@ export class SteadyLoad implements AsyncDisposable {
   #isStopped = false
   #sent = 0
 
-  /** Opens its own connection, which must last: a broker without free files accepts no new one. */
+  /** Opens its own long-lived connection, because a broker without free file descriptors accepts no new ones. */
   static async start(address: BrokerAddress, target: Target): Promise<SteadyLoad> {
     return new SteadyLoad(await connect(address), target)
   }

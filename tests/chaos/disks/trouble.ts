@@ -1,4 +1,4 @@
-/** What the parts with a broker process share: a phase before the trouble, the trouble, and a phase after it. */
+/** The structure of the cases with a broker process: a phase before the fault, the fault, and a phase after it. */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import { BrokerProcess } from '../../support/broker-process.ts'
@@ -8,17 +8,17 @@ import type { SteadyLoad } from './steady-load.ts'
 
 const HEALTHY_MS = 2_000
 const TROUBLE_MS = 8_000
-/** The broker opens a failed log again at least every thirty seconds. */
+/** The broker tries to reopen a failed log at least every 30 seconds. */
 const BACK_MS_MAX = 45_000
 const LOUD = /"level":"(warn|error)"/
 
 export interface Trouble {
   readonly broker: BrokerProcess
-  /** The load on the partition that the trouble hits, and on one that it does not. */
+  /** The load on the affected partition, and on an unaffected one. */
   readonly hit: SteadyLoad
   readonly spared: SteadyLoad
   readonly begin: () => Promise<void>
-  /** Called while the trouble lasts. */
+  /** Called during the fault. */
   readonly meanwhile: () => Promise<void>
   readonly end: () => Promise<void>
 }
@@ -38,18 +38,18 @@ export async function goThrough(trouble: Trouble, steps: Step[]): Promise<string
   await delay(HEALTHY_MS)
   const after = endPhases(hit, spared)
   await Promise.all([hit.stop(), spared.stop()])
-  assert(broker.isRunning, 'The broker runs on')
-  assert((during.hit.refused.get('KAFKA_STORAGE_ERROR') ?? 0) > 0, 'Clients are told')
+  assert(broker.isRunning, 'The broker keeps running')
+  assert((during.hit.refused.get('KAFKA_STORAGE_ERROR') ?? 0) > 0, 'Clients receive an error')
   assert.equal(during.spared.refused.size + after.spared.refused.size, 0, 'The other partition is served')
   assert(during.spared.acknowledged > 0, 'The other partition is served')
   const lines = broker.logLines.slice(linesBefore).filter((line) => LOUD.test(line))
-  assert(lines.length > 0, 'The log tells')
+  assert(lines.length > 0, 'The broker logs the fault')
   steps.push({ command: 'warnings and errors of the broker', code: 0, output: lines.join('\n') })
   const told = `${TROUBLE_MS / 1000} s of it: ${during.hit.text}; beside it ${during.spared.text}`
   return `${told}; back after ${(backMs / 1000).toFixed(1)} s; ${lines.length} warnings and errors logged`
 }
 
-/** Checks that every acknowledged record is there, now and after a restart. */
+/** Checks that every acknowledged record is present, now and after a restart. */
 export async function checkKept(broker: BrokerProcess, dataDir: string, loads: readonly SteadyLoad[]): Promise<string> {
   let records = 0
   {

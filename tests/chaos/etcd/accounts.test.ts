@@ -1,4 +1,4 @@
-/** The metadata store while an operator switches the accounts of a real etcd on and off, and changes them. */
+/** The metadata store while an operator enables, disables and changes authentication on a real etcd. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
@@ -34,7 +34,7 @@ const options = { ...(await needs('etcd-server')), timeout: 60_000 }
 const TIMEOUT = { timeoutMs: 5_000 }
 const PREFIX = '/test'
 
-test('an account that may read and write the keys below the prefix, and nothing else, suffices', options, async () => {
+test('a user with read and write access to the prefix alone is sufficient', options, async () => {
   await using etcd = await EtcdMember.start()
   using operator = await Operator.of(etcd)
   const account = await operator.addUserOf(PREFIX)
@@ -52,7 +52,7 @@ test('an account that may read and write the keys below the prefix, and nothing 
 })
 
 test(
-  'an etcd that shows its version and compacts for administrators alone, as 3.6.11, is used, and said to run full',
+  'works with an etcd that restricts status and compaction to administrators, like 3.6.11, and warns that it will fill up',
   options,
   async (t) => {
     await using etcd = await EtcdMember.start()
@@ -67,7 +67,7 @@ test(
   },
 )
 
-/** Refuses these methods, because the installed etcd may be one that allows them. */
+/** Denies these methods, because the installed etcd may allow them. */
 async function openWhereRefused(
   t: TestContext,
   options: StoreOptions,
@@ -85,7 +85,7 @@ async function openWhereRefused(
   return store
 }
 
-test('a store with an account goes on when accounts are switched on, off, and on again', options, async () => {
+test('a store with credentials keeps working when authentication is enabled, disabled and enabled again', options, async () => {
   await using etcd = await EtcdMember.start()
   using operator = await Operator.of(etcd)
   const account = await operator.addUserOf(PREFIX)
@@ -105,7 +105,7 @@ test('a store with an account goes on when accounts are switched on, off, and on
   assert.deepEqual((await store.read('~leases/')).entries, [])
 })
 
-test('a watch that begins after accounts were switched on signs in', options, async () => {
+test('a watch that starts after authentication was enabled authenticates', options, async () => {
   await using etcd = await EtcdMember.start()
   using operator = await Operator.of(etcd)
   const account = await operator.addUserOf(PREFIX)
@@ -119,7 +119,7 @@ test('a watch that begins after accounts were switched on signs in', options, as
 })
 
 test(
-  'for a running store without an account, accounts that are switched on are as etcd away, until they are off again',
+  'a running store without credentials treats etcd as unavailable while authentication is enabled',
   options,
   async () => {
     await using etcd = await EtcdMember.start()
@@ -136,7 +136,7 @@ test(
 )
 
 test(
-  'for a running store, a changed password and rights that were taken away are as etcd away, until they are back',
+  'a running store treats etcd as unavailable while its password is changed or its permissions are revoked',
   options,
   async () => {
     await using etcd = await EtcdMember.start()
@@ -167,7 +167,7 @@ async function refusedAsAway(store: MetadataStore, message: RegExp): Promise<voi
 }
 
 test(
-  'a store that may not do what it has to is refused when it is opened, and told what is missing',
+  'opening a store without the required permissions fails with an error that names them',
   options,
   async () => {
     await using etcd = await EtcdMember.start()
@@ -184,7 +184,7 @@ test(
   },
 )
 
-test('signs in again when its token has ended, for a watch alone too', options, async () => {
+test('reauthenticates when its token expires, even if only a watch is active', options, async () => {
   await using etcd = await EtcdMember.start({ args: ['--auth-token-ttl', '1'] })
   using operator = await Operator.of(etcd)
   await operator.enable()
@@ -198,7 +198,7 @@ test('signs in again when its token has ended, for a watch alone too', options, 
   assert.equal((await watching).at(-1), '2')
   assert.ok(lease.epoch > start)
   await etcd.restart()
-  // Only the watch is open, so it must notice that the token has ended.
+  // Only the watch is open, so it must detect the expired token.
   const watchingAlone = valuesUntil(store, start, '3')
   await using other = await openStore({ addresses: [etcd.address], account })
   await committedInTheEnd(other, 'a', '3')
@@ -206,7 +206,7 @@ test('signs in again when its token has ended, for a watch alone too', options, 
 })
 
 test(
-  'an etcd that calls a token that has ended a lack of rights, as before 3.5.6, ends no watch',
+  'a watch survives an etcd that reports an expired token as permission denied, as before 3.5.6',
   options,
   async () => {
     await using etcd = await EtcdMember.start()
@@ -225,7 +225,7 @@ test(
   },
 )
 
-test('a request that is refused after a watch has signed out is sent again with a new token', options, async () => {
+test('a request that is rejected after a watch discarded the token is retried with a new token', options, async () => {
   await using etcd = await EtcdMember.start()
   using operator = await Operator.of(etcd)
   const account = await operator.addUserOf(PREFIX)

@@ -1,4 +1,4 @@
-/** An operator who manages the accounts of a real etcd, as `etcdctl user`, `role` and `auth` do. */
+/** Manages the users of a real etcd, as `etcdctl user`, `role` and `auth` do. */
 import { type Account, type EtcdChannel, GrpcSchema } from '@ottla/metadata/testing/internals.ts'
 import type { EtcdMember } from '../../support/etcd-process.ts'
 import { openChannel } from '../../support/etcd-store.ts'
@@ -31,7 +31,7 @@ export class Operator implements Disposable {
   readonly root = ROOT
   readonly #channel: EtcdChannel
 
-  /** Creates the account `root`. Accounts stay switched off. */
+  /** Creates the user `root`. Authentication stays disabled. */
   static async of(etcd: EtcdMember): Promise<Operator> {
     const operator = new Operator(await openChannel([etcd.address], ROOT))
     await operator.addUser(ROOT)
@@ -44,7 +44,7 @@ export class Operator implements Disposable {
     this.#channel = channel
   }
 
-  /** From now on etcd refuses clients without an account. */
+  /** Enables authentication, so that etcd rejects anonymous clients. */
   async enable(): Promise<void> {
     await this.#ask('AuthEnable', {})
   }

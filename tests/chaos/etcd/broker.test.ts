@@ -23,7 +23,7 @@ function launchOptions(etcd: EtcdMember, dataDir: string): { dataDir: string; ar
   return { dataDir, args: ['--set', `metadata.store=etcd://${etcd.address}/one`] }
 }
 
-test('a broker finds its topics and records again, also when etcd was restarted meanwhile', options, async () => {
+test('a broker recovers its topics and records, even if etcd was restarted meanwhile', options, async () => {
   await using etcd = await EtcdMember.start()
   using directory = new TempDirectory('etcd-broker')
   {
@@ -44,7 +44,7 @@ test('a broker finds its topics and records again, also when etcd was restarted 
   )
 })
 
-test('brokers that were given no id get one each, also when they start at once, and keep it', options, async () => {
+test('brokers without a configured id are assigned unique, persistent ids, even when they start concurrently', options, async () => {
   await using etcd = await EtcdMember.start()
   using first = new TempDirectory('etcd-broker')
   using second = new TempDirectory('etcd-broker')
@@ -68,7 +68,7 @@ async function idOf(broker: BrokerProcess): Promise<number> {
   return brokers.find(({ port }) => port === broker.port)!.brokerId
 }
 
-test('a data directory of another cluster is refused, as is an etcd that is not there', options, async () => {
+test('startup fails with another cluster’s data directory, or with an unreachable etcd', options, async () => {
   await using etcd = await EtcdMember.start()
   using directory = new TempDirectory('etcd-broker')
   await (await start(etcd, directory.path)).stop()
@@ -79,7 +79,7 @@ test('a data directory of another cluster is refused, as is an etcd that is not 
 })
 
 test(
-  'a broker keeps its metadata in an etcd that is reached over TLS, and says whom it does not trust',
+  'a broker connects to etcd over TLS, and reports an untrusted certificate',
   secure,
   async () => {
     using authority = await CertificateAuthority.make()
@@ -105,7 +105,7 @@ test(
 )
 
 test(
-  'certificates for etcd are exchanged, for those of another authority too, without a restart of the broker',
+  'certificates for etcd can be rotated, including to another CA, without restarting the broker',
   secure,
   async () => {
     using directory = new TempDirectory('etcd-broker')

@@ -1,4 +1,4 @@
-/** Three brokers on one real etcd, while the etcd or a broker is silent for longer than a session. */
+/** Three brokers on one real etcd, while etcd or a broker is unresponsive for longer than the session timeout. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { systemClock, systemTimers } from '@ottla/base/time'
@@ -41,9 +41,7 @@ interface Fixture {
   readonly load: Load
 }
 
-/**
- * Calls `run` under load. At the end the cluster must be whole, and have every acknowledged record once and in order.
- */
+/** Calls `run` under load. Afterwards, the cluster must be healthy and contain every acknowledged record once and in order. */
 async function underLoad(
   t: TestContext,
   { store, sessionMs = SESSION_MS }: ClusterSetup,
@@ -75,7 +73,7 @@ const place = (...members: readonly { address: string }[]): string =>
   `etcd://${members.map(({ address }) => address).join(',')}/three`
 
 test(
-  'an etcd that is silent for longer than a session ends no broker; all goes on when it is back',
+  'brokers survive an etcd that is unresponsive for longer than a session, and resume when it returns',
   options,
   async (t) => {
     await using etcd = await EtcdMember.start()
@@ -91,7 +89,7 @@ test(
   },
 )
 
-test('producers do not notice an etcd that was killed and is back within a session', options, async (t) => {
+test('producers are unaffected by an etcd that is killed and returns within the session timeout', options, async (t) => {
   await using etcd = await EtcdMember.start()
   await underLoad(t, { store: () => place(etcd), sessionMs: LONG_SESSION_MS }, async ({ client }) => {
     const before = await stateOf(client, TOPIC)
@@ -113,7 +111,7 @@ test('each of three etcd members may be killed: leaders stay and acknowledge rec
 })
 
 test(
-  'a leader that is cut off from etcd alone acknowledges nothing by itself, and follows when it is back',
+  'a leader partitioned only from etcd acknowledges nothing on its own, and becomes a follower when it reconnects',
   options,
   async (t) => {
     await using etcd = await EtcdMember.start()
@@ -130,7 +128,7 @@ test(
 )
 
 test(
-  'a leader that stood still for longer than its session leads no more, and acknowledges nothing by itself',
+  'a leader paused for longer than its session loses leadership, and acknowledges nothing on its own',
   options,
   async (t) => {
     await using etcd = await EtcdMember.start()
@@ -145,7 +143,7 @@ test(
   },
 )
 
-test('a full etcd stops only changes of topics, and no records, until there is room again', options, async (t) => {
+test('a full etcd blocks topic changes but not writes, until space is freed', options, async (t) => {
   await using etcd = await EtcdMember.start({ args: ['--quota-backend-bytes', `${4 * 1024 * 1024}`] })
   await underLoad(t, { store: () => place(etcd) }, async ({ client, load }) => {
     await using other = await openStore({ addresses: [etcd.address], prefix: '/other' })
@@ -161,7 +159,7 @@ test('a full etcd stops only changes of topics, and no records, until there is r
   })
 })
 
-test('a broker that is further behind than etcd’s history reads all metadata again', options, async (t) => {
+test('a broker whose revision was compacted in etcd reloads all metadata', options, async (t) => {
   await using etcd = await EtcdMember.start()
   await using proxy = await TcpProxy.to(etcd.port)
   await underLoad(t, { store: (id) => place(id === ALL[2] ? proxy : etcd) }, async ({ cluster, client }) => {
@@ -182,7 +180,7 @@ test('a broker that is further behind than etcd’s history reads all metadata a
   })
 })
 
-/** Sends the request to one broker, because another one may be cut off. */
+/** Sends the request to a specific broker, because another one may be partitioned. */
 async function createAt(client: Client, nodeId: number, name: string): Promise<void> {
   const assignments = [{ partitionIndex: 0, brokerIds: [nodeId] }]
   const request = { topics: [{ name, numPartitions: -1, replicationFactor: -1, assignments, configs: [] }] }
@@ -205,7 +203,7 @@ async function compactAll(etcd: EtcdMember): Promise<void> {
   await channel.ask(COMPACT, { revision: header!.revision }, TIMEOUT)
 }
 
-/** Clients without a request in flight at the silent broker continue without it. */
+/** Clients without an in-flight request to the unresponsive broker continue without it. */
 async function usedByOthers(t: TestContext, cluster: BrokerCluster, silent: number): Promise<void> {
   const startMs = systemClock.monotonicMs()
   const others = ALL.filter((id) => id !== silent)

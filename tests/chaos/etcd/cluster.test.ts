@@ -19,7 +19,7 @@ interface Fixture {
   readonly load: Load
 }
 
-/** Ends the leader. Resolves when records are acknowledged again, and the old leader is back in sync. */
+/** Stops the leader. Resolves when records are acknowledged again, and the old leader is back in sync. */
 async function replaceLeader({ t, cluster, client, load }: Fixture, how: 'kill' | 'stop'): Promise<void> {
   const { leader, leaderEpoch } = await stateOf(client, TOPIC)
   load.takeLongestGapMs()
@@ -37,7 +37,7 @@ async function replaceLeader({ t, cluster, client, load }: Fixture, how: 'kill' 
 }
 
 test(
-  'what three brokers acknowledged survives the end of one leader after the other, by kill -9 and by SIGTERM, and producing goes on',
+  'acknowledged records survive successive leader failures by kill -9 and SIGTERM, and producers continue',
   options,
   async (t) => {
     await using cluster = await BrokerCluster.start({ brokers: 3 })
@@ -61,7 +61,7 @@ test(
 )
 
 test(
-  'with access control lists that leave clients one topic, brokers that start at once or come back replicate as before',
+  'with ACLs that restrict clients to one topic, brokers that start concurrently or restart still replicate',
   options,
   async (t) => {
     const settings = [

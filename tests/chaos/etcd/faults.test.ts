@@ -27,7 +27,7 @@ test('a restart of etcd loses no commit and no revision of a watch', options, as
 })
 
 test(
-  'an etcd that is cut off leaves a commit unknown and a read unavailable, in bounded time, by name',
+  'when etcd is unreachable, a commit fails as unknown and a read as unavailable, in bounded time and with its address',
   options,
   async () => {
     await using etcd = await EtcdMember.start()
@@ -78,7 +78,7 @@ test('after the kill of a member and a change of leader, commits continue and le
   assert.equal((await store.read('alive')).entries.length, 1)
 })
 
-test('a member that comes back with its name and another address is found', options, async (t) => {
+test('discovers a member that returns with the same name and a new address', options, async (t) => {
   await using etcd = await EtcdMember.start()
   const addresses = [{ address: '127.0.0.2', family: 4 }]
   t.mock.method(dns.promises, 'lookup', async () => addresses)
@@ -110,7 +110,7 @@ test('a slow watcher gets an error if its history was compacted, and reads every
 })
 
 test(
-  'an etcd out of space refuses changes as unknown, is told of by name, and once; reads go on',
+  'an etcd out of space fails writes as unknown, is reported once, and still serves reads',
   options,
   async () => {
     await using etcd = await EtcdMember.start({ args: ['--quota-backend-bytes', `${2 * 1024 * 1024}`] })
@@ -133,7 +133,7 @@ test(
 const [RAISE, CLEAR] = [1, 2]
 
 test(
-  'an etcd that found its data damaged refuses changes as unknown, until the alarm is cleared',
+  'an etcd with a corruption alarm fails writes as unknown until the alarm is cleared',
   options,
   async () => {
     await using etcd = await EtcdMember.start()
@@ -153,7 +153,7 @@ test(
 )
 
 test(
-  'an etcd with smaller limits refuses large changes as unknown, by name, and takes the others',
+  'an etcd with lower limits fails large writes as unknown with a specific error, and accepts the others',
   options,
   async () => {
     const limits = ['--max-request-bytes', '100000', '--max-txn-ops', '8']
@@ -171,7 +171,7 @@ test(
   },
 )
 
-test('a store is disposed soon, even while etcd is away and a lease is requested', options, async () => {
+test('disposing a store is prompt, even while etcd is unavailable and a lease request is pending', options, async () => {
   await using etcd = await EtcdMember.start()
   await using proxy = await TcpProxy.to(etcd.port)
   const store = await openStore({ addresses: [proxy.address] })
@@ -198,7 +198,7 @@ test('a lease that cannot be renewed is lost before etcd deletes its keys', opti
   proxy.heal()
 })
 
-test('a read can be awaited although other programs write to the same etcd', options, async () => {
+test('a read can be awaited although other applications write to the same etcd', options, async () => {
   await using etcd = await EtcdMember.start()
   await using ours = await openStore({ addresses: [etcd.address], prefix: '/ours' })
   await using theirs = await openStore({ addresses: [etcd.address], prefix: '/theirs' })

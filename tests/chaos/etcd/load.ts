@@ -1,12 +1,10 @@
-/**
- * One producer that writes all the time, its acknowledged records, and its longest wait. Also reads the records back.
- */
+/** A continuous producer, with its acknowledged records and its longest stall. Also reads the records back. */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { Producer } from '@ottla/client/producer'
 import { waitUntil } from '../../support/wait-until.ts'
 
-/** After `more`, so many records follow without a pause. A fault that is injected then meets a record in flight. */
+/** After `more`, this many records are sent without a pause, so that an injected fault hits a record in flight. */
 const BURST_RECORDS = 30
 const PAUSE_MS = 40
 
@@ -22,7 +20,7 @@ export class Load implements AsyncDisposable {
   readonly #producer: Producer
   readonly #running: Promise<void>
   #isOver = false
-  /** The number of acknowledged records from which on it pauses. */
+  /** The number of acknowledged records at which the burst ends. */
   #burstEnd = 0
 
   constructor(client: Client, topic: string) {
@@ -50,7 +48,7 @@ export class Load implements AsyncDisposable {
     return Math.round(gapMs)
   }
 
-  /** Rejects if a record was refused. */
+  /** Rejects if the broker rejected a record. */
   async stop(): Promise<void> {
     this.#isOver = true
     await this.#running

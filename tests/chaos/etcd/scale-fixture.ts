@@ -1,4 +1,4 @@
-/** Many complete brokers in one process on one real etcd, and what can happen to them; see scale.ts. */
+/** Many complete brokers in one process on one real etcd, with fault injection. See scale.ts. */
 import assert from 'node:assert/strict'
 import { MemoryDisk } from '@ottla/base/disk'
 import { NodeLogger } from '@ottla/base/logging'
@@ -29,7 +29,7 @@ const PREFIX = '/scale'
 const STEP_MS_MAX = 300_000
 const LOOK_MS = 5
 
-/** The parts that end with one process of a broker. */
+/** The resources of one broker incarnation. */
 interface Life {
   readonly timers: ProcessTimers
   readonly disk: ProcessDisk
@@ -113,9 +113,7 @@ export class ScaleFixture implements AsyncDisposable {
     return await this.#publishedEverywhere()
   }
 
-  /**
-   * Ends a broker and its session. Measures the time until every partition has a leader, and until all brokers know it.
-   */
+  /** Stops a broker and ends its session. Measures the time until every partition has a leader, and until all brokers know it. */
   async failOver(id: number): Promise<string> {
     const startMs = systemClock.monotonicMs()
     await this.#kill(id)

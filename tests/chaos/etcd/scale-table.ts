@@ -23,7 +23,7 @@ export class PhaseTable {
     this.#cluster = cluster
   }
 
-  /** `act` may return more figures. */
+  /** `act` may return additional results. */
   async phase(name: string, act: () => Promise<string>): Promise<void> {
     this.#cluster.takeCommits()
     const before = await this.#read()

@@ -79,7 +79,7 @@ class StoresOfOneEtcd implements StoreFixture, AsyncDisposable {
     return store
   }
 
-  /** Cuts the connection after etcd has committed and before its reply arrives. */
+  /** Drops the connection after etcd has committed and before its response arrives. */
   async #loseOnce(proxy: TcpProxy, before: number): Promise<void> {
     await waitUntil('the commit to have its effect', async () => {
       const now = await this.#revisionNow()

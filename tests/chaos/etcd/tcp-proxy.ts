@@ -1,4 +1,4 @@
-/** A proxy to a port on this machine. A test can cut it, or stall it while connections stay open. */
+/** A proxy to a local port. A test can break its connections, or stall them while they stay open. */
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { deferred } from '@ottla/base'
 
@@ -36,19 +36,19 @@ export class TcpProxy implements AsyncDisposable {
     for (const socket of this.#sockets) socket.pause()
   }
 
-  /** Connections break. New ones break at once. */
+  /** Closes all connections, and closes new ones immediately. */
   cut(): void {
     this.#mode = 'cut'
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  /** Connections break. New ones lead to another port. */
+  /** Closes all connections, and forwards new ones to another port. */
   redirect(port: number): void {
     this.#port = port
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  /** Everything passes again, also the bytes that were stalled. */
+  /** Resumes forwarding, including the stalled bytes. */
   heal(): void {
     this.#mode = 'open'
     this.#isMuted = false
@@ -60,7 +60,7 @@ export class TcpProxy implements AsyncDisposable {
     this.#isMuted = true
   }
 
-  /** Replaces a text in replies by another one of the same length, as if another version of etcd had answered. */
+  /** Replaces a string in responses with another of the same length, to imitate another etcd version. */
   reword(said: string, instead: string): void {
     this.#wording = [said, instead]
   }

@@ -1,4 +1,4 @@
-/** Wraps the metadata store of a broker. Measures the broker's commits, and can cut the broker off from the store. */
+/** Wraps a broker's metadata store to measure its commits, and to partition the broker from the store. */
 import { deferred } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
 import type { CommitOutcome, CommitRequest, Lease, MetadataStore, Snapshot, WatchEvent } from '@ottla/metadata'

@@ -59,7 +59,7 @@ test('a stale reply has no effect', options, async () => {
   })
 })
 
-test('an etcd that was restored from a backup is refused, and gets no writes', options, async () => {
+test('rejects an etcd that was restored from a backup, and does not write to it', options, async () => {
   await withOlderAnswers(QUICK_CLOCK, async ({ store, older }) => {
     await assert.rejects(async () => {
       for (;;) await store.read('').catch(unlessBroken)
@@ -70,7 +70,7 @@ test('an etcd that was restored from a backup is refused, and gets no writes', o
   })
 })
 
-test('watches refuse a restored etcd too, if it has newer revisions by now', options, async () => {
+test('watches also reject a restored etcd that has since reached newer revisions', options, async () => {
   await withOlderAnswers(systemClock, async ({ store, older }) => {
     await using other = await openStore({ addresses: [older.address], prefix: '/other' })
     for (let i = 0; i < 9; i++) await committed(other, 'x', `${i}`)
@@ -78,7 +78,7 @@ test('watches refuse a restored etcd too, if it has newer revisions by now', opt
   })
 })
 
-test('a watch from a revision that etcd has not reached is refused', options, async () => {
+test('rejects a watch from a revision that etcd has not reached', options, async () => {
   await using etcd = await EtcdMember.start()
   await using store = await openStore({ addresses: [etcd.address], clock: QUICK_CLOCK })
   await assert.rejects(Array.fromAsync(store.watch(99, { signal })), WENT_BACK)

@@ -1,4 +1,4 @@
-/** Owns the clusters under faults: three brokers of Ottla, or of Apache Kafka, whose processes are killed, started and stopped. */
+/** The clusters under test: three Ottla or Apache Kafka brokers, whose processes are killed, restarted and paused. */
 import { mkdirSync } from 'node:fs'
 import { ApacheKafka } from '../../support/apache-kafka.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
@@ -6,9 +6,9 @@ import { BrokerProcess } from '../../support/broker-process.ts'
 export interface FaultyCluster extends AsyncDisposable {
   readonly bootstrap: string
   readonly brokerIds: readonly number[]
-  /** Of these, the ones that `kill` may end. */
+  /** The brokers that `kill` may target. */
   readonly mortalIds: readonly number[]
-  /** Ends the process of a broker at once, and starts it again on its data, without waiting for that. May do nothing while one starts. */
+  /** Kills a broker and restarts it on its data, without waiting for startup. May do nothing while another broker is starting. */
   kill(id: number): Promise<void>
   signal(id: number, name: 'SIGSTOP' | 'SIGCONT'): void
 }
@@ -27,7 +27,7 @@ export const CLUSTERS: Readonly<
   kafka: startKafka,
 }
 
-/** The first process starts a broker again that has ended. */
+/** The supervisor restarts brokers that exit. */
 async function startOttla(dataDir: string, settings: Settings = {}): Promise<FaultyCluster> {
   const set = Object.entries(settings).flatMap(([name, value]) => ['--set', `${name}=${value}`])
   const cluster = await BrokerProcess.start({ dataDir, args: ['--brokers', '3', '--no-console', ...set] })
@@ -65,10 +65,10 @@ const KAFKA_SETTINGS = {
   'offsets.topic.num.partitions': '3',
   'group.initial.rebalance.delay.ms': '0',
 }
-/** The second compiler takes most of the CPU time of a start. */
+/** The C2 compiler takes most of the CPU time at startup. */
 const KAFKA_JVM = ['-Xmx512M', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1']
 
-/** The first broker is also the only controller, so it is stopped, but not killed. A broker that starts again has another port. */
+/** The first broker is also the only controller, so it is paused but never killed. A restarted broker gets a new port. */
 async function startKafka(directory: string, more: Settings = {}): Promise<FaultyCluster> {
   const brokers = new Map<number, ApacheKafka>()
   let controller: { id: number; port: number } | undefined
@@ -88,7 +88,7 @@ async function startKafka(directory: string, more: Settings = {}): Promise<Fault
     brokerIds: IDS,
     mortalIds: IDS.slice(1),
     kill: async (id) => {
-      // A start takes seconds, on a busy machine minutes. With two brokers away the cluster takes and gives nothing.
+      // Startup takes seconds, or minutes on a busy machine. With two brokers down, the cluster is unavailable.
       if (starting.size > 0) return
       const started = brokers
         .get(id)!

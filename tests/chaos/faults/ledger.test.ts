@@ -7,7 +7,7 @@ const record = (offset: number, value: string, partition = 0): ConsumerRecord =>
   return { topic: 't', partition, offset, timestampMs: 1, key: null, value: Buffer.from(value), headers: [] }
 }
 
-/** A ledger of two records that are stored, and whose clock stands at `it.nowMs`. */
+/** A ledger with two stored records, whose clock reads `it.nowMs`. */
 function ledger() {
   const clock = { nowMs: 0 }
   const it = new Ledger(() => clock.nowMs)
@@ -15,7 +15,7 @@ function ledger() {
   return { it, clock }
 }
 
-test('nothing is wrong when each stored record is handled once, in order', () => {
+test('reports nothing when each stored record is handled once, in order', () => {
   const { it } = ledger()
   for (const offset of [0, 1]) it.handled('a', record(offset, `k:${offset}`))
   it.inLog([record(0, 'k:0'), record(1, 'k:1')])
@@ -23,7 +23,7 @@ test('nothing is wrong when each stored record is handled once, in order', () =>
   assert.deepEqual(it.faults, [])
 })
 
-test('a record that is lost, stored twice, out of order or handled again without a reason is a fault', () => {
+test('reports a record that is lost, duplicated, reordered or redelivered without a reason', () => {
   const { it, clock } = ledger()
   it.handled('a', record(1, 'k:1'))
   it.handled('a', record(0, 'k:0'))
@@ -43,7 +43,7 @@ test('a record that is lost, stored twice, out of order or handled again without
   ])
 })
 
-test('records of a member that has lost its partitions may come again', () => {
+test('records of a member that lost its partitions may be redelivered', () => {
   const { it, clock } = ledger()
   for (const offset of [0, 1]) it.handled('a', record(offset, `k:${offset}`))
   clock.nowMs = 5
@@ -54,7 +54,7 @@ test('records of a member that has lost its partitions may come again', () => {
   assert.equal(it.repeatedCount, 1)
 })
 
-test('a partition that stands still is noticed while others move', () => {
+test('detects a stalled partition while others make progress', () => {
   const { it, clock } = ledger()
   it.stored({ partition: 1, offset: 0 }, 'l:0')
   clock.nowMs = 50

@@ -1,6 +1,6 @@
 /**
- * Knows what was sent, stored and handled, and what is wrong about it: a record that is stored and never handled, one that comes again
- * without a reason, a key whose records come out of order, and silence. Each value is `KEY:NUMBER`, and the numbers of a key rise.
+ * Tracks what was sent, stored and handled, and detects violations: a stored record that is never handled, an unexplained redelivery,
+ * reordering within a key, and stalls. Each value is `KEY:NUMBER`, and the numbers increase per key.
  */
 import type { ConsumerRecord } from '@ottla/client/consumer'
 
@@ -12,7 +12,7 @@ interface Handled {
 const FAULTS_MAX = 20
 
 export class Ledger {
-  /** What is wrong. */
+  /** The violations found. */
   readonly faults: string[] = []
   readonly #nowMs: () => number
   /** By `PARTITION@OFFSET`. */
@@ -22,11 +22,13 @@ export class Ledger {
   readonly #handled = new Map<string, Handled>()
   /** The highest number of each key that was handled. */
   readonly #last = new Map<string, number>()
-  /** Records that came again, with the member that had them first. */
+  /** Redelivered records, with the member that first received them. */
   readonly #repeated: (Handled & { readonly value: string })[] = []
-  /** When each member has last lost partitions or failed to commit. Others then get its records again, maybe before it knows. */
+  /**
+   * When each member last lost partitions or failed to commit. Other members then receive its records again, possibly before it notices.
+   */
   readonly #excusedMs = new Map<string, number>()
-  /** By partition: how many records are not handled, and when the last one was, or since when there is one. */
+  /** By partition: the number of unhandled records, and the time of the last progress or since which records have been waiting. */
   readonly #waiting = new Map<number, { count: number; sinceMs: number }>()
   /** The longest time in which no record of a partition was handled, although there were some. */
   silenceMs = 0
@@ -64,7 +66,7 @@ export class Ledger {
     else waiting.count++
   }
 
-  /** What the member has processed since its last commit comes again. */
+  /** Allows redelivery of what the member has processed since its last commit. */
   excuse(member: string): void {
     this.#excusedMs.set(member, this.#nowMs())
   }
@@ -84,14 +86,14 @@ export class Ledger {
     this.#last.set(key, Math.max(last, Number(number)))
   }
 
-  /** To be called regularly. */
+  /** Call periodically. */
   look(): void {
     const nowMs = this.#nowMs()
     for (const { count, sinceMs } of this.#waiting.values())
       if (count > 0) this.silenceMs = Math.max(this.silenceMs, nowMs - sinceMs)
   }
 
-  /** To be called when all members have left: what is wrong by then. */
+  /** Runs the final checks. Call after all members have left. */
   close(): void {
     for (const [value, place] of this.#open) this.#fault(`${value} is stored at ${place}, and was never handled`)
     for (const { value, member, atMs } of this.#repeated)
@@ -99,7 +101,7 @@ export class Ledger {
         this.#fault(`${value} came again after ${member}, without a reason`)
   }
 
-  /** Compares what the log has in the end. */
+  /** Compares the ledger with the final log. */
   inLog(records: Iterable<ConsumerRecord>): void {
     const places = new Map<string, string>()
     const last = new Map<string, number>()

@@ -1,4 +1,4 @@
-/** Owns the programs under faults: a producer, and the members of a group, each with a client and an unsteady network of its own. */
+/** The applications under test: a producer and the members of a group, each with its own client and unreliable network. */
 
 import type { Random } from '@ottla/base'
 import { systemTimers } from '@ottla/base/time'
@@ -83,7 +83,7 @@ export class Party {
     say(`${name} has joined`)
   }
 
-  /** The member that has been there for the longest time. */
+  /** Removes the oldest member. */
   async leave(): Promise<void> {
     const member = this.#members.shift()
     if (member === undefined) return
@@ -100,14 +100,14 @@ export class Party {
     await client[Symbol.asyncDispose]()
   }
 
-  /** Every record that was sent has its outcome. */
+  /** Resolves when every sent record has an outcome. */
   async finishSending(): Promise<void> {
     for (const network of this.networks) network.heal()
     this.#sending.abort()
     await this.#feeding
   }
 
-  /** Ends everything, and compares the log with what was acknowledged. */
+  /** Stops all clients, and compares the log with the acknowledged records. */
   async end(): Promise<void> {
     for (const member of this.#members.splice(0)) await this.#end(member)
     this.#options.ledger.inLog(await readTopic(this.client, TOPIC))
@@ -129,7 +129,7 @@ export class Party {
     })
   }
 
-  /** After an error the program goes on, as docs/develop/client.md says. */
+  /** The application continues after an error, as docs/develop/client.md describes. */
   async #read({
     name,
     consumer,

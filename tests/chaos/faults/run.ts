@@ -1,8 +1,8 @@
 /**
- * The client under faults, by hand: `npm run interop -- faults [ottla|kafka] [--minutes 10] [--seed N]`. Producers and members
- * of a group work all the time, while brokers are killed and stopped, partitions move, connections are slow or cut in the middle of a
- * request or reply, members come and go, and handlers fail. Fails if an acknowledged record is lost or stored twice, a key is out of
- * order, a record comes again without a reason, nothing moves for too long, or something keeps the process alive in the end.
+ * Manual fault test of the client: `npm run interop -- faults [ottla|kafka] [--minutes 10] [--seed N]`. Producers and group members run
+ * continuously while brokers are killed and paused, partitions are reassigned, connections are delayed or dropped in the middle of a
+ * request or response, members join and leave, and handlers fail. Fails if an acknowledged record is lost or duplicated, a key is
+ * reordered, a record is redelivered without a reason, progress stalls for too long, or a leaked handle keeps the process alive.
  */
 import { parseArgs } from 'node:util'
 import { seededRandom } from '@ottla/base'
@@ -14,7 +14,7 @@ import { Party } from './party.ts'
 import { FAULTS } from './trouble.ts'
 
 const MINUTE_MS = 60_000
-/** A member that is stopped for good is removed after 45 s. Then another one continues. */
+/** A permanently stalled member is removed after 45 s, and another member takes over. */
 const SILENCE_MS_MAX = 90_000
 const FINISH_MS_MAX = 180_000
 const LOOK_MS = 500

@@ -1,7 +1,6 @@
 /**
- * The client's memory over many records, by hand: `npm run interop -- faults-memory [RECORDS [CODEC]]`, 10,000,000
- * without compression when left out. One process writes and reads records of 100 bytes at the same time. Fails if what is in use after a
- * collection grows.
+ * Manual test of the client's memory usage: `npm run interop -- faults-memory [RECORDS [CODEC]]`. Default: 10,000,000 uncompressed records.
+ * One process concurrently produces and consumes 100-byte records. Fails if the memory in use after garbage collection grows.
  */
 import assert from 'node:assert/strict'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -24,8 +23,8 @@ const { gc } = globalThis
 assert(gc !== undefined, 'Run with --expose-gc')
 
 /**
- * In use by objects and by their buffers. Both parts of a program are busy, so some batches are always there. Memory of native modules is
- * freed in the turn after the collection.
+ * The memory used by objects and their buffers. The producer and consumer are both busy, so some batches are always live. Native modules
+ * free their memory one event loop turn after the collection.
  */
 async function inUse(): Promise<number> {
   gc!()
@@ -75,7 +74,7 @@ async function read(): Promise<number[]> {
 }
 
 const [looks] = await Promise.all([read(), write()])
-// Half of the looks each, as the amount that is buffered differs from one look to the next.
+// Use the minimum over half of the samples each, because the amount of buffered data varies between samples.
 const lowest = (some: readonly number[]): number => Math.min(...some)
 const growth = lowest(looks.slice(LOOKS / 2)) - lowest(looks.slice(0, LOOKS / 2))
 assert(growth < GROWTH_BYTES_MAX, `Memory has grown by ${(growth / MEGABYTE).toFixed(1)} MB`)

@@ -1,4 +1,4 @@
-/** The faults that befall the cluster, its clients and the network between them. */
+/** The faults injected into the cluster, its clients and the network between them. */
 
 import type { Random } from '@ottla/base'
 import { systemTimers } from '@ottla/base/time'
@@ -17,7 +17,7 @@ interface Fault {
   readonly act: (scene: Scene) => Promise<void>
 }
 
-/** Longer than a broker's session, so another one leads. */
+/** Longer than the broker session timeout, so that leadership moves. */
 const STOPPED_MS = 12_000
 const STOPPED_SHORTLY_MS = 2_000
 const UNSTEADY_MS = 5_000
@@ -63,7 +63,7 @@ async function standStill({ cluster, random }: Scene, forMs: number): Promise<vo
   cluster.signal(id, 'SIGCONT')
 }
 
-/** Each partition gets its replicas in another order, so other brokers lead. One partition has a replica less for a while. */
+/** Reorders the replicas of each partition, so that leadership moves. One partition temporarily loses a replica. */
 async function movePartitions({ cluster, random, party }: Scene): Promise<void> {
   const ids = cluster.brokerIds
   const moves = Array.from({ length: PARTITIONS }, (_, partition) => {
@@ -71,7 +71,7 @@ async function movePartitions({ cluster, random, party }: Scene): Promise<void> 
     const replicas = [...ids.slice(first), ...ids.slice(0, first)]
     return { topic: TOPIC, partition, replicas: partition === 0 ? replicas.slice(0, 2) : replicas }
   })
-  // A broker may be away. Then the move is refused, or waits.
+  // A broker may be down, in which case the reassignment is rejected or waits.
   await alterPartitionReassignments(party.client, moves, { timeoutMs: 10_000 }).catch(() => {})
 }
 

@@ -1,6 +1,6 @@
 /**
- * A network between a client and its brokers that is slow for a while, or cuts connections in the middle of a request or a reply.
- * The client uses it in place of its own. Both directions use real sockets.
+ * An unreliable network between a client and its brokers. It adds latency, or drops connections in the middle of a request or response. It
+ * replaces the client's own network, and uses real sockets in both directions.
  */
 
 import type { Random } from '@ottla/base'
@@ -19,9 +19,9 @@ import { systemTimers } from '@ottla/base/time'
 export class UnsteadyNetwork implements Network {
   readonly #network = new NodeNetwork()
   readonly #random: Random
-  /** One piece of data in so many is cut in the middle, with its connection; 0 for none. */
+  /** The connection is dropped in the middle of one in this many chunks. 0: never. */
   cutOneIn = 0
-  /** How long each piece of data takes, in ms. */
+  /** The delay of each chunk, in ms. */
   delayMs = 0
   cutCount = 0
 
@@ -42,7 +42,7 @@ export class UnsteadyNetwork implements Network {
     return new UnsteadyConnection(await this.#network.connect(options), this)
   }
 
-  /** How many bytes of the piece pass before the connection ends; null if it does not end. */
+  /** Returns how many bytes of the chunk pass before the connection is dropped, or null if it is not dropped. */
   cutAt(bytes: number): number | null {
     if (this.cutOneIn === 0 || this.#random.below(this.cutOneIn) > 0) return null
     this.cutCount++

@@ -120,14 +120,14 @@ test('a move that is cancelled meanwhile does not count as done, and no further 
   assert.equal(running.progress.movesDone, 0)
 })
 
-test('a run goes on after lost answers and failed connections, and leaves no throttle behind', {
+test('a run continues after lost responses and failed connections, and removes its throttle', {
   timeout: 60_000,
 }, async () => {
   await using it = await fixture(['one', 'two'])
   const { connections } = it.client
   const { any, to } = connections
   let calls = 0
-  /** One of seven requests is not sent, or its answer is lost. */
+  /** One in seven requests is not sent, or its response is lost. */
   const unsteady = (connect: typeof any | typeof to) =>
     async function (this: typeof connections, ...args: unknown[]): Promise<BrokerConnection> {
       const call = calls++ % 14

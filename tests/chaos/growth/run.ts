@@ -1,7 +1,7 @@
 /**
- * Growth by hand, as users do it: under load two brokers become four, and then three. The processes share one etcd.
- * librdkafka and Ottla's client produce with acks=all and read the records. Prints the time of each step, whether the
- * throttle held, and how even the brokers are. Fails if a client met an error or a record is missing.
+ * Manual cluster resizing test: under load, a cluster grows from two brokers to four, and shrinks to three. The processes share one etcd.
+ * librdkafka and Ottla's client produce with acks=all and consume the records. Prints the duration of each step, whether the throttle held,
+ * and how balanced the brokers are. Fails if a client received an error or a record is missing.
  *
  * npm run interop -- growth [--megabytes 120] [--throttle 8MB]
  */
@@ -35,7 +35,7 @@ function say(text: string): void {
   process.stdout.write(`${text}\n`)
 }
 
-/** librdkafka in its own process, until it is told to stop. */
+/** Runs librdkafka in its own process until stopped. */
 class ForeignLoad implements AsyncDisposable {
   readonly #child: ChildProcessByStdio<Writable, Readable, null>
   #output = ''
@@ -59,17 +59,14 @@ class ForeignLoad implements AsyncDisposable {
     this.#child.on('close', this.#closed.resolve)
   }
 
-  /**
-   * Returns the report that it prints at its end. Rejects if it met an error, or has not read every acknowledged
-   * record.
-   */
+  /** Returns the client's final report. Rejects if the client received an error or did not consume every acknowledged record. */
   async stop(): Promise<string> {
     this.#child.stdin.end()
     const exitCode = await this.#closed.promise
-    if (exitCode !== 0) throw new Error(`librdkafka has ended with ${exitCode}`)
+    if (exitCode !== 0) throw new Error(`librdkafka exited with code ${exitCode}`)
     const said = this.#output.trim().split('\n').at(-1)!
     const { errors, same } = JSON.parse(said) as { errors: string[]; same: boolean }
-    if (errors.length > 0 || !same) throw new Error(`librdkafka met an error: ${said}`)
+    if (errors.length > 0 || !same) throw new Error(`librdkafka reported an error: ${said}`)
     return said
   }
 
@@ -94,7 +91,7 @@ async function loadsOf(client: Client): Promise<readonly BrokerLoad[]> {
   return planBalance((await readCluster(client, { signal: new AbortController().signal })).state).before
 }
 
-/** The largest distance from the mean, as a part of the mean. */
+/** The largest deviation from the mean, relative to the mean. */
 function unevenness(counts: readonly number[]): number {
   const mean = counts.reduce((sum, count) => sum + count, 0) / counts.length
   return Math.max(...counts.map((count) => Math.abs(count - mean) / mean))
@@ -107,7 +104,7 @@ async function assertEven(client: Client, ids: readonly number[]): Promise<void>
   say(`  ${shown.join('; ')}`)
   const [byBytes, byLeaders] = [unevenness(bytes), unevenness(leaders)]
   say(`  furthest from the mean: bytes ${(byBytes * 100).toFixed(1)} %, leaders ${(byLeaders * 100).toFixed(1)} %`)
-  if (byBytes > EVEN || byLeaders > EVEN) throw new Error('The brokers are not even')
+  if (byBytes > EVEN || byLeaders > EVEN) throw new Error('The brokers are not balanced')
 }
 
 /** Runs a command that moves replicas, and prints how fast each broker received bytes. */

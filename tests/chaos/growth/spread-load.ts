@@ -50,7 +50,7 @@ export class SpreadLoad implements AsyncDisposable {
     })
   }
 
-  /** Rejects if a record was refused, or if not every acknowledged record was read. */
+  /** Rejects if the broker rejected a record, or if an acknowledged record was not consumed. */
   async stop(): Promise<void> {
     this.#stop.abort(new Error('The load ends'))
     await this.#producing

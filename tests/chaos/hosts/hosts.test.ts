@@ -1,6 +1,6 @@
 /**
- * The hosts themselves: what is cut is cut and nothing else, and nothing of them is left. Skipped where namespaces are not
- * to be had, in CI too: not every CI may make them. What clusters on them do is by hand: run.ts.
+ * Tests the host fixture itself: partitions affect only their targets, and cleanup is complete. Skipped without network namespaces, even in
+ * CI, because not every CI system allows them. The cluster tests on these hosts are manual: see run.ts.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
@@ -11,14 +11,14 @@ import { Hosts } from './hosts.ts'
 import { BROKER_PORT, type Cut, rulesOf } from './network-partitions.ts'
 
 const options = Hosts.areToBeHad() ? {} : { skip: 'needs root, iproute2, iptables and network namespaces' }
-/** Packets that are dropped never arrive; those that are not arrive in far less. */
+/** Dropped packets never arrive; all others arrive in far less than this. */
 const CONNECT_MS = 500
 const SERVER = `require('node:net').createServer((socket) => socket.destroy()).listen(${BROKER_PORT}, () => console.log('listens'))`
 const CONNECT = `const [host] = process.argv.slice(1)
 const socket = require('node:net').connect({ host, port: ${BROKER_PORT}, timeout: ${CONNECT_MS} })
 socket.on('connect', () => process.exit(0)).on('timeout', () => process.exit(1)).on('error', () => process.exit(1))`
 
-/** Two hosts, of which the first listens where a broker would. */
+/** Two hosts. The first listens on the broker port. */
 async function fixture() {
   const stack = new DisposableStack()
   const hosts = stack.use(new Hosts(2))
@@ -38,7 +38,7 @@ async function fixture() {
 async function firstOutput(child: ChildProcess): Promise<void> {
   const ready = deferred<void>()
   child.stdout!.once('data', () => ready.resolve())
-  child.once('exit', (code) => ready.reject(new Error(`The server has ended with ${code}`)))
+  child.once('exit', (code) => ready.reject(new Error(`The server exited with code ${code}`)))
   await ready.promise
 }
 
@@ -47,7 +47,7 @@ async function connects(wrapper: readonly string[], address: string): Promise<bo
   return (await run(command!, args)).exitCode === 0
 }
 
-test('a host is cut off from whom it is to be, in each direction, until it is healed', options, async () => {
+test('a host is partitioned from the chosen peers, in either direction, until it is healed', options, async () => {
   using made = await fixture()
   const seen = async () => await Promise.all([made.isReachedByClients(), made.isReachedByPeers()])
   assert.deepEqual(await seen(), [true, true])
@@ -68,7 +68,7 @@ test('a host is cut off from whom it is to be, in each direction, until it is he
   assert.deepEqual(await seen(), [true, true])
 })
 
-test('nothing is left of hosts that are done with, and those that are made beside them stay', options, () => {
+test('disposing hosts removes all their resources, and leaves other hosts intact', options, () => {
   const links = (): string => spawnSync('ip', ['-o', 'link'], { encoding: 'utf8' }).stdout
   const names = (): string => spawnSync('ip', ['netns', 'list'], { encoding: 'utf8' }).stdout
   const own = (text: string): string[] => text.match(new RegExp(`(?:ob|ov|ottla-)${process.pid}\\b[-\\d]*`, 'g')) ?? []

@@ -1,9 +1,9 @@
 /**
- * Owns hosts made of network namespaces: a bridge with a subnet of its own, and for each host a namespace with one
- * interface on that bridge. This process sees them through the bridge's address, which is where clients come from.
+ * Emulates hosts with network namespaces: a bridge with its own subnet, and one namespace per host with an interface on that bridge. This
+ * process, and thus the clients, reach the hosts from the bridge's address.
  *
- * Packets are cut by rules inside a host's namespace alone, so nothing of this machine's own network changes. What was
- * made is removed again, and nothing else, at the latest when the process ends: names carry its id.
+ * Packets are dropped only by rules inside a host's namespace, so the machine's own network is unaffected. The created resources, and only
+ * those, are removed at the latest when the process exits; their names contain its pid.
  */
 import { spawnSync } from 'node:child_process'
 
@@ -12,16 +12,16 @@ const SUBNETS = 250
 
 export interface Host {
   readonly address: string
-  /** Words in front of a command that run it on this host. `ip` replaces itself, so the process gets signals. */
+  /** The prefix that runs a command on this host. `ip` execs the command, so signals reach it. */
   readonly wrapper: readonly string[]
 }
 
-/** Packets that are dropped on one host; the text of a rule as iptables-restore takes it. */
+/** A rule that drops packets on one host, in iptables-restore syntax. */
 export type DropRule = string
 
 export class Hosts implements Disposable {
   readonly all: readonly Host[]
-  /** Of this process, on the hosts' network. */
+  /** The address of this process on the hosts' network. */
   readonly clientAddress: string
   readonly #undo: string[][] = []
 
@@ -29,7 +29,7 @@ export class Hosts implements Disposable {
     for (const args of this.#undo.splice(0).reverse()) spawnSync('ip', args)
   }
 
-  /** Whether this process may make namespaces, and cut packets in them. */
+  /** Whether this process may create namespaces and drop packets in them. */
   static areToBeHad(): boolean {
     if (process.platform !== 'linux' || process.getuid?.() !== 0) return false
     try {
@@ -54,13 +54,13 @@ export class Hosts implements Disposable {
     }
   }
 
-  /** Drops packets on a host, beside what is dropped already: all rules are there at once. */
+  /** Atomically adds drop rules to a host's existing ones. */
   drop(index: number, rules: readonly DropRule[]): void {
     const input = `*filter\n${rules.join('\n')}\nCOMMIT\n`
     run('ip', ['netns', 'exec', namespaceName(index), 'iptables-restore', '--noflush'], input)
   }
 
-  /** Counts what the hosts send each other over connections to this port, with the headers of the packets. `heal` ends it. */
+  /** Counts the bytes, including packet headers, that the hosts exchange on connections to this port. `heal` stops the count. */
   countTraffic(port: number): void {
     for (const [index, { address }] of this.all.entries()) {
       const others = this.all.filter((one) => one.address !== address)
@@ -79,7 +79,7 @@ export class Hosts implements Disposable {
     return counted.reduce((sum, bytes) => sum + bytes, 0)
   }
 
-  /** Drops nothing any more. */
+  /** Removes all drop rules. */
   heal(index: number): void {
     run('ip', ['netns', 'exec', namespaceName(index), 'iptables', '-w', '-F'])
   }
@@ -124,19 +124,19 @@ function namespaceName(index: number): string {
   return `ottla-${process.pid}-${index}`
 }
 
-/** The first three numbers of addresses that nothing here has yet. */
+/** Returns the first three octets of an unused subnet. */
 function freeSubnet(): string {
   const used = run('ip', ['-4', '-o', 'addr'])
   for (let i = 0; i < SUBNETS; i++) {
     const subnet = `10.77.${(process.pid + i) % SUBNETS}`
     if (!used.includes(` ${subnet}.`)) return subnet
   }
-  throw new Error('Cannot make hosts: every subnet of 10.77 is in use')
+  throw new Error('Cannot create hosts: every subnet of 10.77 is in use')
 }
 
 function run(command: string, args: readonly string[], input = ''): string {
   const { status, stdout, stderr, error } = spawnSync(command, args, { input, encoding: 'utf8' })
   if (error !== undefined) throw error
-  if (status !== 0) throw new Error(`Cannot go on: "${command} ${args.join(' ')}" ended with ${status}: ${stderr}`)
+  if (status !== 0) throw new Error(`"${command} ${args.join(' ')}" exited with ${status}: ${stderr}`)
   return stdout
 }

@@ -1,6 +1,4 @@
-/**
- * The packets that a host drops when it is cut off: those from or to certain hosts or ports, in one or both directions.
- */
+/** The packets that a partitioned host drops: those from or to certain hosts or ports, in one or both directions. */
 import type { DropRule, Host } from './hosts.ts'
 
 export const BROKER_PORT = 9092
@@ -12,7 +10,7 @@ export type CutDirection = 'both' | 'in' | 'out'
 
 export interface Cut {
   readonly from: CutFrom
-  /** As the host sees it that is cut off. Default: both. */
+  /** From the partitioned host's point of view. Default: both. */
   readonly direction?: CutDirection
 }
 
@@ -38,7 +36,7 @@ function matchesOf(from: CutFrom, { others, clientAddress }: CutPlaces): Matches
     case 'clients':
       return [[`-s ${clientAddress}`], [`-d ${clientAddress}`]]
     case 'etcd':
-      // Only the requests of this host's broker are cut. The etcd member on this host still serves the others.
+      // Only the requests of this host's broker are dropped. The etcd member on this host still serves the others.
       return [[`-p tcp --sport ${ETCD_PORT}`], [`-p tcp --dport ${ETCD_PORT}`]]
     case 'peers': {
       const ports = ['--sport', '--dport'].map((side) => `-p tcp ${side} ${BROKER_PORT}`)

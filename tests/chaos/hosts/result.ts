@@ -1,4 +1,4 @@
-/** Owns reading back what one client of a trial produced, by two readers, and the account of it. */
+/** Reads back the records of one client of a trial with two independent readers, and computes the result. */
 import type { Client } from '@ottla/client'
 import { readTopic } from '@ottla/client/testing/whole-topic.ts'
 import type { MemberProcess } from '../../compat/groups/member-process.ts'
@@ -15,12 +15,12 @@ export interface Participant {
 
 export interface ClientResult extends PartitionTally {
   readonly kind: SteadyKind
-  /** Without an acknowledgement, in the partition where it was longest. */
+  /** The longest time without an acknowledgement on any partition. */
   readonly gapMs: number
-  /** As a group's member, without a record. */
+  /** The longest time in which the group member received no record. */
   readonly groupGapMs: number
   readonly acknowledged: number
-  /** Records that a reader without a group was not given next, or that a group was never given. */
+  /** Records that the assigned consumer did not receive in sequence, or that the group never received. */
   readonly unread: number
   readonly failures: readonly string[]
 }
@@ -28,7 +28,7 @@ export interface ClientResult extends PartitionTally {
 export interface ResultOptions {
   readonly client: Client
   readonly scene: Scene
-  /** When it was struck, and when the producers were told to end, by the wall clock. */
+  /** The wall-clock times at which the fault was injected, and at which the producers were stopped. */
   readonly fromMs: number
   readonly untilMs: number
 }
@@ -75,7 +75,7 @@ async function partOf(participant: Participant, options: ResultOptions & { parti
   }
 }
 
-/** Readers may be a moment behind the producers; what they have not been given by then they never are. */
+/** Consumers may lag slightly behind the producers. Records not delivered by the deadline are considered missing. */
 async function unreadOf(
   { steady, member }: Participant,
   { stored, partition }: { stored: readonly Placed[]; partition: number },
@@ -94,7 +94,7 @@ async function unreadOf(
   return unread
 }
 
-/** A member may have to let a session end before it reads on, or its own time-outs where a leader said nothing. */
+/** A member may have to wait for a session to expire, or for its own timeouts if a leader was unresponsive. */
 const READERS_MS_MAX = 90_000
 
 function deliveredTo(member: MemberProcess, partition: number): Seen[] {
@@ -107,7 +107,7 @@ function times(seen: readonly Seen[]): number[] {
   return seen.map(({ atMs }) => atMs)
 }
 
-/** librdkafka reads the same. */
+/** Checks that librdkafka reads the same records. */
 async function sameAs(
   stored: readonly Placed[],
   topic: string,
@@ -116,7 +116,7 @@ async function sameAs(
   const place = ['-b', scene.cluster.bootstrap, '-t', topic, '-p', String(partition)]
   const { output } = await succeed('kcat', ['-C', ...place, '-o', 'beginning', '-e', '-q', '-f', '%o %s\n'])
   const expected = stored.map(({ offset, number }) => `${offset} ${number}\n`).join('')
-  if (String(output) !== expected) throw new Error(`Cannot trust "${topic}-${partition}": two readers differ about it`)
+  if (String(output) !== expected) throw new Error(`Two readers read different records from "${topic}-${partition}"`)
 }
 
 /** All records of a partition, as our client reads them. */

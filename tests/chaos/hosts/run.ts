@@ -1,8 +1,7 @@
 /**
- * Clusters on hosts made of network namespaces, under load while something is done to them:
- * `npm run interop -- hosts [--verbose] [SCENARIO …]`; a scenario is run when its name has one of the words in it.
- * Prints a table; exit code 1 where a promise was broken. Needs root, iproute2, iptables, etcd-server, kcat and
- * python3-confluent-kafka. See docs/operate/clusters.md.
+ * Injects faults into loaded clusters whose hosts are network namespaces: `npm run interop -- hosts [--verbose] [SCENARIO …]`. Runs the
+ * scenarios whose names contain one of the arguments. Prints a table, and exits with 1 if a guarantee was violated. Needs root, iproute2,
+ * iptables, etcd-server, kcat and python3-confluent-kafka. See docs/operate/clusters.md.
  */
 import { parseArgs } from 'node:util'
 import { endProcess } from '@ottla/base/process'
@@ -29,7 +28,7 @@ const COLUMNS = [
 const FAILURES_SHOWN = 3
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { verbose: { type: 'boolean' } } })
-// Each process of a cluster is ended with this one.
+// Each cluster process adds an exit listener to this one.
 process.setMaxListeners(0)
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130))
 endProcess(await main())
@@ -46,7 +45,7 @@ async function main(): Promise<number> {
   return broken === 0 ? 0 : 1
 }
 
-/** How many promises were broken. */
+/** Returns the number of violated guarantees. */
 async function runOne(scenario: Scenario): Promise<number> {
   try {
     const { clients } = await trial(scenario)

@@ -1,4 +1,4 @@
-/** The list of what is done to clusters on hosts, and how soon producers must continue afterwards. */
+/** The fault scenarios for clusters on hosts, and how soon producers must resume after each. */
 import { systemTimers } from '@ottla/base/time'
 import type { HostsFixture } from './hosts-fixture.ts'
 import type { Cut } from './network-partitions.ts'
@@ -30,14 +30,14 @@ export interface Scenario {
   /** The longest time without an acknowledgement that a producer may have. */
   readonly gapMsMax: number
   /**
-   * The leader does not reply, but its connections stay open. Clients notice this by their request timeout, unless they
-   * ask other brokers earlier. Only Ottla's client does, so the others may take this timeout in addition.
+   * The leader does not respond, but its connections stay open. Clients detect this by their request timeout, unless they query other
+   * brokers earlier. Only Ottla's client does, so the others are allowed this timeout in addition.
    */
   readonly isSilent?: true
-  /** Producers continue only after the mend. */
+  /** Producers resume only after the fault is healed. */
   readonly isMendedUnresumed?: true
   readonly strike: (scene: Scene) => Promise<void> | void
-  /** The shortest time between the strike and the mend. */
+  /** The minimum duration of the fault. */
   readonly leftMs: number
   /** Afterwards all brokers run and reach each other. */
   readonly mend: (scene: Scene) => Promise<void> | void
@@ -158,8 +158,8 @@ function silentCut(name: string, cut: Cut): Scenario {
 }
 
 /**
- * The leader keeps leading, because the other brokers can still reach it. Producers continue when the cut is over. The
- * kernel then sends the requests in flight again, after at most the length of the cut.
+ * The leader stays leader, because the other brokers can still reach it. Producers resume when the partition heals. The kernel then
+ * retransmits the in-flight requests, after at most the duration of the partition.
  */
 function unreachable(): Pick<Scenario, 'gapMsMax' | 'isSilent' | 'isMendedUnresumed' | 'leftMs'> {
   return { isMendedUnresumed: true, gapMsMax: SESSION_MS + SILENCE_MS_MAX, isSilent: true, leftMs: SESSION_MS }

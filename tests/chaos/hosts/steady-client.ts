@@ -1,4 +1,4 @@
-/** Owns one client of a trial: its process, which produces and reads all the time, and what that has told so far. */
+/** One client of a trial: its process, which produces and consumes continuously, and what it has reported so far. */
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import type { Readable, Writable } from 'node:stream'
 import { deferred } from '@ottla/base'
@@ -10,9 +10,9 @@ export interface SteadyKind {
   readonly command: readonly string[]
   /** Whether it can read partitions without a group. */
   readonly readsAssigned: boolean
-  /** How long it waits for an answer before it tries elsewhere, in ms: its default. Ours asks others meanwhile. */
+  /** The client's default request timeout in ms, after which it tries another broker. Ottla's client queries others meanwhile. */
   readonly patienceMs?: number
-  /** Asks the leader that it knows again and again while its connection stands, however long that says nothing. */
+  /** The client keeps retrying the known leader while the connection is open, however long the leader is unresponsive. */
   readonly isFaithful?: true
 }
 
@@ -39,7 +39,7 @@ export interface Seen {
 const FAILURES_MAX = 1000
 const COMPLAINTS_CHARS_MAX = 4000
 
-/** A run that ends early must not leave its processes behind. */
+/** An aborted run must not leak its processes. */
 const alive = new Set<{ kill(signal: NodeJS.Signals): boolean }>()
 process.once('exit', () => {
   for (const child of alive) child.kill('SIGKILL')
@@ -50,13 +50,13 @@ export class SteadyClient implements AsyncDisposable {
   readonly topic: string
   readonly acked: Seen[] = []
   readonly read: Seen[] = []
-  /** What it told of records that were refused, and of its own end. */
+  /** The client's reports of rejected records and of its own exit. */
   readonly failures: string[] = []
   readonly #child: ChildProcessByStdio<Writable, Readable, Readable>
   readonly #exited = deferred<void>()
   readonly #finished = deferred<void>()
   #line = ''
-  /** What it has written to standard error: lost connections, mostly. */
+  /** The client's standard error, mostly about lost connections. */
   #complaints = ''
 
   /** `login` is a file with a SteadyLogin; kafkajs has none. */
@@ -81,7 +81,7 @@ export class SteadyClient implements AsyncDisposable {
     this.#finished.promise.catch(() => {})
   }
 
-  /** Makes no new records; resolves once each that was made has its outcome. */
+  /** Stops producing, and resolves when every record has an outcome. */
   async finish(): Promise<void> {
     this.#child.stdin.end()
     await this.#finished.promise

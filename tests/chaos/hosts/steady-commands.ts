@@ -1,6 +1,6 @@
 /**
- * Owns the lines between a trial and its clients that produce and read all the time (steady-….ts, steady_….py): what they
- * tell on standard output. They get arguments, and the end of their input, which means: make no new records.
+ * The protocol between a trial and its continuous clients (steady-….ts, steady_….py). Clients take arguments and report on standard output.
+ * The end of standard input means: stop producing.
  */
 import { readFileSync } from 'node:fs'
 import { systemClock, systemTimers } from '@ottla/base/time'
@@ -10,23 +10,23 @@ export type SteadyTold =
   | { readonly acked: readonly [partition: number, offset: number, number: number]; readonly atMs: number }
   | { readonly read: readonly [partition: number, offset: number, number: number]; readonly atMs: number }
   | { readonly failed: string }
-  /** Every record that was made has its outcome. */
+  /** Every produced record has an outcome. */
   | { readonly finished: true }
 
-/** One record for each partition in so many ms: enough that some are always under way, little enough for a small machine. */
+/** The interval between the records of a partition: short enough that some are always in flight, and long enough for a small machine. */
 export const ROUND_MS = 20
-/** Made and without an outcome, for each partition; so a client that cannot go on rests. */
+/** The maximum number of in-flight records per partition, so that a blocked client stops producing. */
 export const UNDER_WAY_MAX = 200
 
 export interface SteadyArguments {
   readonly bootstrap: string
   readonly topic: string
   readonly partitions: readonly number[]
-  /** For a cluster with TLS and a login. */
+  /** For a cluster with TLS and SASL. */
   readonly login: SteadyLogin | null
 }
 
-/** A file has it as JSON. */
+/** Stored in a JSON file. */
 export interface SteadyLogin {
   /** The trusted certificates, in PEM form. */
   readonly ca: string
@@ -49,7 +49,7 @@ export function tellAcked(partition: number, offset: number, number: number): vo
   tellSteady({ acked: [partition, offset, number], atMs: systemClock.wallMs() })
 }
 
-/** Aborts with the end of input. */
+/** Aborts when standard input ends. */
 export function endOfInput(): AbortSignal {
   const over = new AbortController()
   process.stdin.on('end', () => over.abort())
@@ -57,7 +57,7 @@ export function endOfInput(): AbortSignal {
   return over.signal
 }
 
-/** Rests until the next round is due; not at all where the last one took longer. */
+/** Sleeps until the next round is due, unless the last round overran. */
 export async function nextRound(startMs: number): Promise<void> {
   await systemTimers.sleep(Math.max(0, startMs + ROUND_MS - systemClock.monotonicMs()))
 }

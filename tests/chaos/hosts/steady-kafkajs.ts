@@ -1,6 +1,6 @@
 /**
- * Produces to all partitions of a topic by kafkajs, idempotently and with its defaults otherwise; it cannot read assigned
- * partitions without a group. An idempotent kafkajs has one request under way to a broker. See steady-commands.ts.
+ * Produces to all partitions of a topic with kafkajs, with idempotence and otherwise default settings. kafkajs cannot consume assigned
+ * partitions without a group, and with idempotence has only one request in flight per broker. See steady-commands.ts.
  */
 import { systemClock } from '@ottla/base/time'
 import kafkajs from 'kafkajs'
@@ -22,7 +22,7 @@ await producer.connect()
 await Promise.all(partitions.map(produce))
 tellSteady({ finished: true })
 
-/** As many records at once as rounds have passed meanwhile. */
+/** Sends one record for each round that has elapsed. */
 async function produce(partition: number): Promise<void> {
   for (let next = 0, rounds = 1; !over.aborted; ) {
     const startMs = systemClock.monotonicMs()

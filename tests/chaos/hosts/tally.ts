@@ -1,9 +1,8 @@
 /**
- * Owns what came of one client's records: what was acknowledged against what two readers find in the end, and what was
- * seen on the way. Pure.
+ * Tallies one client's records: compares the acknowledged and delivered records with what two readers find in the final log. Pure.
  *
- * A producer numbers the records of a partition from 0 on and every one of them was acknowledged or refused, so each
- * number that was acknowledged is there, at the offset that was told, once, behind all smaller ones.
+ * A producer numbers the records of a partition from 0, and each is either acknowledged or rejected. So each acknowledged number must occur
+ * exactly once, at the acknowledged offset, after all smaller numbers.
  */
 export interface Placed {
   readonly offset: number
@@ -20,9 +19,9 @@ export interface PartitionTally {
 
 export interface PartitionEvidence {
   readonly acked: readonly Placed[]
-  /** All that the partition holds in the end, in its order. */
+  /** The final contents of the partition, in offset order. */
   readonly stored: readonly Placed[]
-  /** What readers were given while it went on, with repetitions. */
+  /** The records delivered during the run, including duplicates. */
   readonly delivered: readonly Placed[]
 }
 
@@ -38,13 +37,13 @@ export function tallyOf({ acked, stored, delivered }: PartitionEvidence): Partit
   return {
     lost: acked.filter(({ number }) => !byNumber.has(number)).length,
     twice: stored.length - byNumber.size,
-    // A second copy is out of order too, and counted once.
+    // A duplicate is also out of order, but is counted only once.
     reordered: reordered - echoes(stored),
     misplaced: [...acked, ...delivered].filter(({ offset, number }) => byOffset.get(offset) !== number).length,
   }
 }
 
-/** Copies of records that came before a larger number. */
+/** Counts the duplicates that follow a larger number. */
 function echoes(stored: readonly Placed[]): number {
   const known = new Set<number>()
   let highest = -1
@@ -63,7 +62,7 @@ export function undelivered(stored: readonly Placed[], delivered: readonly Place
   return stored.filter(({ number }) => !seen.has(number)).length
 }
 
-/** Of a reader that is to be given each record once, in order: what is not the next one. */
+/** Counts the out-of-sequence deliveries to a reader that should receive each record once, in order. */
 export function skips(delivered: readonly Placed[]): number {
   return delivered.filter(({ offset }, i) => offset !== i).length
 }

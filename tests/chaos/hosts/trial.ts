@@ -1,6 +1,6 @@
 /**
- * Owns one trial: a cluster on hosts under the load of every kind of client, one thing that is done to it, and what came
- * of it. Each client has a topic of two partitions; the victim leads one of them.
+ * One trial: a cluster on hosts under load from every kind of client, one fault, and the results. Each client has a topic with two
+ * partitions, one of which the victim leads.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { type Client, openClient } from '@ottla/client'
@@ -17,7 +17,7 @@ import { STEADY_KINDS, SteadyClient } from './steady-client.ts'
 
 const REPLICAS = 3
 const HOSTS = 3
-/** Of groups, to find one whose coordinator is, or is not, the victim. */
+/** The number of group names to try, to find one whose coordinator is, or is not, the victim. */
 const GROUP_NAMES = 40
 const MEMBERS: Readonly<Record<string, GroupClient>> = {
   ottla: OTTLA_CLASSIC,
@@ -26,9 +26,9 @@ const MEMBERS: Readonly<Record<string, GroupClient>> = {
 }
 /** The defaults of librdkafka and kafkajs that bound how soon another member may take over are of this order. */
 const MEMBER_TIMES = { sessionTimeoutMs: 10_000, heartbeatMs: 3_000, metadataAgeMs: 300_000 }
-/** Somebody whose last acknowledgement is older than this is not being acknowledged now. */
+/** A client whose last acknowledgement is older than this is considered stalled. */
 const FLOWING_MS = 500
-/** What does not flow again by then never does. */
+/** A client that has not resumed by then is considered permanently stalled. */
 const RESUME_MS_MAX = 90_000
 const CALM_MS = 2_000
 
@@ -76,7 +76,7 @@ class Trial {
     return { scenario: this.#scenario, clients }
   }
 
-  /** What is to happen happens, and is over; producers go on at both times. */
+  /** Injects the fault and heals it. Producers must resume after each step. */
   async #strike(scene: Scene, participants: readonly Participant[]): Promise<void> {
     const { strike, mend, leftMs, isSilent, isMendedUnresumed } = this.#scenario
     await strike(scene)
@@ -127,7 +127,7 @@ class Trial {
     })
   }
 
-  /** One for each kind of client, all coordinated by the victim or all by others. */
+  /** Returns one group per kind of client, all coordinated by the victim or all by other brokers. */
   async #groups({ victim }: Scene): Promise<string[]> {
     const isVictims = this.#scenario.victim === 'controller and coordinator'
     const coordinatorKeys = Array.from({ length: GROUP_NAMES }, (_, i) => `group-${i}`)
@@ -141,8 +141,8 @@ class Trial {
   }
 
   /**
-   * Resolves once every member reads. One that still asks a leader where to begin when that falls silent asks it again and
-   * again (kafkajs), and would show nothing about the group.
+   * Resolves once every member is consuming. A kafkajs member that is still listing offsets when the leader becomes unresponsive retries
+   * indefinitely, which would reveal nothing about the group.
    */
   async #reading(participants: readonly Participant[]): Promise<void> {
     await waitUntil('records for every member in every partition', async () => {
@@ -164,7 +164,7 @@ class Trial {
   }
 }
 
-/** The partitions of which the member has been given nothing yet. */
+/** The partitions from which the member has received no record yet. */
 function ungiven({ steady, member }: Participant): string[] {
   return Array.from({ length: PARTITIONS }, (_, i) => i)
     .filter((partition) => !member.deliveries.some(({ record: [, index] }) => index === partition))
@@ -176,7 +176,7 @@ function replicasOf({ victim, others }: Scene): number[] {
   return [victim, ...others].slice(0, REPLICAS)
 }
 
-/** The partitions that are not being acknowledged now. */
+/** The partitions that are currently stalled. */
 function still(steady: SteadyClient): string[] {
   const sinceMs = systemClock.wallMs() - FLOWING_MS
   return Array.from({ length: PARTITIONS }, (_, i) => i)

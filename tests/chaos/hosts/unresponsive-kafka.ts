@@ -1,7 +1,7 @@
 /**
- * How long librdkafka and kafkajs wait for a leader of Apache Kafka that says nothing any more, for comparison with
- * run.ts: `npm run interop -- hosts-kafka`. Three of its brokers on this machine, the first of them also the
- * controller; the second leads, and stands still for longer than a client waits. Needs java, and mvn once.
+ * Measures how long librdkafka and kafkajs wait for an unresponsive Apache Kafka leader, for comparison with run.ts: `npm run interop --
+ * hosts-kafka`. Runs three local brokers. The first is also the controller; the second is the leader, and is paused for longer than the
+ * client timeouts. Needs java, and mvn once.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { openClient } from '@ottla/client'

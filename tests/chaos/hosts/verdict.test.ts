@@ -22,11 +22,11 @@ const FINE: ClientResult = {
   unread: 0,
 }
 
-test('scenarios have names of their own', () => {
+test('scenario names are unique', () => {
   assert.equal(new Set(SCENARIOS.map(({ name }) => name)).size, SCENARIOS.length)
 })
 
-test('a result without a fault breaks nothing, and each fault breaks a promise', () => {
+test('a clean result violates no guarantee, and each anomaly violates one', () => {
   assert.deepEqual(brokenPromises(KILL, FINE), [])
   for (const fault of ['lost', 'twice', 'reordered', 'misplaced', 'unread']) {
     assert.deepEqual(brokenPromises(KILL, { ...FINE, [fault]: 2 }), [`2 ${fault}`])
@@ -35,7 +35,7 @@ test('a result without a fault breaks nothing, and each fault breaks a promise',
   assert.equal(brokenPromises(KILL, { ...FINE, gapMs: 3_001 }).length, 1)
 })
 
-test('where a leader says nothing our client goes on after a session, others when they give up the answer', () => {
+test('with an unresponsive leader, Ottla’s client resumes after a session timeout, and others after their request timeout', () => {
   for (const { name } of STEADY_KINDS) assert.equal(gapMsMax(KILL, kind(name)), 3_000)
   assert.equal(gapMsMax(PAUSE, kind('ottla')), 11_000)
   assert.equal(gapMsMax(PAUSE, kind('librdkafka')), 71_000)

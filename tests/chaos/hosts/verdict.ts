@@ -1,12 +1,12 @@
-/** Decides which promises the result of one client breaks. Pure functions. */
+/** Decides which guarantees a client's result violates. Pure functions. */
 import type { ClientResult } from './result.ts'
 import type { Scenario } from './scenarios.ts'
 import type { SteadyKind } from './steady-client.ts'
 
 /**
- * Where a leader says nothing, the clients of others go on when they do not wait for its answer any more; nobody can say
- * when where they then ask the same broker again. One that hears nobody may still have told them to look elsewhere, at the
- * end of its session, and be the one that they ask where.
+ * With an unresponsive leader, third-party clients resume after their request timeout; there is no bound for those that then retry the same
+ * broker. A broker that receives no traffic may still redirect clients when its session expires, and then be the broker from which they
+ * request metadata.
  */
 export function gapMsMax({ isSilent, gapMsMax: max }: Scenario, { patienceMs, isFaithful }: SteadyKind): number {
   if (isSilent !== true) return max

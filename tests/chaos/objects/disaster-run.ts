@@ -1,6 +1,6 @@
 /**
- * By hand: disaster.ts with three brokers, etcd and SeaweedFS (`micromamba install -c conda-forge seaweedfs`; WEED names its binary). kcat reads
- * the records. Usage: `npm run interop -- disaster`.
+ * Manual test: disaster.ts with three brokers, etcd and SeaweedFS (`micromamba install -c conda-forge seaweedfs`; WEED is the path of its
+ * binary). kcat reads the records. Usage: `npm run interop -- disaster`.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

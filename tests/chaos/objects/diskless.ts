@@ -1,8 +1,8 @@
 /**
- * By hand, as root: what a diskless topic costs, and what it survives. Three brokers on hosts of their own (../hosts/hosts.ts) with an etcd,
- * and an S3 server in memory that takes 100 ms for a PUT and 30 ms for a GET. Measures the latency at 1,000 records a second, the
- * throughput, the requests to the store and the bytes between the brokers. Then all brokers are killed, and two of three lose their disks.
- * At last each acknowledged record must be there.
+ * Manual test, as root, of the cost and durability of a diskless topic. Runs three brokers on separate hosts (../hosts/hosts.ts) with etcd,
+ * and an in-memory S3 server with 100 ms PUT and 30 ms GET latency. Measures the latency at 1,000 records per second, the throughput, the
+ * object store requests and the inter-broker traffic. Then kills all brokers and wipes two of the three disks. Every acknowledged record
+ * must survive.
  *
  *   npm run interop -- diskless [--seconds 60] [--partitions 12] [--megabytes 500]
  */
@@ -34,7 +34,7 @@ const TOPIC = 'diskless'
 const PLACES = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: TOPIC, partition }))
 const RECORD_BYTES = 1000
 const RATE = 1000
-/** Five batches of a partition are on their way at most. */
+/** At most five batches per partition are in flight. */
 const LINGER_MS = 50
 const TICK_MS = 10
 const CALL_RECORDS = 500
@@ -91,7 +91,7 @@ async function asFastAsPossible(producer: Producer, bytes: number): Promise<void
   await Promise.all(Array.from({ length: CALLS_MAX }, run))
 }
 
-/** Each acknowledged record is there, and none twice. Returns their number. */
+/** Checks that each acknowledged record is present exactly once. Returns their number. */
 async function check(client: Client): Promise<number> {
   const assignments = PLACES.map((place) => ({ ...place, from: 'beginning', until: 'end' }) as const)
   await using consumer = await AssignedConsumer.open(client, { assignments })
@@ -100,7 +100,7 @@ async function check(client: Client): Promise<number> {
     const number = value!.readDoubleLE()
     assert.equal(partition, number % PARTITIONS)
     assert.equal(value!.at(-1), number & 0xff)
-    assert(!found.has(number), `record ${number} is there twice`)
+    assert(!found.has(number), `record ${number} is duplicated`)
     found.add(number)
   })
   const lost = [...acknowledged].filter((number) => !found.has(number))
@@ -117,7 +117,7 @@ class Requests {
     this.#server = server
   }
 
-  /** Since the last call, for an hour. */
+  /** The requests since the last call, extrapolated to an hour. */
   told(): string {
     const hours = (systemClock.monotonicMs() - this.#startMs) / 3_600_000
     const lines = this.#server.requests.slice(this.#from)
@@ -155,7 +155,7 @@ const configs = { 'remote.storage.enable': 'true', 'diskless.enable': 'true', 'm
 const [made] = await createTopics(client, [{ name: TOPIC, assignments, configs }])
 if (made?.error) throw made.error
 
-/** What the brokers have sent each other since the last call, as a share of the records. */
+/** The inter-broker traffic since the last call, relative to the record bytes. */
 let toldBytes = 0
 const between = (recordBytes: number): string => {
   const bytes = hosts.trafficBytes - toldBytes

@@ -1,11 +1,11 @@
 /**
- * By hand: a topic that is much larger than what its brokers keep. Two brokers with an etcd write 10 GB into a directory of objects, and keep
- * about 1 GB each. Then a consumer reads all of it in order and checks each byte, while a producer goes on. At last one broker loses its
- * disk, comes back without it, and serves everything alone.
+ * Manual test of a topic that is much larger than its local retention. Two brokers with etcd write 10 GB to a directory object store, and
+ * retain about 1 GB each. A consumer then reads and verifies all of it in order while a producer keeps writing. Finally, one broker
+ * restarts with an empty disk and serves everything alone.
  *
  *   npm run interop -- tiered [--gigabytes 10] [--local-megabytes 1000]
  *
- * It needs half as much room again on the disk of the temporary files.
+ * Needs 1.5 times that much free space in the temporary directory.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, statfsSync } from 'node:fs'
@@ -35,14 +35,14 @@ const SEGMENT_BYTES = 32 * 1024 * 1024
 const RECORD_BYTES = 1000
 const CALL_RECORDS = 500
 const CALLS_MAX = 8
-/** While everything is read. */
+/** The write rate during the full read. */
 const WRITTEN_PER_SECOND = 2000
-/** What is read twice, to see the difference. The broker keeps 32 MB of what it has read from the store. */
+/** The number of records that are read twice, to compare cold and warm reads. The broker caches 32 MB of object store reads. */
 const WARM_RECORDS = 20_000
 const WAIT_MS_MAX = 1_800_000
 const PLACES = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: TOPIC, partition }))
 
-/** Each record has a part of this block, which begins at another place, behind its number. */
+/** Each record contains its number, followed by a slice of this block that starts at a different position. */
 const BLOCK = Buffer.from(Array.from({ length: 2 * RECORD_BYTES }, (_, at) => (at * at * 31 + at * 7) >>> 3))
 
 function recordValue(number: number): Buffer {
@@ -90,7 +90,7 @@ class Writer {
     )
   }
 
-  /** As fast as the brokers take it. */
+  /** Writes at full speed. */
   async fill(bytes: number): Promise<void> {
     const fillOne = async (): Promise<void> => {
       while (this.written * PARTITIONS * RECORD_BYTES < bytes) await this.write(CALL_RECORDS)
@@ -98,7 +98,7 @@ class Writer {
     await Promise.all(Array.from({ length: CALLS_MAX }, fillOne))
   }
 
-  /** Resolves when the signal has aborted and all is acknowledged. */
+  /** Resolves when the signal has aborted and all records are acknowledged. */
   async goOn(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await this.write(WRITTEN_PER_SECOND / 10 / PARTITIONS)
@@ -107,7 +107,7 @@ class Writer {
   }
 }
 
-/** Reads so many records of each partition, in order. Returns the longest wait for the next one. */
+/** Reads the given number of records from each partition, in order. Returns the longest wait for a record. */
 async function readAll(client: Client, until: number): Promise<number> {
   const assignments = PLACES.map((place) => ({ ...place, from: 'beginning', until }) as const)
   await using consumer = await AssignedConsumer.open(client, { assignments })
@@ -151,7 +151,7 @@ async function untilCopied(client: Client): Promise<void> {
   )
 }
 
-/** Lets the kernel forget what it holds of the segments, as if they were on another machine. */
+/** Evicts the segments from the page cache, as if they were on another machine. */
 async function forgetObjects(path: string): Promise<void> {
   const names = readdirSync(path, { recursive: true, encoding: 'utf8' })
   for (const name of names.filter((one) => one.endsWith('.segment'))) {
@@ -163,7 +163,7 @@ const { skip } = await needs('etcd-server')
 if (skip !== undefined) throw new Error(skip)
 using objects = new TempDirectory('objects')
 const { bavail, bsize } = statfsSync(objects.path)
-assert(bavail * bsize > ROOM_SHARE * TOTAL_BYTES + 4 * LOCAL_BYTES, 'The disk has too little room: use --gigabytes')
+assert(bavail * bsize > ROOM_SHARE * TOTAL_BYTES + 4 * LOCAL_BYTES, 'Not enough free disk space: use --gigabytes')
 await using cluster = await BrokerCluster.start({
   brokers: 2,
   settings: [

@@ -67,6 +67,6 @@ objectContract('S3ObjectStore on versitygw', async (t) => {
   return store
 })
 
-test('records leave the disk of a broker for a bucket, and come back from there after kill -9', async () => {
+test('records are offloaded to a bucket, and are read from it after kill -9', async () => {
   await readBackAfterKill(`s3://${BUCKET}/tiered?endpoint=${endpoint}&region=us-east-1`)
 })

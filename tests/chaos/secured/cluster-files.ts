@@ -1,7 +1,6 @@
 /**
- * Owns the files of a secured cluster: certificates, the trusted ones, settings and the first user. Each broker and the etcd have a
- * certificate of their own, and all share the file of the trusted ones. So certificates and settings are exchanged as an operator does
- * it: by other content in the same places.
+ * The files of a secured cluster: certificates, the trust store, settings and the initial user. Each broker and etcd have their own
+ * certificate, and all share one trust store. Certificates and settings are rotated as an operator would, by overwriting the files.
  */
 import { readFileSync } from 'node:fs'
 import type { CertificateAuthority, CertifiedKey } from '../../support/certificates.ts'
@@ -22,7 +21,7 @@ export class ClusterFiles implements Disposable {
     this.#directory.write('admin.scram', [`${MECHANISM}=[name=${ADMIN.username},password=${ADMIN.password}]`])
   }
 
-  /** The users that a new cluster has. */
+  /** The initial users of a new cluster. */
   get users(): string {
     return this.#directory.of('admin.scram')
   }
@@ -36,13 +35,13 @@ export class ClusterFiles implements Disposable {
     return { cert: this.#directory.of(`${name}.pem`), key: this.#directory.of(`${name}.key`) }
   }
 
-  /** Brokers notice the change by themselves, the etcd only at its next start. */
+  /** Brokers reload the file automatically, and etcd at its next start. */
   trust(authorities: readonly CertificateAuthority[]): void {
     const certificates = authorities.map(({ cert }) => read(cert))
     this.#directory.write('trusted.pem', certificates)
   }
 
-  /** Writes a new certificate for the etcd, or for a broker, which serves on its listener and towards etcd. */
+  /** Writes a new certificate for etcd or a broker. A broker uses it both on its listener and as etcd's client. */
   async certify(name: string, authority: CertificateAuthority): Promise<void> {
     const made = await authority.certify(name)
     this.#directory.write(`${name}.pem`, [read(made.cert)])

@@ -1,7 +1,7 @@
 /**
- * A cluster that becomes a secured one, by hand: `npm run interop -- secured-migration`. At first its brokers speak to each other
- * without TLS and a login, and nothing controls access. Then, broker by broker, access control is switched on, and the brokers change
- * to a listener with both. Clients write and read all the time, and each broker makes a topic after each restart of another one.
+ * Manual test of securing a running cluster: `npm run interop -- secured-migration`. Initially, inter-broker traffic uses neither TLS nor
+ * SASL, and authorization is disabled. Rolling restarts then enable authorization, and move the brokers to a listener with TLS and SASL.
+ * Clients produce and consume throughout, and a topic is created through each broker after every restart.
  */
 
 import { openClient } from '@ottla/client'
@@ -16,7 +16,7 @@ const say = (text: string): void => void process.stdout.write(`${text}\n`)
 using authority = await CertificateAuthority.make()
 const ports = await freePorts(BROKER_IDS.length)
 const inside = (id: number): string => `PLAINTEXT://127.0.0.1:${ports[id - 1]}`
-/** The clients may do everything, and nobody else: brokers must show what they are. */
+/** Only the clients are superusers, so brokers must authenticate. */
 const CLIENTS = 'super.users=User:admin;User:ottla;User:librdkafka'
 const OPEN = ['security.inter.broker.protocol=PLAINTEXT', 'authorizer.class.name=', CLIENTS]
 const STEPS: readonly (readonly [string, readonly string[]])[] = [

@@ -1,7 +1,7 @@
 /**
- * A secured cluster under faults, by hand: `npm run interop -- secured`. Clients write to and read it all the time,
- * while its brokers are killed and restarted, and while all certificates are exchanged for those of another authority. Prints the
- * longest time without an acknowledgement for each step. Fails if an acknowledged record is lost, doubled or reordered.
+ * Manual fault test of a secured cluster: `npm run interop -- secured`. Clients produce and consume continuously while brokers are killed
+ * and restarted, and while all certificates are rotated to another CA. Prints the longest time without an acknowledgement for each step.
+ * Fails if an acknowledged record is lost, duplicated or reordered.
  */
 import assert from 'node:assert/strict'
 import { systemClock } from '@ottla/base/time'
@@ -19,7 +19,7 @@ const both = [old, next]
 await using cluster = await SecurityFixture.start(old, [old])
 const { brokers, files } = cluster
 
-/** Stops each broker in order and starts it again, one after the other. */
+/** Performs a rolling restart with clean shutdowns. */
 async function restartAll(): Promise<void> {
   for (const id of BROKER_IDS) {
     assert.equal((await brokers.broker(id).stop()).exitCode, 0, `broker ${id} stops`)
@@ -36,7 +36,7 @@ async function killAll(): Promise<void> {
   }
 }
 
-/** Lets running brokers notice files that change. */
+/** Changes files, and waits for running brokers to reload them. */
 async function reloaded(change: () => Promise<void> | void): Promise<void> {
   const before = BROKER_IDS.map((id) => brokers.broker(id).logLines.length)
   await change()
@@ -46,7 +46,7 @@ async function reloaded(change: () => Promise<void> | void): Promise<void> {
   }
 }
 
-/** No broker is restarted: the etcd is, which learns only so whom to trust, and makes the brokers connect anew. */
+/** No broker is restarted. etcd is, because it loads its trust store only at startup; this also makes the brokers reconnect. */
 async function trustEverywhere(authorities: readonly CertificateAuthority[]): Promise<void> {
   await reloaded(() => files.trust(authorities))
   await cluster.restartEtcd()

@@ -1,4 +1,4 @@
-/** The quick part of run.ts: one broker is killed, and comes back with a certificate of another authority. */
+/** The quick part of run.ts: one broker is killed, and restarts with a certificate from another CA. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CertificateAuthority } from '../../support/certificates.ts'
@@ -8,7 +8,7 @@ import { SteadyLoad } from './steady-load.ts'
 
 const VICTIM = 1
 
-test('a secured cluster loses nothing when a broker is killed, and comes back with a certificate of another authority', {
+test('a secured cluster loses no records when a broker is killed and restarts with a certificate from another CA', {
   ...(await needs('etcd-server', 'openssl', 'python3-confluent-kafka')),
   timeout: 120_000,
 }, async () => {

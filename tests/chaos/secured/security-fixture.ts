@@ -1,6 +1,6 @@
 /**
- * Owns three brokers and an etcd that trust each other by certificates and log in with SCRAM. Everything has TLS: clients, brokers
- * among themselves, and brokers towards the etcd, which wants a certificate. Access control is on.
+ * Three brokers and an etcd that trust each other's certificates, with SCRAM authentication. All connections use TLS: from clients, between
+ * brokers, and from brokers to etcd, which requires a client certificate. Authorization is enabled.
  */
 
 import { type Client, type ClientOptions, openClient } from '@ottla/client'
@@ -14,7 +14,7 @@ import { ADMIN, ClusterFiles, MECHANISM, read } from './cluster-files.ts'
 export const BROKER_IDS: readonly number[] = [1, 2, 3]
 
 export interface SecurityFixtureOptions {
-  /** For each broker, instead of, or besides, the settings of a secured one. */
+  /** Settings that override or extend those of each secured broker. */
   readonly settings?: readonly string[]
   /** Another listener for each broker. */
   readonly inside?: (id: number) => string
@@ -26,7 +26,7 @@ export class SecurityFixture implements AsyncDisposable {
   readonly #etcd: EtcdMember
   readonly #stack: AsyncDisposableStack
 
-  /** Resolves when all brokers serve. `trusted` are the authorities that all trust at first. */
+  /** Resolves when all brokers serve. `trusted` are the CAs that are trusted initially. */
   static async start(
     authority: CertificateAuthority,
     trusted: readonly CertificateAuthority[],
@@ -74,7 +74,7 @@ export class SecurityFixture implements AsyncDisposable {
     await this.#etcd.restart()
   }
 
-  /** For a client that may do everything. */
+  /** Returns the credentials of a superuser. */
   login(authorities: readonly CertificateAuthority[]): Pick<ClientOptions, 'ssl' | 'sasl'> {
     const ca = authorities.map(({ cert }) => read(cert)).join('')
     return { ssl: { ca }, sasl: { mechanism: MECHANISM, ...ADMIN } }
@@ -84,7 +84,7 @@ export class SecurityFixture implements AsyncDisposable {
     return await openClient({ bootstrap: this.bootstrap, ...this.login(authorities) })
   }
 
-  /** Makes a topic, and a user who may write and read it and nothing else. Returns the path of the user's login. */
+  /** Creates a topic, and a user who may only write and read it. Returns the path of the user's credentials. */
   async admit(
     client: Client,
     { user, topic, trusted }: { user: string; topic: string; trusted: readonly CertificateAuthority[] },

@@ -1,6 +1,6 @@
 /**
- * Owns clients that write to and read a secured cluster without a pause while something is done to it, and the account of what
- * came of their records: ours, and librdkafka.
+ * Clients (Ottla's and librdkafka) that continuously produce to and consume from a secured cluster during faults, and the verification of
+ * their records.
  */
 import assert from 'node:assert/strict'
 import { systemClock } from '@ottla/base/time'
@@ -14,7 +14,7 @@ import { longestGapMs, skips, tallyOf, undelivered } from '../hosts/tally.ts'
 import { BROKER_IDS, type SecurityFixture } from './security-fixture.ts'
 
 const PARTITIONS = [0, 1]
-/** A client whose last acknowledgement is older than this is not being acknowledged now. */
+/** A client whose last acknowledgement is older than this is considered stalled. */
 const FLOWING_MS = 500
 
 export class SteadyLoad implements AsyncDisposable {
@@ -36,7 +36,7 @@ export class SteadyLoad implements AsyncDisposable {
     }
     const load = new SteadyLoad(client, clients)
     await load.flows()
-    // From now on the load ends them.
+    // From here on, the load owns the clients.
     starting.move()
     return load
   }
@@ -60,7 +60,7 @@ export class SteadyLoad implements AsyncDisposable {
     })
   }
 
-  /** Does something to the cluster. Returns the longest time without an acknowledgement, by client. */
+  /** Performs an action on the cluster. Returns the longest time without an acknowledgement, by client. */
   async during(act: () => Promise<void>): Promise<Record<string, number>> {
     const fromMs = systemClock.wallMs()
     await act()
@@ -74,7 +74,7 @@ export class SteadyLoad implements AsyncDisposable {
     return Object.fromEntries(gaps)
   }
 
-  /** Ends the producers. Fails if an acknowledged record is lost, doubled, misplaced or was not read. Returns their number. */
+  /** Stops the producers. Fails if an acknowledged record is lost, duplicated, misplaced or not consumed. Returns the number of records. */
   async finish(client: Client): Promise<number> {
     await Promise.all(this.#clients.map((one) => one.finish()))
     for (const one of this.#clients) {

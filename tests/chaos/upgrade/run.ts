@@ -1,8 +1,7 @@
 /**
- * Clusters of two versions, by hand: `npm run interop -- upgrade REVISION`. Installs that revision in a
- * temporary directory, and runs three of its brokers on one etcd under load. First all brokers are upgraded to this
- * version and downgraded again. Then they are upgraded again, the metadata level is raised, and a broker of the old
- * revision must be refused.
+ * Manual mixed-version test: `npm run interop -- upgrade REVISION`. Installs that revision in a temporary directory, and runs three of its
+ * brokers on one etcd under load. All brokers are upgraded to this version, downgraded, and upgraded again. Then the metadata level is
+ * raised, and a broker of the old revision must fail to start.
  */
 import assert from 'node:assert/strict'
 import { METADATA_FEATURE, SUPPORTED_FEATURES } from '@ottla/metadata'

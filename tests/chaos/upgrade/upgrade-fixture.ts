@@ -1,7 +1,7 @@
 /**
- * Three brokers on one etcd, each of any version, and two clients that write all the time with acks=all: librdkafka's
- * idempotent producer in its own process, and Ottla's. The run fails if a client gets an error after which it cannot
- * continue, or if an acknowledged record is not there exactly once and in order.
+ * Three brokers of any version on one etcd, and two continuous producers with acks=all: librdkafka's idempotent producer in its own
+ * process, and Ottla's. The run fails if a client receives a fatal error, or if an acknowledged record is not stored exactly once and in
+ * order.
  */
 import assert from 'node:assert/strict'
 import { type Client, openClient } from '@ottla/client'
@@ -74,15 +74,15 @@ export class UpgradeFixture implements AsyncDisposable {
     this.#stack = parts.stack
   }
 
-  /** The controller is the last one, so that it leads brokers of the other version before one of them takes over. */
+  /** The controller comes last, so that it manages brokers of the other version before one of them takes over. */
   async inOrder(): Promise<number[]> {
     const { controllerId } = await this.cluster.image()
     return [...IDS.filter((id) => id !== controllerId), controllerId]
   }
 
   /**
-   * Stops a broker in order and starts it as another version. Resolves when it is in sync again and both clients have
-   * written more records.
+   * Shuts a broker down cleanly and starts it as another version. Resolves when it is back in sync and both clients have written more
+   * records.
    */
   async become(id: number, ottla: string): Promise<void> {
     await this.load.more(RECORDS)
@@ -128,7 +128,7 @@ export class UpgradeFixture implements AsyncDisposable {
     return (await this.cluster.image()).features.levels.get(METADATA_FEATURE) ?? null
   }
 
-  /** Ends the load. Checks that every acknowledged record is there once and in order. Returns their number. */
+  /** Stops the load. Checks that every acknowledged record is stored once and in order. Returns their number. */
   async finish(): Promise<number> {
     await this.load.stop()
     await this.#producer.finish()

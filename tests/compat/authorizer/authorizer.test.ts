@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { ownAnswers, rounds } from './questions.ts'
 
-test("access control lists decide as Apache Kafka's authorizer does", () => {
+test("ACL decisions match those of Apache Kafka's authorizer", () => {
   const recorded = readFileSync(new URL('answers.txt', import.meta.url), 'utf8')
     .trimEnd()
     .split('\n')

@@ -1,4 +1,4 @@
-/** Random access control lists, and random questions about them: the same for Kafka's authorizer and ours. */
+/** Random ACLs and random authorization requests, identical for Kafka's authorizer and Ottla's. */
 import { seededRandom } from '@ottla/base'
 import { type AclOperation, AclRules, operationBit, type Requester } from '@ottla/broker/testing/internals.ts'
 import { ACL_OPERATIONS, ACL_RESOURCE_TYPES, type Acl, type AclResourceType } from '@ottla/protocol'
@@ -6,7 +6,7 @@ import { ACL_OPERATIONS, ACL_RESOURCE_TYPES, type Acl, type AclResourceType } fr
 export interface Question {
   readonly client: Requester
   readonly type: AclResourceType
-  /** Null: any resource of the type. Kafka asks so whether a client may write to a topic. */
+  /** Null means any resource of the type. Kafka uses this to check whether a client may write to any topic. */
   readonly name: string | null
   readonly operation: AclOperation
 }
@@ -33,7 +33,7 @@ const SUPER_USERS = [[], ['User:root'], ['User:bob', 'User:root']]
 export function rounds(): Round[] {
   const random = seededRandom('authorizer')
   const one = <T>(list: readonly T[]): T => list[random.below(list.length)]!
-  /** Most lists and questions are about the same few things, so that they meet. */
+  /** Most ACLs and requests use the same few values, so that they match each other. */
   const often = <T>(few: readonly T[], all: readonly T[]): T => one(random.below(3) > 0 ? few : all)
   const type = (): AclResourceType => often(['topic'], TYPES)
   const acl = (): Acl => ({
@@ -59,7 +59,7 @@ export function rounds(): Round[] {
   }))
 }
 
-/** `1` for each question whose answer is yes, else `0`. */
+/** Returns `1` for each allowed request, and `0` for each denied one. */
 export function ownAnswers({ acls, superUsers, allowsUnlisted, questions }: Round): string {
   const rules = new AclRules(acls, { superUsers: new Set(superUsers), allowsUnlisted })
   const answers = questions.map(({ client, type, name, operation }) => {

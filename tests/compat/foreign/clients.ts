@@ -1,4 +1,4 @@
-/** The one list of foreign clients: how each program is made ready, and how it reads. */
+/** The list of third-party clients: how each test program is built, and how it consumes. */
 import { join } from 'node:path'
 import { NODE26, REPOSITORY } from '../../support/processes.ts'
 import type { Step } from '../../support/transcript.ts'
@@ -6,11 +6,11 @@ import { type Command, goProgram, javaProgram, npmProgram, pythonProgram, rustPr
 
 export interface ForeignClient {
   readonly name: string
-  /** The words that run the program. Throws SkipError. */
+  /** Returns the command line of the program. Throws SkipError. */
   readonly ready: (steps: Step[]) => Promise<Command>
-  /** Some clients read as members of a group alone; what they have stored is looked at all the same. */
+  /** Some clients can consume only as group members. Their stored records are verified anyway. */
   readonly readsAssigned: boolean
-  /** The protocols of groups that it knows. */
+  /** The group protocols that the client supports. */
   readonly groups: readonly GroupProtocol[]
 }
 
@@ -63,7 +63,7 @@ export const FOREIGN_CLIENTS: readonly ForeignClient[] = [
   { name: 'javascript @platformatic/kafka', ready: () => ours('platformatic.ts'), readsAssigned: false, groups: BOTH },
 ]
 
-/** Those that are installed with this project run where they are. */
+/** Clients that are installed with this project run in place. */
 async function ours(file: string): Promise<Command> {
   return [NODE26, join(REPOSITORY, 'tests/compat/foreign', 'javascript', file)]
 }

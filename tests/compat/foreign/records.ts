@@ -1,4 +1,4 @@
-/** Owns which records every foreign program sends; each program says it once more in its own language. */
+/** Defines the records that every third-party client sends. Each test program repeats this definition in its own language. */
 
 export const PARTITIONS = 3
 const TIMESTAMP_MS = 1_700_000_000_000
@@ -26,7 +26,7 @@ export function foreignRecord(number: number, codec: string): ForeignRecord {
   }
 }
 
-/** A record as it is to be found in its partition, in words. */
+/** The expected record in its partition, as text. */
 export interface ShownRecord {
   readonly offset: number
   readonly timestamp: number

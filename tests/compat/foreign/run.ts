@@ -1,6 +1,6 @@
 /**
- * Runs other people's clients against a broker of ours: `npm run interop -- foreign [NAME…]
- * [--transcript FILE]`. A NAME chooses the clients that have it in their names. See tests/README.md for what each needs.
+ * Runs third-party clients against an Ottla broker: `npm run interop -- foreign [NAME…] [--transcript FILE]`. A NAME selects the clients
+ * whose names contain it. See tests/README.md for their requirements.
  */
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
@@ -29,14 +29,14 @@ import { FOREIGN_CLIENTS, type ForeignClient, type GroupProtocol } from './clien
 import { expectedRecord, PARTITIONS, type ShownRecord } from './records.ts'
 import { type Said, saidIn } from './said.ts'
 
-/** Of each codec. */
+/** The number of records per codec. */
 const RECORDS = 1_000
 const ALL = RECORDS * CODECS.length
 
-/** The first version of ListGroups that tells the type. */
+/** The first ListGroups version that returns the group type. */
 const TYPES_MIN = 5
 
-/** librdkafka sends a batch plain where the codec would not make it smaller, which happens to tiny ones only. */
+/** librdkafka sends a batch uncompressed if compression would not shrink it, which happens only for tiny batches. */
 const PLAIN_RECORDS_MAX = 10
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { transcript: { type: 'string' } } })
@@ -44,7 +44,7 @@ const { values, positionals } = parseArgs({ allowPositionals: true, options: { t
 using directory = new TempDirectory('foreign')
 await using broker = await BrokerProcess.start({
   dataDir: directory.of('data'),
-  // The records' timestamps are of 2023, and must stay all the same.
+  // The records have timestamps from 2023, and must not be deleted by retention.
   args: ['--set', 'group.initial.rebalance.delay.ms=0', '--set', 'log.retention.ms=-1'],
 })
 const all = FOREIGN_CLIENTS.map((client) => ({
@@ -91,10 +91,7 @@ interface StoredGroup {
   readonly records: number
 }
 
-/**
- * Checks what a foreign program's groups have left behind: their kind, that all members left, their offsets.
- * Throws where something is not as it should be.
- */
+/** Checks the groups that a third-party client left: their type, that all members left, and their offsets. Throws on a mismatch. */
 async function checkGroup(connection: BrokerConnection, stored: StoredGroup): Promise<void> {
   const { topic, protocol, records } = stored
   const name = `${topic}-${protocol}`
@@ -115,9 +112,8 @@ interface StoredTopic {
 }
 
 /**
- * Checks what a foreign program has stored, with our own eyes: each record where it belongs and as it was sent,
- * in batches that carry the codec and are an idempotent producer's.
- * Throws where something is not as it should be.
+ * Independently verifies what a third-party client stored: each record is unchanged and in the right place, in batches with the expected
+ * codec and an idempotent producer id. Throws on a mismatch.
  */
 async function checkStored(connection: BrokerConnection, stored: StoredTopic): Promise<void> {
   const partitions = await allBatches(connection, stored.topic, PARTITIONS)

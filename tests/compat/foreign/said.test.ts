@@ -9,7 +9,7 @@ test('a result is the last JSON line, whatever a client wrote before it', () => 
   assert.deepEqual(saidIn(output), { ...said, error: '' })
 })
 
-test('no result, or half a one, is a failure and not a success', () => {
+test('a missing or partial result is a failure', () => {
   assert.throws(() => saidIn('Killed\n'), /Cannot find a result/)
   assert.throws(() => saidIn('{"ok":true}'), /Cannot read as a result/)
   assert.throws(() => saidIn(JSON.stringify({ ...said, produced: '5' })), /Cannot read as a result/)

@@ -1,4 +1,4 @@
-/** Owns the line that a foreign program prints: what it used, how many records went in and came out, and what failed. Pure. */
+/** Parses the result line of a third-party test program: what it used, how many records it produced and consumed, and what failed. Pure. */
 
 export interface Said {
   readonly client: string
@@ -11,7 +11,7 @@ export interface Said {
   readonly error: string
 }
 
-/** The last line that is JSON: some clients write there too. Throws where there is none, or it is not such a line. */
+/** Parses the last JSON line, because some clients also log to standard output. Throws if there is none, or if it is not a result. */
 export function saidIn(output: string): Said {
   const line = output.split('\n').findLast((text) => text.startsWith('{'))
   if (line === undefined) throw new Error(`Cannot find a result in what the program printed:\n${output}`)

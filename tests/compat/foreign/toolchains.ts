@@ -1,6 +1,6 @@
 /**
- * Owns making foreign programs ready to run: their sources are copied to a cache outside the repository and built there
- * by their language's own tools, with the versions that their manifests pin. What is missing here skips the program.
+ * Builds the third-party test programs. Their sources are copied to a cache outside the repository, and built there with each language's
+ * toolchain and the versions pinned in their manifests. A program is skipped if a prerequisite is missing.
  */
 import { cpSync, existsSync, mkdirSync, renameSync } from 'node:fs'
 import { homedir } from 'node:os'
@@ -10,7 +10,7 @@ import { REPOSITORY, type RunOptions, run } from '../../support/processes.ts'
 import { SkipError } from '../../support/run-parts.ts'
 import type { Step } from '../../support/transcript.ts'
 
-/** A compiler with a cold cache and one core; a guard, not a measurement. */
+/** Enough for a compiler with a cold cache and one core. It only guards against hangs. */
 const BUILD_MS_MAX = 1_200_000
 
 const SOURCES = join(REPOSITORY, 'tests/compat/foreign')
@@ -18,7 +18,7 @@ const SOURCES = join(REPOSITORY, 'tests/compat/foreign')
 /** Starts in half the time. */
 export const QUICK_JVM: readonly string[] = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Xmx256M']
 
-/** The words that run a program, before its arguments. */
+/** The command line of a program, without its arguments. */
 export type Command = readonly [program: string, ...args: string[]]
 
 export async function goProgram(folder: string, steps: Step[]): Promise<Command> {
@@ -27,7 +27,7 @@ export async function goProgram(folder: string, steps: Step[]): Promise<Command>
   return [join(place, 'program')]
 }
 
-/** `name` is the package's. */
+/** `name` is the package name. */
 export async function rustProgram(folder: string, name: string, steps: Step[]): Promise<Command> {
   const place = copied(folder)
   await build(['cargo', 'build', '--release', '--locked', '--quiet'], place, steps)
@@ -43,7 +43,7 @@ export async function pythonProgram(file: string, steps: Step[]): Promise<Comman
   return [python, join(place, file)]
 }
 
-/** Java compiles a program of one file as it starts it. */
+/** Java compiles a single-file program at launch. */
 export async function javaProgram(path: string): Promise<Command> {
   const jars = await kafkaJars().catch((error: Error) => {
     throw new SkipError(`needs Apache Kafka's jars: ${error.message}`)
@@ -86,7 +86,7 @@ function copied(folder: string): string {
   return place
 }
 
-/** A tool that is not there, or a package that cannot be had, is a reason to skip; each leaves its words behind. */
+/** A missing tool or an unavailable package skips the program. The output is recorded in either case. */
 async function build(words: Command, place: string, steps: Step[], env: Env = {}): Promise<void> {
   const [program, ...args] = words
   const options = { cwd: place, env, timeoutMs: BUILD_MS_MAX }

@@ -1,4 +1,4 @@
-/** The clients whose members take part in groups, and the assignors of each. */
+/** The clients that take part in the group tests, and the assignors of each. */
 import { NODE26, PYTHON, REPOSITORY } from '../../support/processes.ts'
 import type { Program } from './member-process.ts'
 
@@ -102,7 +102,7 @@ export const PLATFORMATIC_848: GroupClient = {
   ...PLATFORMATIC_ABILITIES,
 }
 
-/** These clients ask for metadata at the normal interval, which shows their faults: see tests/README.md. */
+/** These clients refresh metadata at the normal interval, which exposes their bugs: see tests/README.md. */
 export const PLATFORMATIC_UNSPARED = [
   unspared(PLATFORMATIC, 'classic'),
   unspared(PLATFORMATIC_848, 'consumer'),

@@ -1,6 +1,4 @@
-/**
- * Asks a broker about groups: the members and their partitions, the number of rebalances, and the committed offsets.
- */
+/** Queries a broker about groups: the members and their partitions, the number of rebalances, and the committed offsets. */
 import type { BrokerConnection } from '@ottla/client/connection'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'

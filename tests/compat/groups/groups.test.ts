@@ -1,7 +1,7 @@
 /**
- * Groups of foreign clients and of Ottla's client, each in its own process, against a broker process. Members share
- * partitions, groups do not affect each other, and a group rebalances only when members, subscriptions or partitions
- * change. groups/matrix.ts tries every client with each of its assignors, and groups/idle.ts a long rest.
+ * Groups of third-party clients and of Ottla's client, each in its own process, against a broker process. Members share partitions, groups
+ * do not affect each other, and a group rebalances only when members, subscriptions or partitions change. groups/matrix.ts tests every
+ * client with each of its assignors, and groups/idle.ts tests a long idle period.
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
@@ -80,9 +80,9 @@ describe('groups of clients', skip === undefined ? {} : { skip }, () => {
     return Party.of(client, { observer, bootstrap: broker.bootstrap, group, assignor, times })
   }
 
-  describe('settle in the fewest rounds', { concurrency: true }, () => {
+  describe('stabilize in the minimum number of rebalances', { concurrency: true }, () => {
     for (const { client, assignor } of CASES) {
-      test(`${client.name}, ${assignor}, when members come, go and die, and topics and partitions change`, async () => {
+      test(`${client.name}, ${assignor}, when members join, leave and crash, and topics and partitions change`, async () => {
         const group = nameOf('life', client, assignor)
         const life = parties.use(new GroupLife({ observer, bootstrap: broker.bootstrap, group, client, assignor }))
         await life.live()
@@ -91,13 +91,13 @@ describe('groups of clients', skip === undefined ? {} : { skip }, () => {
     }
 
     for (const { client, assignor } of PATTERN_CASES) {
-      test(`${client.name}, ${assignor}: a pattern takes in topics that come and lets go of those that are deleted`, async () => {
+      test(`${client.name}, ${assignor}: a pattern subscription adds created topics and drops deleted ones`, async () => {
         const group = nameOf('pattern', client, assignor)
         await livePattern({ observer, bootstrap: broker.bootstrap, group, client, assignor })
       })
     }
 
-    test('KIP-848: the broker itself sees partitions and matching topics that come and go', async () => {
+    test('KIP-848: the broker detects new partitions, and matching topics that are created or deleted', async () => {
       const { connection } = observer
       const group = 'broker-side-pattern'
       const feeds = ['regex.1', 'regex.2'].map((topic) => new TopicFeed(topic))
@@ -124,7 +124,7 @@ describe('groups of clients', skip === undefined ? {} : { skip }, () => {
       await settled(feeds[1]!.partitions(2), 1, DELETION_EPOCHS_MAX)
     })
 
-    test('members without a partition wait beside those that have one, whatever client they are', async () => {
+    test('surplus members stay idle without a partition, regardless of the client', async () => {
       const feed = new TopicFeed('three')
       await createTopic(observer.connection, { name: 'three', partitions: 3 })
       await using party = partyOf(CONFLUENT, 'roundrobin', 'five-at-three')
@@ -159,7 +159,7 @@ describe('groups of clients', skip === undefined ? {} : { skip }, () => {
     await party.hasAll([feed])
   })
 
-  test('twenty members have five of a hundred partitions each, and every group gets everything', async () => {
+  test('twenty members own five of a hundred partitions each, and every group receives all records', async () => {
     const feed = new TopicFeed('hundred')
     await createTopic(observer.connection, { name: 'hundred', partitions: CROWD_PARTITIONS })
     await using crowds = new AsyncDisposableStack()
@@ -177,7 +177,7 @@ describe('groups of clients', skip === undefined ? {} : { skip }, () => {
     for (const party of settled) await party.rests()
   })
 
-  test('go on from their committed offsets, with the same members, when the broker was killed', async () => {
+  test('resume from their committed offsets, with the same members, after the broker was killed', async () => {
     assert.equal(lives.length, CASES.length)
     await broker.kill()
     broker = await startBrokerOfGroups({ dataDir: directory.of('data'), listen: broker.bootstrap })

@@ -1,7 +1,7 @@
 /**
- * The life of one group of a client under continuous load: members join, leave, change their subscriptions and are
- * killed, and partitions are added. After each change the group must settle in the smallest number of rounds. It must
- * receive every record, and no record again after it was committed.
+ * The lifecycle of one client's group under continuous load: members join, leave, change their subscriptions and are killed, and partitions
+ * are added. After each change, the group must stabilize in the minimum number of rounds. It must receive every record, and none again
+ * after it was committed.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { createTopic } from '../../support/requests.ts'
@@ -50,7 +50,7 @@ const ROUNDS = {
   },
   consumer: { join: ONE, leave: ONE, subscribe: ONE, unsubscribe: ONE, partitions: ONE, die: TWO },
 } as const
-/** If a member must leave to change its subscription, the group may first settle without it. */
+/** If a member must leave to change its subscription, the group may first stabilize without it. */
 const LEAVE_AND_JOIN = { eager: ONE_OR_TWO, cooperative: { least: 1, most: 3 }, consumer: TWO } as const
 export type Change = keyof (typeof ROUNDS)['eager']
 
@@ -80,7 +80,7 @@ export class GroupLife implements AsyncDisposable {
     this.#other = new TopicFeed(`${group}.other`)
   }
 
-  /** The number of records that came again because they were not committed in time. */
+  /** The number of records that were redelivered because they were not committed in time. */
   get repeated(): number {
     return this.#party.repeated
   }
@@ -117,7 +117,7 @@ export class GroupLife implements AsyncDisposable {
     await this.#party.hasAll([this.#main, this.#other])
   }
 
-  /** Checks that the group has not rebalanced since it settled. */
+  /** Checks that the group has not rebalanced since it stabilized. */
   async rests(): Promise<void> {
     await this.#party.rests()
   }

@@ -22,7 +22,7 @@ export class Load implements AsyncDisposable {
     this.#running.catch(() => {})
   }
 
-  /** Resolves when no record is in flight. Rejects if the broker refused a record. */
+  /** Resolves when no record is in flight. Rejects if the broker rejected a record. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#ending.abort()
     await this.#running

@@ -1,9 +1,8 @@
 /**
- * Groups of all foreign clients with all their assignors, for a long time: `npm run interop -- groups-long
- * [SECONDS] [NAME]` (default 600). In the first half of the time, each group goes through its life (life.ts) again and
- * again. In the second half, the last group of each kind gets records and must not rebalance. Members send heartbeats
- * and ask for metadata five times a second, which is 15 times as often as by default. So ten minutes by default take 40
- * s here. Prints a line for each life. The exit code is 1 if one failed.
+ * Soak test of all third-party clients with all their assignors: `npm run interop -- groups-long [SECONDS] [NAME]` (default 600). In the
+ * first half, each group repeats its lifecycle (life.ts). In the second half, the last group of each kind consumes records and must not
+ * rebalance. Members heartbeat and refresh metadata five times per second, 15 times as often as by default, so 40 s here correspond to ten
+ * minutes with defaults. Prints a line per lifecycle, and exits with 1 if one failed.
  */
 import { systemClock } from '@ottla/base/time'
 import { needs } from '../../support/debian.ts'

@@ -22,7 +22,7 @@ export interface Delivery {
 
 const ERRORS_CHARS_MAX = 4000
 
-/** If a test fails before it disposes its processes, they must not stay behind. */
+/** A test that fails before disposing its processes must not leak them. */
 const alive = new Set<{ kill(signal: NodeJS.Signals): boolean }>()
 process.once('exit', () => {
   for (const child of alive) child.kill('SIGKILL')

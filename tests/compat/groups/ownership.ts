@@ -1,7 +1,7 @@
 /**
- * Reads from the coordinator's log which member owned which partition of a group, and from which offset on. This tells
- * how often a member may receive a record: once for each time that it took over the partition while the record was not
- * committed. Also finds partitions with two owners.
+ * Derives from the coordinator's log which member owned each partition of a group, and from which offset. This bounds how often a member
+ * may receive a record: once for each time it took over the partition while the record was uncommitted. Also detects partitions with two
+ * owners.
  */
 import type { GroupEvent } from './coordinator-log.ts'
 

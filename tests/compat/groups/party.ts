@@ -1,6 +1,6 @@
 /**
- * One group of foreign members under test. Checks that the right members own the right partitions, that the group
- * settles in the expected number of rounds, and that it receives every record exactly once.
+ * One group of third-party members under test. Checks that the right members own the right partitions, that the group stabilizes in the
+ * expected number of rounds, and that it receives every record exactly once.
  */
 import assert from 'node:assert/strict'
 import type { JoinCommand, MemberTimes } from '../../support/clients/member-commands.ts'
@@ -41,7 +41,7 @@ export interface Settled {
   readonly after?: string
   /** All partitions that must have an owner, as `topic-partition`. */
   readonly partitions: readonly string[]
-  /** The exact number of rounds since the group settled before. Default: not checked. */
+  /** The exact number of rounds since the group was last stable. Default: not checked. */
   readonly rounds?: number
   /** More rounds are allowed if members notice a change themselves, at different times. Default: `rounds`. */
   readonly roundsMax?: number
@@ -67,12 +67,12 @@ export class Party implements AsyncDisposable {
     this.#ownership = options.observer.follow(options.group, { rereads })
   }
 
-  /** The round in which the group settled last. */
+  /** The round in which the group last stabilized. */
   get round(): number {
     return this.#round
   }
 
-  /** The number of records that came again because they were not committed in time. */
+  /** The number of records that were redelivered because they were not committed in time. */
   get repeated(): number {
     return this.#deliveries.repeated
   }
@@ -134,9 +134,7 @@ export class Party implements AsyncDisposable {
     return view
   }
 
-  /**
-   * Checks that the group has not rebalanced since it settled. Rounds that the last change may still cause are allowed.
-   */
+  /** Checks that the group has not rebalanced since it stabilized. Rounds that the last change may still cause are allowed. */
   async rests(): Promise<GroupView> {
     const { group } = this.#options
     const isLate = this.#roundMax > this.#round
@@ -151,9 +149,9 @@ export class Party implements AsyncDisposable {
   }
 
   /**
-   * Resolves when every record that was written until now has arrived and is committed. Throws if a partition had two
-   * owners, if a record came to a member that did not own its partition, or if it came again after it was committed. A
-   * record that was not committed may come again after a rebalance.
+   * Resolves when every record written so far has been delivered and committed. Throws if a partition had two owners, if a record was
+   * delivered to a member that did not own its partition, or if it was redelivered after its commit. An uncommitted record may be
+   * redelivered after a rebalance.
    */
   async hasAll(feeds: readonly TopicFeed[]): Promise<void> {
     const values = feeds.flatMap((feed) => feed.values)
@@ -245,7 +243,7 @@ class Deliveries {
     }
   }
 
-  /** The number of repeated records. A group may deliver a record again if it was not committed in time. */
+  /** The number of redelivered records. A group may redeliver a record that was not committed in time. */
   get repeated(): number {
     return this.#count - this.#values.size
   }

@@ -37,7 +37,7 @@ class PatternLife implements AsyncDisposable {
     this.#second = new TopicFeed(`${options.group}.2`)
   }
 
-  /** Resolves when the group has settled with the first topic. */
+  /** Resolves when the group is stable with the first topic. */
   async begin(): Promise<void> {
     const { client, bootstrap, group } = this.#options
     await this.#create(`${group}.1`)

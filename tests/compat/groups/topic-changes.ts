@@ -1,4 +1,4 @@
-/** Adds partitions and deletes topics, for tests of groups. Throws if the broker refuses. */
+/** Adds partitions and deletes topics, for group tests. Throws if the broker rejects the request. */
 import assert from 'node:assert/strict'
 import type { BrokerConnection } from '@ottla/client/connection'
 import { errorName } from '@ottla/protocol'

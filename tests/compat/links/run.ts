@@ -1,10 +1,10 @@
 /**
- * Moves a cluster that is at work: `npm run interop -- links [SECONDS] [ottla] [kills]`. The source is Apache Kafka, or with
- * `ottla` another cluster of Ottla. With `kills` brokers end by `kill -9` every few seconds, in both clusters if both are Ottla's.
- * Topics with all kinds of records are mirrored under load while groups of several clients read them.
- * Then the mirrors are promoted, and producers and groups continue at the new cluster.
+ * Migrates a live cluster: `npm run interop -- links [SECONDS] [ottla] [kills]`. The source is Apache Kafka, or with `ottla` another Ottla
+ * cluster. With `kills`, brokers are killed with `kill -9` every few seconds, in both clusters if both are Ottla. Topics with all kinds of
+ * records are mirrored under load while groups of several clients consume them. Then the mirrors are promoted, and producers and groups
+ * continue on the new cluster.
  *
- * Passes if both logs are equal byte by byte, each group has each record, and what is read committed equals what was committed.
+ * Passes if both logs are byte-identical, each group received each record, and read_committed consumers read exactly what was committed.
  */
 import assert from 'node:assert/strict'
 import { systemTimers } from '@ottla/base/time'
@@ -34,7 +34,7 @@ const DELETED = 3
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 const WAIT_MS = 120_000
 const TIMES = { sessionTimeoutMs: 10_000, heartbeatMs: 1_000, metadataAgeMs: 1_000 }
-/** Of the link, so that groups have had time to commit and their offsets to arrive. */
+/** How long the link runs, so that groups can commit and their offsets can be synced. */
 const SETTLE_MS = 12_000
 
 const [seconds = '30', ...words] = process.argv.slice(2)
@@ -264,7 +264,7 @@ async function main(): Promise<void> {
   console.log('passed')
 }
 
-/** Ends one broker after the other by SIGKILL. Their first process starts them again. Returns the function that ends this. */
+/** Kills brokers in turn with SIGKILL; their supervisor restarts them. Returns a function that stops the kills. */
 function killBrokers(cluster: BrokerProcess): () => void {
   const stop = new AbortController()
   const run = async (): Promise<void> => {

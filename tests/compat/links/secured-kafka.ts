@@ -25,7 +25,7 @@ export class SecuredKafka implements AsyncDisposable {
     return this.#brokers.map(({ host, morePort }) => `${host}:${morePort}`).join(',')
   }
 
-  /** Where everybody is a superuser. */
+  /** The listener on which every client is a superuser. */
   get plaintext(): string {
     return this.#brokers[0]!.bootstrap
   }

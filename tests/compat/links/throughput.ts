@@ -1,7 +1,7 @@
 /**
- * How fast a link copies: `npm run interop -- links-throughput [GB] [CLASSPATH]`. The source is Apache Kafka with records of
- * 1 KB in 8 partitions. The same data are read by a consumer, copied by a link, and, if CLASSPATH has its classes, by MirrorMaker 2
- * to another broker of Ottla. At last the link rests, without new records.
+ * Measures link throughput: `npm run interop -- links-throughput [GB] [CLASSPATH]`. The source is Apache Kafka with 1 KB records in 8
+ * partitions. The same data is read by a consumer, mirrored by a link, and, if CLASSPATH contains it, mirrored by MirrorMaker 2 to another
+ * Ottla broker. Finally, the idle link is measured.
  */
 import { spawn } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

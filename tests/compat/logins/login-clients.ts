@@ -1,4 +1,4 @@
-/** The clients that log in: how each writes and reads a record, and what it says when the broker refuses its login. */
+/** The clients under authentication test: how each produces and consumes a record, and how it reports an authentication failure. */
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,7 +14,7 @@ import { goProgram } from '../foreign/toolchains.ts'
 import { type Login, MECHANISMS, type Mechanism } from './sasl-fixture.ts'
 
 const { Kafka, logLevel } = kafkajs
-/** A client that has not told its error by then never will. */
+/** The timeout for a client to report its error. */
 const TOLD_MS_MAX = 90_000
 
 export interface LoginClient {
@@ -24,17 +24,17 @@ export interface LoginClient {
   readonly ready?: () => Promise<void>
   /** Writes the text to the topic, and resolves with what the topic has. */
   readonly exchange: (login: Login, topic: string, text: string) => Promise<readonly string[]>
-  /** Tries to use the broker. Resolves with the client's own error as soon as the client tells it. */
+  /** Tries to use the broker. Resolves with the client's own error as soon as the client reports it. */
   readonly refusal: (login: Login) => Promise<string>
-  /** What a refusal says in this client's own words. */
+  /** Matches this client's message for an authentication failure. */
   readonly words: RegExp
-  /** The client does not see that its login with this mechanism is refused, as with Apache Kafka. It fails later, with another error. */
+  /** The client does not detect an authentication failure with this mechanism, as with Apache Kafka. It fails later with another error. */
   readonly isBlindTo?: Mechanism
 }
 
 const lines = (output: Buffer): string[] => output.toString().trim().split('\n')
 
-/** Starts a program, and ends it with the first line that it says about its login. */
+/** Starts a program, and stops it at its first output line about authentication. */
 async function firstWords([program, ...args]: readonly string[], wanted: RegExp): Promise<string> {
   const { promise, resolve, reject } = deferred<string>()
   const child = spawn(program!, args, {
@@ -51,7 +51,7 @@ async function firstWords([program, ...args]: readonly string[], wanted: RegExp)
   child.stdout.on('data', hear)
   child.stderr.on('data', hear)
   child.on('error', reject)
-  child.on('close', () => reject(new Error(`The client ended without an error about its login: ${said}`)))
+  child.on('close', () => reject(new Error(`The client exited without an authentication error: ${said}`)))
   try {
     return await promise
   } finally {
@@ -65,7 +65,7 @@ async function errorOf(attempt: Promise<unknown>): Promise<string> {
   } catch (error) {
     return `${(error as Error).name}: ${(error as Error).message}`
   }
-  throw new Error('The client was let in')
+  throw new Error('The client was authenticated')
 }
 
 function saslOf({ mechanism, username, password, token }: Login): SaslOptions | SaslTokenOptions {
@@ -160,7 +160,7 @@ const kcatWords = ({ bootstrap, mechanism, ca, username, password }: Login): str
 
 const KCAT: LoginClient = {
   name: 'kcat',
-  // It can make tokens that nobody has signed, and has no setting for others.
+  // It can create only unsigned tokens, and has no setting for others.
   mechanisms: MECHANISMS.filter((name) => name !== 'OAUTHBEARER'),
   exchange: async (login, topic, text) => {
     await succeed('kcat', [...kcatWords(login), '-P', '-t', topic], { input: `${text}\n` })
@@ -170,7 +170,7 @@ const KCAT: LoginClient = {
   words: /SASL authentication error/,
 }
 
-/** A program that takes the topic, the text and the login as JSON. */
+/** A program that takes the topic, the text and the credentials as JSON. */
 function program(
   text: Pick<LoginClient, 'name' | 'words'> & { prepare: () => Promise<readonly string[]> },
 ): LoginClient {

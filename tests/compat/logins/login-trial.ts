@@ -1,4 +1,6 @@
-/** One client, one mechanism, with or without TLS: logs in rightly and wrongly, and looks into the broker's log. */
+/**
+ * Tests one client with one mechanism, with or without TLS: authenticates with valid and invalid credentials, and checks the broker's log.
+ */
 import type { BrokerProcess } from '../../support/broker-process.ts'
 import type { LoginClient } from './login-clients.ts'
 import type { Mechanism, SaslFixture } from './sasl-fixture.ts'
@@ -12,12 +14,12 @@ export interface Trial {
 export interface TrialResult {
   /** From the start of the client until it had written and read. */
   readonly exchangeMs: number
-  /** From the start of the client until it told its error. */
+  /** The time from the client's start until it reported its error. */
   readonly refusedMs: number
-  /** From the broker's line in the log until the client told its error. */
+  /** The time from the broker's log line until the client reported its error. */
   readonly toldMs: number
   readonly error: string
-  /** Empty if everything was as it should be. */
+  /** Empty if the trial passed. */
   readonly faults: readonly string[]
 }
 
@@ -32,7 +34,7 @@ export const nameOf = ({ client, mechanism, hasTls }: Trial): string =>
 
 export async function tryLogin({ client, mechanism, hasTls }: Trial, broker: SaslFixture): Promise<TrialResult> {
   const faults: string[] = []
-  // The wrong login is first: kafkajs goes on with a password that was right.
+  // Try the invalid credentials first, because kafkajs keeps using a password that was valid.
   const before = broker.broker.logLines.length
   const wrong = broker.login(mechanism, { hasTls, isRight: false })
   const wrongMs = performance.now()

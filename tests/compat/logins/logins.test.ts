@@ -1,4 +1,6 @@
-/** librdkafka logs in with each mechanism, in turns with and without TLS. run.ts tries everything with all clients, by hand. */
+/**
+ * librdkafka authenticates with each mechanism, alternately with and without TLS. The manual run.ts covers all combinations and clients.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { needs } from '../../support/debian.ts'
@@ -8,7 +10,7 @@ import { type Mechanism, SaslFixture } from './sasl-fixture.ts'
 
 const WITH_TLS: readonly Mechanism[] = ['SCRAM-SHA-256', 'OAUTHBEARER']
 
-test('the right login is served, and a wrong one told and logged without its secret', {
+test('valid credentials are accepted, and invalid ones are reported and logged without the secret', {
   ...(await needs('python3-confluent-kafka', 'openssl')),
 }, async (t) => {
   await using broker = await SaslFixture.start()

@@ -1,7 +1,7 @@
 /**
- * Lets each client log in with each mechanism that it knows, with and without TLS: `npm run interop -- logins [NAME…]`. Only
- * trials whose names contain a NAME run. Prints a Markdown table. The exit code is 1 if something was not as it should be, or if a client
- * told its error later than a second after the broker had refused it.
+ * Authenticates each client with each mechanism that it supports, with and without TLS: `npm run interop -- logins [NAME…]`. Runs only the
+ * trials whose names contain a NAME. Prints a Markdown table. Exits with 1 if a trial failed, or if a client reported its error more than a
+ * second after the broker rejected it.
  */
 import { chosenParts, SkipError } from '../../support/run-parts.ts'
 import { LOGIN_CLIENTS } from './login-clients.ts'

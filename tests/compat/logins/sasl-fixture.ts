@@ -1,6 +1,6 @@
 /**
- * Owns a broker that wants a login on each of its listeners, one with TLS and one without, and an identity provider. Both sides of
- * a login are made here: what the broker knows, and what a client gets to log in with.
+ * A broker that requires SASL on both of its listeners, one with TLS and one without, and an identity provider. Creates both the broker's
+ * configuration and the clients' credentials.
  */
 import type { BrokerProcess } from '../../support/broker-process.ts'
 import { CertificateAuthority } from '../../support/certificates.ts'
@@ -12,19 +12,19 @@ import { TempDirectory } from '../../support/temp-directory.ts'
 export const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const
 export type Mechanism = (typeof MECHANISMS)[number]
 
-/** What a client needs to log in. */
+/** The credentials of a client. */
 export interface Login {
   readonly bootstrap: string
   readonly mechanism: Mechanism
-  /** The path of the authority that has signed the broker's certificate. Null: without TLS. */
+  /** The path of the CA that signed the broker's certificate. Null without TLS. */
   readonly ca: string | null
   readonly username: string
   readonly password: string
-  /** Of the identity provider, for OAUTHBEARER. */
+  /** A token from the identity provider, for OAUTHBEARER. */
   readonly token: string
   /** Where clients that fetch their token get the same one. */
   readonly tokenUrl: string
-  /** The path of a file with the same login as Kafka's client properties. */
+  /** The path of a Kafka client properties file with the same credentials. */
   readonly properties: string
 }
 
@@ -85,7 +85,7 @@ export class SaslFixture implements AsyncDisposable {
     this.broker = parts.broker
   }
 
-  /** A wrong login has another password, or a token that is for another service. */
+  /** Invalid credentials have a wrong password, or a token for another audience. */
   login(mechanism: Mechanism, { hasTls, isRight }: { hasTls: boolean; isRight: boolean }): Login {
     const ca = hasTls ? this.#authority.cert : null
     const password = isRight ? PASSWORD : WRONG
@@ -103,7 +103,7 @@ export class SaslFixture implements AsyncDisposable {
     }
   }
 
-  /** The secrets of all logins that the log shows. */
+  /** The secrets that appear in the log. */
   secretsInLog(): readonly string[] {
     const log = this.broker.logLines.join('\n')
     // Each token has a header and a signature; all begin with this.

@@ -45,7 +45,7 @@ const TOO_LATE: readonly KeptDifference[] = [
   { api: 'ShareAcknowledge', scenario: /^acknowledgements that cannot be$/, path: /^step 22: .*errorCode$/ },
 ].map((kept) => ({ reason: 'Record delivery in share groups', kafka: [0, null, 'NONE'], ...kept }))
 
-/** By it a leader finds out whether an unclean election has lost what the group had read. */
+/** A leader uses this field to detect whether an unclean election lost records that the group had read. */
 const WRITER_EPOCH: KeptDifference = {
   reason: 'Record delivery in share groups',
   path: /writerEpoch$/,

@@ -1,7 +1,6 @@
 /**
- * The rights that Apache Kafka 4.4 asks for, by API: facts of its request handlers. For APIs that Ottla serves, each of them is denied
- * once in a scenario (scenarios/rights-table.ts, scenarios/38-delegation-tokens.ts). An API without rights serves every client that has
- * logged in.
+ * The permissions that Apache Kafka 4.4's request handlers require, by API. For APIs that Ottla serves, each is denied once in a scenario
+ * (scenarios/rights-table.ts, scenarios/38-delegation-tokens.ts). An API without permissions serves every authenticated client.
  */
 import type { AclOperationName, AclResourceType } from '@ottla/protocol'
 

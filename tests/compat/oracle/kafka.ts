@@ -14,7 +14,7 @@ const SETTLE_MS = 120
 
 /** The class of a plug-in, which this directory has as source. */
 const PLUG_INS: Readonly<Partial<Record<ProfileName, string>>> = {
-  // Without it Kafka takes no metrics of clients.
+  // Without this plugin, Kafka accepts no client metrics.
   telemetry: 'TelemetryExporter',
   tiered: 'DirectoryStorage',
 }

@@ -2,9 +2,7 @@
 import type { At } from './scenario.ts'
 
 const TOPIC_OF_A_RUN = /^o-\d+-/
-/**
- * Random ids that brokers make for members of groups. They have two forms. A name often stands before the first form.
- */
+/** The random member ids that brokers generate. They have two formats, and the first is often prefixed with a name. */
 const MADE_ID = /[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/g
 const MADE_SHORT_ID = /^[\w-]{22}$/
 /** An id that no broker has. */
@@ -113,7 +111,7 @@ export class Learnt implements At {
   }
 }
 
-/** The part of a member id that the broker made. Names in scenarios are longer, or have a dash in the first part. */
+/** The broker-generated part of a member id. Names in scenarios are longer, or have a dash in the first part. */
 function madePart(id: string): string {
   return id.match(MADE_ID)?.[0] ?? (MADE_SHORT_ID.test(id) ? id : '')
 }

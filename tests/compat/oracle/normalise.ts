@@ -84,12 +84,12 @@ const time: Rule = (value) => {
 }
 const error: Rule = (value) => errorName(value as number)
 
-/** What brokers say in a login by SCRAM has random parts. */
+/** The broker's SCRAM messages contain random parts. */
 const loginMessage: Rule = (value) =>
   (value as Buffer)
     .toString('latin1')
     .replaceAll(/(?<=^|,)([rsv])=[^,]+/g, (_, letter: string) => `${letter}=<${letter}>`)
-/** Of a delegation token. Shown batches have fields of the same names, with small numbers: distances from the fixed time. */
+/** Fields of a delegation token. Decoded batches have fields with the same names, but with small values: distances from the fixed time. */
 const tokenTime: Rule = (value) => ((value as number) > OWN_TIMES_MS ? '<time>' : value)
 
 /** Fields that are shown by a symbol. */
@@ -110,7 +110,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   logAppendTimeMs: time,
   timestamp: time,
   authBytes: loginMessage,
-  // The rest of a token's time is another one each time.
+  // A token's remaining lifetime differs in each run.
   sessionLifetimeMs: (value) => (value === 0 || value === LOGIN_MS ? value : '<rest of a time>'),
   hmac: (value) => ((value as Buffer).length > 0 ? '<hmac>' : ''),
   tokenId: (value) => (value === '' ? '' : '<token>'),

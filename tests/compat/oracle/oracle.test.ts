@@ -24,18 +24,18 @@ const DIFFERENCES = new URL('../../../docs/reference/kafka-differences.md', impo
 const HANDLERS = new URL('../../../packages/broker/src/handlers/', import.meta.url)
 /** On a single broker, Kafka would unregister the broker that gets the request. */
 const CANNOT_BE_ASKED = ['UnregisterBroker v0 well']
-/** May only fall. */
+/** This number may only decrease. */
 const UNCOVERED_MAX = 32
-/** Of one scenario, so that a failure can be read. */
+/** The maximum number of differences shown per scenario, to keep failures readable. */
 const SHOWN_MAX = 12
 
-/** Records of scenarios are years old. The first check of what logs keep, 30 s after the start, would delete them. */
+/** Scenario records are years old. The first retention check, 30 s after startup, would delete them. */
 const NO_RETENTION = { 'log.initial.task.delay.ms': '3600000' }
 
 const met = new Set<KeptDifference>()
 
 for (const [api, scenarios] of Map.groupBy(SCENARIOS, ({ api }) => api)) {
-  describe(`${api.name} answers as Apache Kafka ${KAFKA_VERSION} does`, () => {
+  describe(`${api.name} responds like Apache Kafka ${KAFKA_VERSION}`, () => {
     const brokers = new Map<ProfileName, Ottla>()
     const recording = Recording.of(api)
     before(async () => {
@@ -60,7 +60,7 @@ for (const [api, scenarios] of Map.groupBy(SCENARIOS, ({ api }) => api)) {
   })
 }
 
-describe('what is known about the oracle', () => {
+describe('the oracle’s consistency', () => {
   test('each scenario has its own name', () => {
     const names = SCENARIOS.map(({ api, name }) => `${api.name}: ${name}`)
     assert.equal(new Set(names).size, names.length)
@@ -89,7 +89,7 @@ describe('what is known about the oracle', () => {
     assert.deepEqual(missing, CANNOT_BE_ASKED)
   })
 
-  test('each right that Kafka asks for is denied once, for every API that both serve', async () => {
+  test('each permission that Kafka requires is denied once, for every API that both serve', async () => {
     const missing = (await apisOfBoth()).flatMap(({ api }) => {
       const rights = rightsOf(api.name)?.filter((right) => !isDeniedOnce(api, right)) ?? ['is not in kafka-acls.ts']
       return rights.map((right) => `${api.name}: ${right}`)
@@ -97,7 +97,7 @@ describe('what is known about the oracle', () => {
     assert.deepEqual(missing, [])
   })
 
-  test('no handler asks for a right that Kafka does not ask for', () => {
+  test('no handler requires a permission that Kafka does not require', () => {
     const others: string[] = []
     for (const file of readdirSync(HANDLERS)) {
       const [, key] = /^(\d\d)-[a-z-]+\.ts$/.exec(file) ?? []
@@ -111,7 +111,7 @@ describe('what is known about the oracle', () => {
     assert.deepEqual(others, [])
   })
 
-  test('each kept difference has its reason in docs/reference/kafka-differences.md', () => {
+  test('each intended difference is explained in docs/reference/kafka-differences.md', () => {
     const chapters = [...readFileSync(DIFFERENCES, 'utf8').matchAll(/^### (.*)$/gm)].map(([, title]) => title)
     const reasons = new Set(KEPT_DIFFERENCES.map(({ reason }) => reason))
     assert.deepEqual(
@@ -120,7 +120,7 @@ describe('what is known about the oracle', () => {
     )
   })
 
-  test('each kept difference still occurs', () => {
+  test('each intended difference still occurs', () => {
     assert.deepEqual(
       KEPT_DIFFERENCES.filter((kept) => !met.has(kept) && kept.isOptional !== true),
       [],
@@ -179,9 +179,9 @@ function lineOf({ path, kafka, ottla }: { path: string; kafka: unknown; ottla: u
 }
 
 /**
- * Chooses the versions in which Ottla is asked. Kafka was asked in all. Ottla is asked in the first and the last one, and in each in
- * which Kafka's answer changes. The scenarios of an API take turns with the other versions.
- * `turn` is the number of the scenario among those of its API.
+ * Chooses the versions in which Ottla is tested; Kafka was recorded in all. These are the first and last version, and each version in which
+ * Kafka's response changes. The remaining versions are distributed round-robin over the scenarios of an API. `turn` is the scenario's index
+ * among them.
  */
 function chosenVersions(scenario: Scenario, recording: Recording, turn: number): number[] {
   const versions = versionsOf(scenario)

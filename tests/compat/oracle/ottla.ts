@@ -9,11 +9,11 @@ export class Ottla implements AsyncDisposable {
   readonly #broker: Broker
   readonly target: Target
 
-  /** `settings` count where the profile says nothing. */
+  /** `settings` apply unless the profile overrides them. */
   static async start(profile: ProfileName, settings: Readonly<Record<string, string>> = {}): Promise<Ottla> {
     const all = { ...settings, ...PROFILES[profile] }
     if (profile === 'logins') {
-      // Clients come to the first listener.
+      // Clients connect to the first listener.
       const listeners = 'LOGIN://127.0.0.1:0,PLAINTEXT://127.0.0.1:0'
       return new Ottla(await Broker.start({ storage: 'memory', settings: { ...all, listeners } }))
     }

@@ -9,7 +9,7 @@ export type ProfileName = keyof typeof PROFILES
 const MODULES = 'org.apache.kafka.common.security'
 /** See TOKENS in scenarios/17-logins.ts. */
 export const PROVIDER_KEYS = new URL('provider-keys.json', import.meta.url).href
-/** How long a login with SCRAM-SHA-512 counts. */
+/** The lifetime of a SCRAM-SHA-512 session. */
 export const LOGIN_MS = 3_600_000
 
 const SHARED = {
@@ -20,7 +20,7 @@ const SHARED = {
   'transaction.state.log.min.isr': '1',
   'share.coordinator.state.topic.replication.factor': '1',
   'share.coordinator.state.topic.min.isr': '1',
-  // By default, Kafka waits up to a second before it assigns partitions anew. Ottla never does.
+  // By default, Kafka waits up to a second before it recomputes an assignment. Ottla never waits.
   'group.consumer.assignment.interval.ms': '0',
   'group.share.assignment.interval.ms': '0',
   'group.streams.assignment.interval.ms': '0',
@@ -73,7 +73,7 @@ export const PROFILES = {
     'transaction.abort.timed.out.transaction.cleanup.interval.ms': '50',
     'group.initial.rebalance.delay.ms': '0',
   },
-  /** For access control lists. Without any, everybody may do everything. */
+  /** For ACLs. Without any ACL, all operations are allowed. */
   guarded: {
     ...SHARED,
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
@@ -81,7 +81,7 @@ export const PROFILES = {
     'transaction.state.log.num.partitions': '1',
     'group.initial.rebalance.delay.ms': '0',
   },
-  /** For logins: clients come to the listener LOGIN, which has SASL. */
+  /** For authentication: clients connect to the SASL listener LOGIN. */
   logins: {
     ...SHARED,
     'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,LOGIN:SASL_PLAINTEXT',
@@ -112,7 +112,7 @@ export const PROFILES = {
     'log.retention.check.interval.ms': '100',
     'log.initial.task.delay.ms': '100',
   },
-  /** What takes hours or days by default happens at once. */
+  /** Shortens the timers that take hours or days by default. */
   impatient: {
     ...SHARED,
     'connections.max.idle.ms': '600',

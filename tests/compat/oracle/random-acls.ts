@@ -1,7 +1,7 @@
 /**
- * Asks Apache Kafka and Ottla the same as clients with random rights, and prints where they answer differently: `npm run interop --
- * oracle-acls [--seed N] [--rounds N]`. Needs Java and, the first time, Maven; see kafka.ts. The scenarios of
- * scenarios/rights.ts take away one right after the other; this finds what several together change.
+ * Sends the same requests to Apache Kafka and Ottla as clients with random ACLs, and prints the differences: `npm run interop --
+ * oracle-acls [--seed N] [--rounds N]`. Needs Java and, the first time, Maven; see kafka.ts. The scenarios in scenarios/rights.ts deny one
+ * permission at a time; this tests combinations.
  */
 import { parseArgs } from 'node:util'
 import { type Random, seededRandom } from '@ottla/base'
@@ -69,7 +69,7 @@ function entry(type: AclResourceType, resourceName: string, more: Partial<Creati
   }
 }
 
-/** The client from elsewhere has all rights to some types of resources, and some more or less. Others here may do everything. */
+/** The client with the other address has all permissions on some resource types, plus or minus a few. Other clients are unrestricted. */
 function randomEntries(random: Random): Creation[] {
   const everything = (type: AclResourceType, host: string) =>
     entry(type, type === 'cluster' ? 'kafka-cluster' : '*', { host })

@@ -1,7 +1,6 @@
 /**
- * Records anew what Apache Kafka answers: `npm run interop -- oracle-record [--new] [API …]`. Without names the
- * scenarios of all APIs are recorded; with --new only those that have no recording from this version of Kafka yet.
- * Needs Java and, the first time, Maven; see kafka.ts.
+ * Re-records Apache Kafka's responses: `npm run interop -- oracle-record [--new] [API …]`. Without names, records the scenarios of all
+ * APIs; with --new, only those without a recording from this Kafka version. Needs Java and, the first time, Maven; see kafka.ts.
  */
 import type { AnyApi } from '@ottla/protocol'
 import { KAFKA_VERSION } from '../../support/apache-kafka.ts'

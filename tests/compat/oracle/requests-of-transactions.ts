@@ -1,6 +1,6 @@
 /**
- * The requests of transactions, in the form that a plain client sends: transactional id `@t`, and the first producer id that
- * the broker gave, in epoch 0, unless told.
+ * Transaction requests as a simple client sends them. Defaults: transactional id `@t`, the first producer id that the broker assigned, and
+ * epoch 0.
  */
 
 import { errorCode, type RequestInputOf } from '@ottla/protocol'
@@ -19,22 +19,22 @@ import { idOf } from './requests-of-clients.ts'
 import { type AskStep, type At, ask, type StepOptions } from './scenario.ts'
 
 const LONG_MS = 60_000
-/** The last versions of a client that names the partitions of its transactions itself. */
+/** The last versions in which a client adds partitions to its transactions itself. */
 export const BY_NAME = { version: 3 }
 export const WRITTEN_BY_NAME = { version: 11 }
 export const ENDED_BY_NAME = { version: 4 }
 
 export interface ProducerText {
   readonly id?: string
-  /** A position among the producer ids that the broker gave; a number above 1000 is an id that no broker has. */
+  /** An index into the producer ids that the broker assigned. A value above 1000 is used as an unknown id. */
   readonly producer?: number
   readonly epoch?: number
 }
 
 const GIVEN_MAX = 1000
 /**
- * Of topics with transactions. The end of a transaction has the broker's time, years after the fixed one of records, and
- * Kafka would begin a segment there, behind which a fetch does not look.
+ * The settings of topics with transactions. A marker has the broker's timestamp, years after the records' fixed one. Kafka would roll a
+ * segment there, and a fetch does not cross segment boundaries.
  */
 export const ONE_SEGMENT = { 'segment.ms': '3153600000000' }
 
@@ -45,7 +45,7 @@ const isDone = ({ errorCode: code }: { errorCode: number }): boolean => code !==
 
 export interface InitText extends ProducerText {
   readonly timeoutMs?: number
-  /** Whether the producer says who it was. */
+  /** Whether the request includes the current producer id and epoch. */
   readonly isKnown?: boolean
 }
 
@@ -62,7 +62,7 @@ export function init(text: InitText = {}, options: StepOptions = {}): AskStep {
   )
 }
 
-/** The next epoch, once the transaction before has ended. */
+/** Gets the next epoch, once the previous transaction has completed. */
 export const initAtLast = (text: InitText = {}, options: StepOptions = {}): AskStep =>
   init(text, { ...options, until: isDone })
 
@@ -76,12 +76,12 @@ export interface AddText extends ProducerText {
   readonly verifyOnly?: boolean
 }
 
-/** In the forms of clients and of brokers. */
+/** Fits both the client and the broker versions of the request. */
 export function add(text: AddText = {}, options: StepOptions = {}): AskStep {
   return addAll([text], options)
 }
 
-/** Clients can name the first only. */
+/** The client versions can name only the first transaction. */
 export function addAll(texts: readonly AddText[], options: StepOptions = {}): AskStep {
   return ask(
     AddPartitionsToTxn,
@@ -124,7 +124,7 @@ export interface SendText extends ProducerText {
   readonly topic?: string
   readonly index?: number
   readonly transactional?: boolean
-  /** What the request says, where it is not `id`. */
+  /** The transactional id in the request, if it differs from `id`. */
   readonly transactionalId?: string | null
   readonly acks?: number
 }
@@ -169,7 +169,7 @@ export const described = (...ids: readonly string[]): AskStep =>
 
 type States = { transactionStates: { transactionState: string }[] }
 
-/** Asked until all partitions have their marker. */
+/** Polls until all partitions have their marker. */
 export const ended = (id = '@t'): AskStep => ({
   ...described(id),
   options: {
@@ -177,7 +177,7 @@ export const ended = (id = '@t'): AskStep => ({
   },
 })
 
-/** Asked until the coordinator has forgotten the id. */
+/** Polls until the transactional id has expired. */
 export const expired = (): AskStep => ({
   ...described(),
   options: { until: ({ transactionStates }: States) => transactionStates[0]!.transactionState === '' },

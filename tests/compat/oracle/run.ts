@@ -137,7 +137,7 @@ class Run implements Disposable {
         const reply = outcome.decode()
         this.#learnt.learn(reply)
         if (CHANGES.includes(api.key) && options.on !== SETUP) await wait(this.#target.settleMs)
-        // Kafka first makes what the token logs in with.
+        // Kafka first creates the token's credentials.
         if (api === CreateDelegationToken) await wait(4 * this.#target.settleMs)
         if (options.until === undefined || options.until(reply as never) || tries === RETRIES_MAX) {
           return normalised(api, reply, this.#learnt)
@@ -178,7 +178,7 @@ class Run implements Disposable {
     return AUXILIARY_VERSIONS[api.name] ?? api.versions[1] - (api.unstableLast ? 1 : 0)
   }
 
-  /** Sends a second request, which needs a reply. The first reply shows whether the silent request was answered. */
+  /** Sends a second request that requires a response. The first response shows whether the broker responded to the earlier request. */
   async #silence(connection: RawConnection, options: StepOptions): Promise<string> {
     const probe = ++this.#correlationId
     const text = { api: ApiVersions, version: 0, correlationId: probe, clientId: options.clientId ?? 'oracle' }

@@ -20,11 +20,11 @@ export interface At {
   /** Fetch sessions and producer ids, in the order in which the broker returned them. */
   readonly session: (index: number) => number
   readonly producerId: (index: number) => number
-  /** Member ids that the broker made. */
+  /** The member ids that the broker generated. */
   readonly member: (index: number) => string
-  /** The broker's last message in a login. */
+  /** The broker's last SASL message. */
   readonly loginAnswer: () => string
-  /** What the broker has last told a client about the metrics that it wants. */
+  /** The broker's latest telemetry subscription. */
   readonly telemetry: () => { readonly clientInstanceId: string; readonly subscriptionId: number }
   /** The last delegation token that was created. */
   readonly token: () => { readonly id: string; readonly hmac: Buffer }

@@ -39,7 +39,7 @@ const WARM_UP = scenario(CreateTopics, 'warm up', {
 
 const WITH_TRANSACTIONS: readonly ProfileName[] = ['transactions', 'impatient', 'guarded']
 
-/** The broker makes `__transaction_state` itself. */
+/** The broker creates `__transaction_state` automatically. */
 const WARM_UP_TRANSACTIONS = scenario(FindCoordinator, 'warm up transactions', {
   covers: [],
   steps: [
@@ -48,7 +48,7 @@ const WARM_UP_TRANSACTIONS = scenario(FindCoordinator, 'warm up transactions', {
   ],
 })
 
-/** The broker makes `__share_group_state` itself. */
+/** The broker creates `__share_group_state` automatically. */
 const WARM_UP_SHARES = scenario(FindCoordinator, 'warm up share groups', {
   covers: [],
   steps: [

@@ -1,7 +1,7 @@
 /**
- * A process with consumers of a share group, each with a client and a network of its own. They accept, release and reject records, hang for
- * longer than a lock lasts, leave and come back, and their connections are cut. Every step is written to the standard output before it
- * has an effect, so nothing is missing when the process is killed. After a line on the standard input they accept everything.
+ * A process with share consumers, each with its own client and network. They accept, release and reject records, hang past the lock
+ * duration, leave and rejoin, and lose their connections. Every step is logged to standard output before it takes effect, so that a kill
+ * loses no entry. After a line on standard input, the consumers accept every record.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import { systemClock, systemTimers } from '@ottla/base/time'
@@ -17,13 +17,13 @@ const COMMIT_MS = 250
 const REST_MS = 200
 const CUT_ONE_IN = 300
 const HANGS_ONE_IN = 300
-/** Of the time of a lock. */
+/** A multiple of the lock duration. */
 const HANGS_FOR = 1.5
-/** Of the time of a lock. The client renews locks when a third of it has passed. */
+/** A fraction of the lock duration. The client renews locks after a third of it. */
 const LATE_AFTER = 1 / 3
-/** A record that comes faster was there already, and its lock began earlier. */
+/** A record that arrives faster was already buffered, so its lock started earlier. */
 const AT_ONCE_MS = 5
-/** For the way of the reply. The broker's lock begins before. */
+/** The maximum transit time of a response. The broker's lock starts before it. */
 const REPLY_MS_MAX = 1_500
 
 const options = JSON.parse(process.argv[2]!) as ConsumerProcessOptions
@@ -59,7 +59,7 @@ class ToldNetwork extends UnsteadyNetwork {
   }
 }
 
-/** What a consumer has said, and whose answer it does not know yet. */
+/** A consumer's acknowledgements whose outcome is not known yet. */
 class Sayings {
   readonly #consumer: ShareConsumer
   readonly #name: string
@@ -83,7 +83,7 @@ class Sayings {
     record[decision]()
   }
 
-  /** It also shows how long the brokers take. A lock that is renewed too late has ended. */
+  /** Also measures the brokers' latency. A lock that is renewed too late has expired. */
   async commit(): Promise<void> {
     const stored = this.#open
     this.#open = []
@@ -140,7 +140,7 @@ async function handleEach({ random, consumer, sayings, signal }: Life): Promise<
   }
 }
 
-/** A record whose lock has ended while the program did something else is accepted nevertheless, and this must be refused. */
+/** A record whose lock expired while the application was busy is accepted anyway, and the broker must reject this. */
 async function decideOnEach({ random, consumer, sayings, signal }: Life): Promise<void> {
   const records = consumer.records({ signal })
   let takenMs = 0

@@ -1,8 +1,8 @@
 /**
- * A queue under fire: `npm run interop -- queues-kills [--seconds 90] [--seed N]`. 50 consumers of a share group work on
- * three partitions, to which records are written all the time. The consumers accept, release and reject, hang for longer than a lock lasts,
- * lose their connections and are killed; three brokers are killed and come back. Then everything heals. Fails if a record is lost,
- * finished twice, delivered again after it was finished, or with two consumers at a time, or if the queue does not become empty.
+ * Fault test of a queue: `npm run interop -- queues-kills [--seconds 90] [--seed N]`. 50 share consumers process three partitions under
+ * continuous writes. The consumers accept, release and reject records, hang past the lock duration, lose their connections and are killed;
+ * three brokers are killed and restarted. Then all faults heal. Fails if a record is lost, finished twice, redelivered after it was
+ * finished, or held by two consumers at once, or if the queue does not drain.
  */
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import type { Readable, Writable } from 'node:stream'
@@ -40,10 +40,10 @@ const RECORDS_A_TURN = 10
 const LOOK_MS = 250
 const KILL_REST_MS_MAX = 8_000
 const ABSENCE_MS_MAX = 2_000
-/** By then a broker that was killed is out of the in-sync sets. */
+/** By then, a killed broker has left the ISRs. */
 const NOTICED_MS_MAX = 5_000
 const STORIES_MAX = 5
-/** After the last fault. A member that was killed is removed after 45 s, but its records come back at once. */
+/** Measured from the last fault. A killed member is removed after 45 s, but its records are released immediately. */
 const EMPTY_MS_MAX = 60_000
 
 const { values } = parseArgs({
@@ -56,7 +56,7 @@ const say = (text: string): void => {
   process.stdout.write(`${seconds} s  ${text}\n`)
 }
 
-/** A process with consumers, and another one in its place when it has been killed. */
+/** A consumer process, which is replaced when it is killed. */
 class Workers {
   readonly #options: ConsumerProcessOptions
   readonly #ledger: QueueLedger
@@ -127,7 +127,7 @@ async function prepare(client: Client): Promise<void> {
   for (const { error } of [...made, ...set]) if (error) throw error
 }
 
-/** Writes without a pause until the signal, and returns the places of all records that were acknowledged. */
+/** Produces continuously until the signal aborts. Returns the positions of all acknowledged records. */
 async function feed(bootstrap: string, signal: AbortSignal): Promise<readonly QueuePlace[]> {
   const client = await openClient({ bootstrap, waitForBrokersMs: 30_000 })
   const producer = new Producer(client)
@@ -200,7 +200,7 @@ async function fight({ cluster, client, workers, ledger }: Scene): Promise<void>
 async function becomesEmpty(client: Client): Promise<boolean> {
   const endMs = systemClock.monotonicMs() + EMPTY_MS_MAX
   while (systemClock.monotonicMs() < endMs) {
-    // The last broker that was killed may still be away.
+    // The last killed broker may still be down.
     const offsets = await listGroupOffsets(client, GROUP).catch(() => [])
     if (offsets.length === PARTITIONS && offsets.every(({ lag }) => lag === 0)) return true
     await systemTimers.sleep(LOOK_MS)
@@ -220,7 +220,7 @@ function letterOf({ headers, timestampMs }: ConsumerRecord): Letter {
   }
 }
 
-/** What happened to some of the wrong records, of each kind of fault. */
+/** The histories of some affected records, for each kind of violation. */
 function storiesOf(ledger: QueueLedger, faults: readonly string[]): string[] {
   const kinds = new Map(faults.map((fault) => [fault.replaceAll(/\d+/g, ''), fault.split(' ')[0]!]))
   return [...new Set(kinds.values())]

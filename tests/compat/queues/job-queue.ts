@@ -2,7 +2,7 @@
 export interface JobQueue extends AsyncDisposable {
   /** Resolves when the server has confirmed all jobs. They have the same content. */
   add(count: number, job: Buffer): Promise<void>
-  /** Begins to work. Each worker has one job at a time, and acknowledges it when `onJob` has returned. */
+  /** Starts the workers. Each processes one job at a time, and acknowledges it when `onJob` returns. */
   work(workers: number, onJob: () => void): Promise<void>
 }
 

@@ -1,4 +1,4 @@
-/** A topic with a share group as a queue, on any broker of Kafka's protocol. Ottla's client writes and works. */
+/** A queue made of a topic and a share group, on any Kafka-compatible broker. Producers and workers use Ottla's client. */
 import { Kafka } from '@ottla/client/kafka'
 import type { JobQueue } from './job-queue.ts'
 

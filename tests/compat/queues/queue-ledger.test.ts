@@ -20,7 +20,7 @@ function fixture({ leaderChangeMs = Infinity } = {}) {
   }
 }
 
-test('nothing is wrong if a record comes again after its release, its lock and a lost connection, and is accepted once', () => {
+test('accepts a record that is redelivered after a release, a lock timeout and a lost connection, and is accepted once', () => {
   const queue = fixture()
   queue.got('a', 1_000)
   queue.said('a', 'release', 1_100)
@@ -33,7 +33,7 @@ test('nothing is wrong if a record comes again after its release, its lock and a
   assert.deepEqual(queue.faults(), [])
 })
 
-test('a record that nobody has finished is lost, unless it was given up after its deliveries', () => {
+test('an unfinished record is lost, unless it was archived at the delivery limit', () => {
   const queue = fixture()
   queue.got('a', 1_000)
   assert.deepEqual(queue.faults(), ['0@7 was lost after 1 deliveries'])
@@ -43,7 +43,7 @@ test('a record that nobody has finished is lost, unless it was given up after it
   ])
 })
 
-test('a record that comes again after it was accepted is a fault, unless another leader did not know of it yet', () => {
+test('redelivery of an accepted record is a violation, unless a new leader did not know of the acceptance yet', () => {
   for (const leaderChangeMs of [Infinity, 2_000]) {
     const queue = fixture({ leaderChangeMs })
     queue.got('a', 1_000)
@@ -57,7 +57,7 @@ test('a record that comes again after it was accepted is a fault, unless another
   }
 })
 
-test('a record is with one consumer at a time, while the partition keeps its leader', () => {
+test('a record is held by one consumer at a time while the leader does not change', () => {
   for (const leaderChangeMs of [Infinity, 2_000]) {
     const queue = fixture({ leaderChangeMs })
     queue.got('a', 1_000)

@@ -1,9 +1,9 @@
 /**
- * Knows what the consumers of a share group got and said, and finds what is wrong about it: a record that is lost, finished twice, delivered
- * again after it was finished, or with two consumers at a time.
+ * Tracks the deliveries and acknowledgements of a share group's consumers, and detects violations: a record that is lost, finished twice,
+ * redelivered after it was finished, or held by two consumers at once.
  *
- * Only the leader of a partition knows which consumer has a record. So another leader delivers it once more, and deliveries are compared only
- * while the partition keeps its leader.
+ * Only the partition leader knows which consumer holds a record. A new leader therefore redelivers it, so deliveries are compared only
+ * while the leader does not change.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Decision, QueuePlace, QueueWord } from './queue-words.ts'
@@ -16,17 +16,17 @@ interface Delivery {
   readonly untilMs: number
   decision: Decision | null
   saidMs: number
-  /** When the consumer knew that its word counts; Infinity if it never did. */
+  /** When the consumer learned that its acknowledgement was stored, or Infinity if it never did. */
   storedMs: number
 }
 
-/** The consumer may have lost its records at some time in between. */
+/** A period in which the consumer may have lost its records. */
 interface Cut {
   readonly sinceMs: number
   readonly atMs: number
 }
 
-/** A record of the topic for dead letters. */
+/** A record of the dead-letter topic. */
 export interface Letter extends QueuePlace {
   readonly count: number
   readonly isRejected: boolean
@@ -34,7 +34,7 @@ export interface Letter extends QueuePlace {
 }
 
 const FAULTS_MAX = 20
-/** Brokers and the observer hear of a new leader within this time. */
+/** Brokers and the observer learn of a new leader within this time. */
 const NEWS_MS_MAX = 1_500
 
 export class QueueLedger {
@@ -79,7 +79,7 @@ export class QueueLedger {
     getOrInsert(this.#cuts, consumer, () => []).push({ sinceMs, atMs })
   }
 
-  /** To be called often: the leader epoch of each partition, or null if it is not known. */
+  /** Call frequently with the leader epoch of each partition, or null if it is unknown. */
   leaders(epochs: readonly (number | null)[], atMs: number): void {
     this.#leaders.push({ atMs, epochs })
   }
@@ -96,7 +96,7 @@ export class QueueLedger {
     return faults.slice(0, FAULTS_MAX)
   }
 
-  /** What became of the record, for a person who looks for the reason of a fault. */
+  /** The history of the record, for debugging a violation. */
   story(key: string): string[] {
     return (this.#deliveries.get(key) ?? []).map((delivery) => {
       const { by, count, gotMs, decision, saidMs, storedMs } = delivery
@@ -107,7 +107,7 @@ export class QueueLedger {
     })
   }
 
-  /** How the record has ended. */
+  /** The final outcomes of the record. */
   *#ends(deliveries: readonly Delivery[], letters: readonly Letter[]): Generator<string> {
     const final = deliveries.filter(isFinal)
     const mayBeFinal = deliveries.some(({ decision }) => decision === 'accept' || decision === 'reject')
@@ -115,7 +115,7 @@ export class QueueLedger {
     if (final.length > 1) yield `was finished by ${final.map(({ by }) => by).join(' and ')}`
     const accepted = final.find(({ decision }) => decision === 'accept')
     const isBoth = letters.some(({ partition, atMs }) => {
-      // A leader that dies after the letter leaves the record to the next one.
+      // If a leader crashes after writing the dead letter, the next leader delivers the record again.
       return accepted !== undefined && this.#hasKeptLeader(partition, atMs, accepted.storedMs)
     })
     if (isBoth) yield `was accepted by ${accepted!.by}, and given up`

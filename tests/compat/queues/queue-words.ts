@@ -8,7 +8,7 @@ export interface QueuePlace {
 export type Decision = 'accept' | 'release' | 'reject'
 
 export type QueueWord =
-  /** The consumer has the record for itself until `untilMs`, or until it says something about it. `id` names this delivery. */
+  /** The consumer holds the record until `untilMs`, or until it acknowledges it. `id` identifies this delivery. */
   | {
       readonly got: QueuePlace
       readonly id: string
@@ -18,14 +18,14 @@ export type QueueWord =
       readonly untilMs: number | null
     }
   | { readonly said: string; readonly decision: Decision; readonly atMs: number }
-  /** What the consumer has said of these deliveries counts. Without this word the outcome is unknown. */
+  /** The acknowledgements of these deliveries were stored. Without this line, the outcome is unknown. */
   | { readonly stored: readonly string[]; readonly atMs: number }
-  /** At some time since `sinceMs` the consumer may have lost its records: a connection has ended, or a broker has answered too late. */
+  /** At some time since `sinceMs`, the consumer may have lost its records: a connection closed, or a broker responded too late. */
   | { readonly cut: string; readonly sinceMs: number; readonly atMs: number }
-  /** For the eyes of a person. */
+  /** A human-readable note. */
   | { readonly note: string }
 
-/** What such a process is started with, as JSON. */
+/** The arguments of a consumer process, passed as JSON. */
 export interface ConsumerProcessOptions {
   readonly bootstrap: string
   readonly group: string

@@ -16,7 +16,7 @@ import { TAKEN_MAX } from './kafka-queue.ts'
 const SERVER = '/usr/lib/rabbitmq/bin/rabbitmq-server'
 const CLIENT = 'amqplib'
 const CLIENT_VERSION = '2.4.4'
-/** A server that is not ready by then hangs. A guard, not a measurement. */
+/** The startup timeout. It only guards against hangs. */
 const READY_MS_MAX = 180_000
 const UNCONFIRMED_MAX = 10_000
 
@@ -76,7 +76,7 @@ export async function startRabbitMq(directory: string, type: QueueType): Promise
     async [Symbol.asyncDispose]() {
       child.kill('SIGTERM')
       await waitUntil('RabbitMQ to stop', () => child.exitCode !== null || child.signalCode !== null)
-      // Erlang's name server stays when its last node has gone.
+      // Erlang's port mapper keeps running after its last node has exited.
       await run('epmd', ['-port', String(epmdPort), '-kill'])
     },
   }

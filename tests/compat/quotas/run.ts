@@ -1,7 +1,7 @@
 /**
- * A producer that wants 50 MB a second has a quota of 1 MB a second, first Ottla's client, then librdkafka. Prints its rate, and what
- * another client notices that writes a record every 10 ms with acks=all and reads it. Exits with 1 if the rate is more than a tenth
- * away from the quota. In the first minute it is: as in Kafka, ten seconds' worth may come at once.
+ * A producer that attempts 50 MB/s runs under a quota of 1 MB/s, first with Ottla's client and then with librdkafka. Prints its rate, and
+ * the latency of another client that produces a record every 10 ms with acks=all and consumes it. Exits with 1 if the rate deviates from
+ * the quota by more than 10%. It does in the first minute: as in Kafka, a burst of ten seconds' worth is allowed.
  *
  * npm run interop -- quotas [--seconds 120]
  */

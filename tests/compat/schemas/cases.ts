@@ -1,4 +1,4 @@
-/** The records that Ottla and the serializers of others write and read, with one schema of each kind. */
+/** The records that Ottla and third-party serializers write and read, with one schema of each type. */
 import type { AsyncFormat } from '@ottla/client'
 import type { RegistryFormatOptions, SchemaRegistry } from '@ottla/client/registry'
 
@@ -6,7 +6,7 @@ export interface SchemaCase {
   readonly name: string
   readonly type: 'AVRO' | 'JSON' | 'PROTOBUF'
   readonly schema: string
-  /** Of Protobuf. */
+  /** The Protobuf message name. */
   readonly message?: string
   readonly value: object
 }

@@ -1,4 +1,7 @@
-/** Runs the programs that write and read records with the serializers of others (tests/compat/foreign/python/schemas.py, foreign/schemaregistry/). */
+/**
+ * Runs the programs that write and read records with third-party serializers (tests/compat/foreign/python/schemas.py,
+ * foreign/schemaregistry/).
+ */
 
 import { succeed } from '../../support/processes.ts'
 import type { Step } from '../../support/transcript.ts'

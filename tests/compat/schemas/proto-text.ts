@@ -1,6 +1,6 @@
 /**
- * Schemas of Protobuf in two forms: the text of a `.proto` file, and the descriptor that compilers make of it. Some serializers register
- * and fetch descriptors, and a registry translates. As Confluent's does, this keeps the messages that stand for the entries of maps.
+ * Converts Protobuf schemas between `.proto` text and compiled descriptors. Some serializers register and fetch descriptors, which a
+ * registry translates. Like Confluent's registry, this keeps the synthetic map entry messages.
  */
 import protobuf from 'protobufjs'
 import descriptor, {
@@ -23,7 +23,7 @@ export function descriptorOf(text: string): string {
   return Buffer.from(descriptor.FileDescriptorProto.encode({ ...file, messageType }).finish()).toString('base64')
 }
 
-/** As compilers write it: the place of a message counts the messages before it, and the entries of the map `stock` are `StockEntry`. */
+/** Matches compiler output: a message's index counts the preceding messages, and the entries of the map `stock` are `StockEntry`. */
 function asCompiled(message: IDescriptorProto): IDescriptorProto {
   const isEntry = ({ options }: IDescriptorProto): boolean => options?.mapEntry === true
   const nested = (message.nestedType ?? []).map(asCompiled)
@@ -49,7 +49,7 @@ function namesIn(messages: readonly IDescriptorProto[], scope: string): string[]
   })
 }
 
-/** Compilers write the names of types with all that is around them. */
+/** Compilers write fully qualified type names. */
 function qualified(message: IDescriptorProto, around: string, all: ReadonlySet<string>): IDescriptorProto {
   const scope = `${around}.${message.name}`
   const fullName = (name: string): string => {
@@ -63,7 +63,7 @@ function qualified(message: IDescriptorProto, around: string, all: ReadonlySet<s
     nestedType: (message.nestedType ?? []).map((one) => qualified(one, scope, all)),
     field: (message.field ?? []).map((one) => {
       const type = one.typeName ? { typeName: fullName(one.typeName) } : {}
-      // The library says that lists are not packed, which they are in proto3.
+      // The library marks repeated fields as unpacked, although proto3 packs them.
       const { options: _options, ...field } = one
       return { ...field, ...type, jsonName: protobuf.util.camelCase(one.name!) }
     }),

@@ -25,7 +25,7 @@ for (const recording of recordings) {
       const { error, value } = await decodedBytes(topic, recording)
       assert.deepEqual(error ?? value, one.value)
     }
-    // JSON may have blanks.
+    // JSON may differ in whitespace.
     if (one.type === 'JSON') return
     const bare = new TypedTopic('t', { value: formatOf(new SchemaRegistry({ url }), one, { idIn: 'headers' }) })
     const { bytes } = recordedBytes(await bare.encode({ value: one.value }))

@@ -1,4 +1,4 @@
-/** Records as they are kept in recorded.json, and the way to and from the client. */
+/** The record format of recorded.json, and its conversion to and from the client's. */
 
 import type { DecodedRecord, RecordPart, TypedTopic } from '@ottla/client'
 import type { ConsumerRecord } from '@ottla/client/consumer'
@@ -6,11 +6,11 @@ import type { ProducerRecord } from '@ottla/client/producer'
 import type { RecordedBytes } from './foreign-programs.ts'
 
 export interface Recording extends RecordedBytes {
-  /** The package that has written it. */
+  /** The package that wrote the record. */
   readonly by: string
-  /** Of the case. */
+  /** The name of the test case. */
   readonly name: string
-  /** What the registry answers for the schema that the record tells. */
+  /** The registry's response for the schema that the record references. */
   readonly schema: object
 }
 

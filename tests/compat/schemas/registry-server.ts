@@ -1,4 +1,4 @@
-/** A schema registry on this machine, for serializers of others: that of the client's tests, behind a socket. */
+/** A local schema registry for third-party serializers: the fake from the client's tests, served over HTTP. */
 import { type HttpAnswer, type HttpRequest, HttpServer } from '@ottla/base/http'
 import type { FakeRegistry, FakeSchema } from '@ottla/client/testing/fake-registry.ts'
 import { descriptorOf, protoText } from './proto-text.ts'
@@ -18,7 +18,7 @@ async function answerOf(registry: FakeRegistry, request: HttpRequest): Promise<H
   return { status, contentType: 'application/json', body: JSON.stringify(told) }
 }
 
-/** A descriptor becomes the text that the registry keeps. */
+/** Converts a descriptor to the text that the registry stores. */
 function asText(body: string): string {
   const given = JSON.parse(body) as FakeSchema
   const isDescriptor = given.schemaType === 'PROTOBUF' && !given.schema.includes('syntax')

@@ -1,6 +1,6 @@
 /**
- * Compares records with schemas in both directions: what Ottla's client writes is read by the serializers of others, and what they write is
- * read by Ottla. `npm run interop -- schemas [--record] [NAME…]`; `--record` keeps their bytes for recorded.test.ts.
+ * Tests schema interoperability in both directions: third-party serializers read what Ottla's client writes, and Ottla reads what they
+ * write. `npm run interop -- schemas [--record] [NAME…]`; `--record` saves their bytes for recorded.test.ts.
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'

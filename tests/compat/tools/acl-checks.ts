@@ -1,4 +1,4 @@
-/** kafka-acls adds, lists and removes entries, and Kafka's console tools are told what they may not do. */
+/** kafka-acls adds, lists and removes ACLs, and Kafka's console tools receive authorization errors. */
 import assert from 'node:assert/strict'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import type { ToolCheck } from './tool-check.ts'

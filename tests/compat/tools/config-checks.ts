@@ -88,7 +88,7 @@ async function quotas(session: ToolSession): Promise<void> {
   await alter(session, users, ['--add-config', 'controller_mutation_rate=0.2'])
   assert.match(await describe(session, users), /controller_mutation_rate=0\.2/)
   await session.succeed('kafka-topics', ['--create', '--topic', 'quota-all', '--partitions', '5'])
-  // The tool does not wait for the 14 seconds until the client has paid.
+  // The tool does not wait for the client's 14-second throttle time.
   assert.match(
     await session.refused('kafka-topics', ['--create', '--topic', 'quota-more', '--partitions', '1']),
     /quota/,

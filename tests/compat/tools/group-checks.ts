@@ -28,7 +28,7 @@ export const GROUP_CHECKS: readonly ToolCheck[] = [
   { name: 'kafka-groups', run: kinds },
 ]
 
-/** While a member reads, the tools show it, and refuse to change or delete its group. */
+/** While a member is active, the tools show it, and cannot change or delete its group. */
 async function withMember(session: ToolSession, protocol: GroupProtocol): Promise<void> {
   const group = `groups-tool-${protocol}`
   await filled(session, group)

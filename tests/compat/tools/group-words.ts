@@ -1,4 +1,4 @@
-/** The arguments that tell Kafka's tools which group to join, and with which protocol. */
+/** The arguments that select the group and the group protocol for Kafka's tools. */
 
 export const GROUP_PROTOCOLS = ['classic', 'consumer'] as const
 

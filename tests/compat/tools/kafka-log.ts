@@ -1,6 +1,6 @@
 /**
- * Makes Apache Kafka write a log file. The jars from Maven have a logging interface without a logger. So a logger is
- * fetched, put first in the class path, and told to write to a file. This file also finds the complaints in the log.
+ * Makes Apache Kafka write a log file. The Maven jars have a logging facade without a backend, so one is fetched, prepended to the class
+ * path, and configured to write to a file. Also extracts warnings and errors from that log.
  */
 import { existsSync, mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'

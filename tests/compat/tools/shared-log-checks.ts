@@ -46,7 +46,7 @@ async function toKafkaAndBack(session: ToolSession, ending: Ending): Promise<voi
   const places = { ottla: dataDir, kafka: `${kafkaDirectory}/data`, topic: TOPIC, partitions: PARTITIONS }
   await emptyKafkaTopic(session, kafkaDirectory)
   exchangeFiles({ ...places, from: places.ottla, to: places.kafka })
-  // A log without this file was not closed in order. The next broker must recover it.
+  // A log without this file was not shut down cleanly. The next broker must recover it.
   if (ending === 'killed') rmSync(`${places.kafka}/.kafka_cleanshutdown`)
   session.note(`copied the partitions of a ${ending} Ottla to Kafka`)
   const continued = await continuedByKafka(session, { directory: kafkaDirectory, producer, written })
@@ -106,7 +106,7 @@ async function continuedByKafka(
   const batches = await allBatches(connection, TOPIC, PARTITIONS)
   for (const [partition, batch] of batches.entries()) {
     const before = written.batches[partition]!
-    assert(batch.subarray(0, before.length).equals(before), 'What Kafka appends stands behind what was there')
+    assert(batch.subarray(0, before.length).equals(before), 'Kafka appends after the existing records')
   }
   await kafka.stop()
   const said = complaints(readFileSync(log, 'utf8'), TOPIC)

@@ -10,9 +10,9 @@ import type { Step } from '../../support/transcript.ts'
 import { KAFKA_TOOLS, type KafkaTool, toolWords } from './kafka-tools.ts'
 import { withoutLoggerNotice } from './tool-output.ts'
 
-/** A tool that has not ended by then hangs. This is a guard, not a measurement. */
+/** The timeout of a tool. It only guards against hangs. */
 const TOOL_MS_MAX = 120_000
-/** The usual exit code of a tool whose request was refused. */
+/** The usual exit code of a tool whose request was rejected. */
 const REFUSED = 1
 
 export interface ToolSessionOptions {
@@ -51,7 +51,7 @@ export class ToolSession {
     return stdout
   }
 
-  /** Returns the output on both streams. The tool must end with the exit code of a refused request. */
+  /** Returns the output of both streams. The tool must exit with the code for a rejected request. */
   async refused(tool: KafkaTool, args: readonly string[], exitCode = REFUSED): Promise<string> {
     const { code, stdout, stderr } = await this.#run(tool, args)
     assert.equal(code, exitCode, `${tool} ${args.join(' ')} is refused, it said:\n${stdout}${stderr}`)

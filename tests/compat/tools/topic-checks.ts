@@ -1,4 +1,4 @@
-/** kafka-topics creates, describes, extends and deletes topics, and prints the reason if the broker refuses. */
+/** kafka-topics creates, describes, expands and deletes topics, and prints the reason if the broker rejects a request. */
 import assert from 'node:assert/strict'
 import type { ToolCheck } from './tool-check.ts'
 import { linesOf } from './tool-output.ts'

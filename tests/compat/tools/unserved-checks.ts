@@ -1,6 +1,6 @@
 /**
- * Kafka's tools refuse at once what Ottla does not serve, and name the API, because the broker does not advertise it.
- * If Ottla begins to serve an API, move its row from here to a check of its own.
+ * Kafka's tools fail immediately, naming the API, for APIs that Ottla does not advertise. When Ottla starts serving an API, move its row
+ * from here to its own check.
  */
 import assert from 'node:assert/strict'
 import type { KafkaTool } from './kafka-tools.ts'

@@ -1,4 +1,4 @@
-/** Owns running one foreign client through its basic transactions, and reading what it says about them. */
+/** Runs one third-party client through its basic transactions, and parses its report. */
 import assert from 'node:assert/strict'
 import { REPOSITORY, run } from '../../support/processes.ts'
 import type { Step } from '../../support/transcript.ts'
@@ -13,19 +13,19 @@ interface Said {
   readonly seconds: number
 }
 
-/** Brokers that have nothing yet. */
+/** An empty cluster. */
 export interface TrialPlace {
   readonly bootstrap: string
-  /** Of topics. */
+  /** The replication factor of topics. */
   readonly replicas: number
 }
 
 export interface BasicsOptions extends TrialPlace {
-  /** The calls at which an older producer has to be fenced; the program's own when left out. */
+  /** The calls at which an older producer must be fenced. Default: the program's own list. */
   readonly calls?: readonly string[]
 }
 
-/** Throws where the client did not get what it has to; answers with its version and its time. */
+/** Throws if the client did not get the expected results. Returns its version and the elapsed time. */
 export async function runBasics(command: Command, options: BasicsOptions, steps: Step[] = []): Promise<string> {
   const [program, ...args] = command
   const { bootstrap, replicas, calls = [] } = options
@@ -36,7 +36,7 @@ export async function runBasics(command: Command, options: BasicsOptions, steps:
     .toString()
     .split('\n')
     .findLast((text) => text.startsWith('{'))
-  assert(line !== undefined, `The program prints a result, it said:\n${output}${errors}`)
+  assert(line !== undefined, `The program printed no result:\n${output}${errors}`)
   const said = JSON.parse(line) as Said
   assert(said.ok, `${said.error}\n${errors}`)
   return `${said.version}, ${said.seconds} s`

@@ -1,6 +1,6 @@
 /**
- * Owns the trial of Kafka Connect: a worker with `exactly.once.source.support=enabled` writes the lines of a file to a topic,
- * and is killed meanwhile and started again.
+ * The Kafka Connect test: a worker with `exactly.once.source.support=enabled` writes the lines of a file to a topic, and is killed and
+ * restarted meanwhile.
  */
 import assert from 'node:assert/strict'
 import { appendFileSync, writeFileSync } from 'node:fs'
@@ -45,7 +45,7 @@ export async function writeLines({ bootstrap, replicas }: TrialPlace, steps: Ste
       appendFileSync(file, `${wanted.at(-1)}\n`)
       await systemTimers.sleep(2)
     }
-    // In the midst of its work.
+    // Waits until the worker is partway through the file.
     await found.untilCount(until - LINES / 6, WAIT_MS_MAX)
     if (until < LINES) worker.kill()
   }

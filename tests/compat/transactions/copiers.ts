@@ -1,4 +1,4 @@
-/** Owns the programs that copy a topic in transactions, one process at a time for each: started, killed, replaced. */
+/** Starts, kills and replaces the applications that copy a topic in transactions, with one process per application at a time. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { deferred } from '@ottla/base'
@@ -11,7 +11,7 @@ const SOURCES = join(REPOSITORY, 'tests/compat/transactions')
 
 export interface CopierProgram {
   readonly name: string
-  /** The words that come before bootstrap, source, target and the copier's name, and those that come after. */
+  /** The command-line arguments before and after bootstrap, source, target and the copier's name. */
   readonly ready: () => Promise<{ readonly before: Command; readonly after?: readonly string[] }>
 }
 
@@ -34,13 +34,13 @@ async function javaCopier(protocol: string) {
   return { before: ['java', ...QUICK_JVM, '-cp', `${classes.path}:${jars}`, 'Copy'] as const, after: [protocol] }
 }
 
-/** One application: there is always a process of it, until it is disposed. */
+/** One application. It always has a running process until it is disposed. */
 export class Copier implements AsyncDisposable {
   readonly #command: Command
   readonly #children = new Set<ChildProcess>()
   #newest: ChildProcess | null = null
   #isOver = false
-  /** What its processes printed, without their starts. */
+  /** The output of its processes, excluding startup lines. */
   readonly events: string[] = []
   starts = 0
 
@@ -54,12 +54,12 @@ export class Copier implements AsyncDisposable {
     return this.#newest?.killed === false && this.#newest.kill('SIGKILL')
   }
 
-  /** The older process goes on, and ends once it finds itself fenced. */
+  /** The older process keeps running until it is fenced. */
   replace(): void {
     this.#start()
   }
 
-  /** The application stops in an orderly way, and is not started again. */
+  /** Stops the application gracefully, without restarting it. */
   stop(): Promise<void> {
     return this.#end('SIGTERM')
   }

@@ -1,6 +1,6 @@
 /**
- * Copies a topic into another in transactions, until it is killed. Arguments: bootstrap, source, target, name of the group and
- * of the producer. Prints a line for each thing that went wrong. Ends where its producer cannot be used any more.
+ * Copies one topic to another in transactions until it is killed. Arguments: bootstrap, source, target, and the name used as group id and
+ * transactional id. Prints a line for each error, and exits if its producer fails fatally.
  */
 import { endProcess } from '@ottla/base/process'
 import { openClient } from '@ottla/client'
@@ -42,7 +42,7 @@ for (;;) {
       }
     })
   } catch (error) {
-    // The consumer reads the batch again after an aborted transaction, but does not outlive errors of its own.
+    // The consumer re-reads the batch after an aborted transaction, but its own errors are fatal.
     const canGoOn = error === aborted && !(error instanceof ProducerFencedError)
     process.stdout.write(`${canGoOn ? 'aborted' : 'ended'}: ${error}\n`)
     if (canGoOn) continue

@@ -1,4 +1,4 @@
-/** Owns the trial of an application that copies a topic in transactions, and is killed meanwhile and started again. */
+/** Tests an application that copies a topic in transactions while it is killed and restarted. */
 import assert from 'node:assert/strict'
 import { systemTimers } from '@ottla/base/time'
 import { openClient } from '@ottla/client'

@@ -1,7 +1,7 @@
 /**
- * Owns rounds of copying in transactions while processes are killed. In each round records are written to a topic that an
- * application copies, and one or two of these are killed at random moments: the application, the leader of a partition, the
- * coordinator of the group, that of the transactions. What is read committed must then equal the input, in its order.
+ * Runs rounds of transactional copying while processes are killed. In each round, records are written to a topic that an application
+ * copies, and one or two of these are killed at random times: the application, a partition leader, the group coordinator, or the
+ * transaction coordinator. The committed output must then equal the input, in order.
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
@@ -24,11 +24,11 @@ import { Reading } from './reading.ts'
 const BROKERS = 3
 const PARTITIONS = 3
 const RECORDS = 150
-/** Of RECORDS, to one partition. */
+/** The number of records per batch to one partition. */
 const BATCH = 10
 /** Between two batches. */
 const PAUSE_MS = 50
-/** A guard, not a measurement. */
+/** Only guards against hangs. */
 const COPIED_MS_MAX = 90_000
 const SETTINGS = [
   'group.initial.rebalance.delay.ms=0',
@@ -46,12 +46,12 @@ const TOPIC = '__transaction_state'
 
 export interface KilledCopyingOptions {
   readonly rounds: number
-  /** Rounds begin for so long, however many `rounds` says. */
+  /** Starts new rounds for this long, regardless of `rounds`. */
   readonly minutes?: number
   readonly seed: number
   /** Victims; all when empty. */
   readonly only?: readonly string[]
-  /** Takes a line for each round. */
+  /** Receives one line per round. */
   readonly tell?: (line: string) => void
 }
 
@@ -59,7 +59,7 @@ export interface KilledCopying {
   readonly records: number
   readonly kills: readonly Kill[]
   readonly transactions: readonly TransactionTimes[]
-  /** Of the application. */
+  /** The number of application processes. */
   readonly processes: number
   /** What the application printed about errors. */
   readonly events: readonly string[]
@@ -167,7 +167,7 @@ async function untilCopied(readings: readonly Reading[], records: number): Promi
   await waitUntil('that all is copied', look, { timeoutMs: COPIED_MS_MAX })
 }
 
-/** Where open transactions hold readers up. */
+/** The last stable offsets, at which open transactions block consumers. */
 async function endsOf(client: Client, topics: readonly string[]): Promise<string> {
   const partitions = topics.flatMap((topic) =>
     Array.from({ length: PARTITIONS }, (_, partition) => ({ topic, partition, at: 'end' as const })),
@@ -201,9 +201,8 @@ interface TransactionTimes {
 }
 
 /**
- * Reads when transactions were open, and how they ended, from the records of their coordinator. Each transaction has a record of the
- * decision to end it. Its beginning, and that all markers are written, may have none.
- * The transactions of one transactional id that have ended, in their order.
+ * Reads the start, end and outcome of transactions from the coordinator's log. Each transaction has a record of the decision to end it, but
+ * its start and completion may have none. Returns the ended transactions of one transactional id, in order.
  */
 async function transactionTimes(client: Client, transactionalId: string): Promise<TransactionTimes[]> {
   const ended: TransactionTimes[] = []

@@ -17,7 +17,7 @@ const { skip: noPython } = await needs('python3-confluent-kafka')
 const clients = noPython === undefined ? ['ottla', 'debian-librdkafka'] : ['ottla']
 
 test(
-  `what ${clients.join(' and then ')} copy in transactions equals the input although they, leaders and coordinators are killed`,
+  `transactional copies by ${clients.join(' and then ')} equal the input although clients, leaders and coordinators are killed`,
   options,
   async (t) => {
     // A process that runs when the test fails is ended with this one.

@@ -21,7 +21,7 @@ const { values, positionals } = parseArgs({
   },
 })
 
-// Each process of a cluster is ended with this one.
+// Each cluster process adds an exit listener to this one.
 process.setMaxListeners(0)
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => process.exit(130))
 const programs = chosenParts(COPIERS, positionals)

@@ -18,9 +18,9 @@ import { waitUntil } from '../../support/wait-until.ts'
 
 const PARTITIONS = 3
 const RECORDS = 600
-/** Of transactions that are made to fail after everything was sent. */
+/** The fraction of transactions that are made to fail after all their sends. */
 const FAILING_SHARE = 0.3
-/** A guard, not a measurement. */
+/** Only guards against hangs. */
 const MARKED_MS_MAX = 30_000
 
 const isForKafkaToo = process.env['OTTLA_KAFKA_JARS'] !== undefined
@@ -67,7 +67,7 @@ for (const [name, version] of [
   ['Apache Kafka', 1],
 ] as const) {
   const { skip, start } = CLUSTERS[name]
-  test(`${name}: records copied in transactions of version ${version}, which often fail, are there once`, {
+  test(`${name}: records are copied exactly once by frequently failing transactions of version ${version}`, {
     skip,
   }, async () => {
     const starting = started.get(name) ?? start()

@@ -1,4 +1,4 @@
-/** Owns killing random processes that take part in transactions, at random moments, and starting them again. */
+/** Kills and restarts random participants of transactions at random times. */
 import type { Random } from '@ottla/base'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { type Client, Coordinator } from '@ottla/client'
@@ -11,8 +11,8 @@ const KILLS_WITHIN_MS = 700
 /** Longer than the producers of the applications try to deliver (`DELIVERY_MS` in their programs). */
 const OUTAGE_MS = 9_000
 /**
- * For a newer application nothing is killed: a second process of the application takes over from the first. In an outage all brokers but
- * one stand still, and no transaction can be committed.
+ * For a newer application, nothing is killed: a second process takes over from the first. In an outage, all brokers but one are paused, and
+ * no transaction can commit.
  */
 export const VICTIMS = ['application', 'newer application', 'leader', 'group', 'transaction', 'outage'] as const
 export type Victim = (typeof VICTIMS)[number]
@@ -24,7 +24,7 @@ export interface Kill {
 }
 
 export interface Application {
-  /** Of its group, and of its producer. */
+  /** The group id and transactional id. */
   readonly name: string
   readonly copier: Copier
 }
@@ -60,7 +60,7 @@ export class RandomKills {
     this.#options = options
   }
 
-  /** Resolves once what was killed runs again. */
+  /** Resolves once the killed processes are running again. */
   async some(): Promise<void> {
     const { random } = this.#options
     const plans = Array.from({ length: 1 + random.below(2) }, () => {

@@ -1,4 +1,4 @@
-/** Owns what read_committed consumers have seen of a topic so far, to compare it with another. */
+/** Collects what read_committed consumers have read from a topic, for comparison with another topic. */
 import assert from 'node:assert/strict'
 import type { Client } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
@@ -21,13 +21,13 @@ export class Reading {
     return this.values.reduce((sum, { length }) => sum + length, 0)
   }
 
-  /** Resolves once it holds at least so many. */
+  /** Resolves once at least `count` records have been read. */
   async untilCount(count: number, waitMs: number): Promise<void> {
     const look = async () => (this.count >= count ? { found: true } : { missing: `there are ${this.count}` })
     await waitUntil(`${count} committed records`, look, { timeoutMs: waitMs })
   }
 
-  /** Throws where it is not the beginning of what `other` has or will have. */
+  /** Throws unless these records are a prefix of what `other` has read or will read. */
   assertFollows(other: Reading): void {
     for (const [partition, found] of this.values.entries()) {
       const wanted = other.values[partition]!

@@ -1,6 +1,6 @@
 /**
- * Runs transactions of other people's clients: `npm run interop -- transactions [NAME…] [--transcript FILE]`.
- * A NAME chooses the parts that have it in their names. See tests/README.md for what each needs.
+ * Tests the transactions of third-party clients: `npm run interop -- transactions [NAME…] [--transcript FILE]`. A NAME selects the parts
+ * whose names contain it. See tests/README.md for their requirements.
  */
 import { parseArgs } from 'node:util'
 import { ApacheKafka, KAFKA_VERSION } from '../../support/apache-kafka.ts'
@@ -15,7 +15,7 @@ import { writeLines } from './connect.ts'
 import { copyOnce } from './copying.ts'
 import { countWords, type WordsOptions } from './words.ts'
 
-/** The members of streams groups have no time-outs of their own. */
+/** The members of streams groups cannot configure their own timeouts. */
 const SETTINGS: Readonly<Record<string, string>> = {
   'group.initial.rebalance.delay.ms': '0',
   'group.streams.min.session.timeout.ms': '6000',
@@ -26,7 +26,7 @@ const SETTINGS: Readonly<Record<string, string>> = {
 }
 const ARGS = Object.entries(SETTINGS).flatMap(([name, value]) => ['--set', `${name}=${value}`])
 
-/** Where the clients run: each starts with nothing and is started for one part. */
+/** A cluster for the clients. Each part starts a new, empty one. */
 interface Place {
   readonly name: string
   readonly replicas: number

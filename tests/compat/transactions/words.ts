@@ -1,6 +1,6 @@
 /**
- * Owns the trial of Kafka Streams: instances of an application count words and join lines with names, by `exactly_once_v2`, while
- * lines are written. One instance is killed and started again. Another one comes later, and stops.
+ * The Kafka Streams test: application instances count words and join lines with names under `exactly_once_v2`, while lines are produced.
+ * One instance is killed and restarted. Another joins later, and stops.
  */
 import assert from 'node:assert/strict'
 import { systemTimers } from '@ottla/base/time'
@@ -19,13 +19,13 @@ const LINES = 600
 const WORDS = ['ein', 'zwei', 'drei', 'vier', 'fünf', 'sechs', 'sieben']
 const KEYS = ['a', 'b', 'c', 'd', 'e']
 const PAUSE_MS = 10
-/** Of the lines, when one instance is killed, and when another one comes and goes. */
+/** The fractions of the input at which one instance is killed, and at which another joins and leaves. */
 const KILLED_AT = [0.3, 0.6]
 const [COMES_AT, GOES_AT] = [0.2, 0.5]
 const WAIT_MS_MAX = 120_000
 
 export interface WordsOptions {
-  /** Of the group of the instances: `streams` is KIP-1071. */
+  /** The group protocol of the instances. `streams` is KIP-1071. */
   readonly protocol: 'classic' | 'streams'
   readonly kafkaVersion: string
   /** Each instance keeps its tasks while it is started again. */
@@ -80,7 +80,7 @@ export async function countWords(
   await found.counts.untilCount(wanted.counts.length, WAIT_MS_MAX)
   await found.joined.untilCount(LINES, WAIT_MS_MAX)
   assert.deepEqual(found.joined.values.flat().sort(), wanted.joined.sort())
-  // Each count of each word comes once.
+  // Each count of each word is emitted exactly once.
   assert.deepEqual(found.counts.values.flat().sort(), wanted.counts.sort())
   const all = [first, second, visitor!]
   const events = all.flatMap((each) => each.events)

@@ -12,7 +12,7 @@ const broker = await Broker.start({ storage: 'memory', port: 0, settings })
 const ottla = ottlaAt(broker.bootstrap)
 after(() => broker[Symbol.asyncDispose]())
 
-test('entries are added, found by the names that they apply to, and removed', async () => {
+test('ACLs are added, listed by the names that they match, and removed', async () => {
   const reading = ['--topic', 'orders', '--group', 'g', '--allow', 'read']
   const added = await ottla(['acl', 'add', 'User:alice', ...reading])
   assert.match(added, /User:alice +allow +read +topic +orders +\*\n.*group +g/)
@@ -35,7 +35,7 @@ test('entries are added, found by the names that they apply to, and removed', as
   assert.doesNotMatch(left, /alice/)
 })
 
-test('what would have no effect is refused, with what would', async () => {
+test('an ACL without effect is rejected with a suggestion', async () => {
   const refused = (...args: string[]) => ottla(['acl', 'add', ...args], { code: 2 })
   assert.match(await refused('alice', '--topic', 't', '--allow', 'read'), /give User:alice/)
   assert.match(await refused('User:a', '--allow', 'read'), /--topic, --group/)
@@ -47,7 +47,7 @@ test('what would have no effect is refused, with what would', async () => {
   assert.match(await refused('User:a', '--topic', 't', '--allow', 'eat'), /not a known operation/)
 })
 
-test('an entry that can apply to nothing is refused with the form that is meant, but can be removed', async () => {
+test('an ACL that can match nothing is rejected with the intended form, but can be removed', async () => {
   const add = async (code: number, ...args: string[]) => await ottla(['acl', 'add', 'User:a', ...args], { code })
   assert.match(await add(2, '--deny', 'write', '-t', 'pay*'), /names that begin with pay: --topic pay --prefix/)
   assert.match(await add(2, '--deny', 'write', '-t', 'pay*', '--prefix'), /--topic pay --prefix/)
@@ -64,7 +64,7 @@ test('an entry that can apply to nothing is refused with the form that is meant,
   assert.match(await ottla(['acl', 'remove', 'user:test', '-t', 'pay*']), /No entry matches: nothing was removed/)
 })
 
-test('reset-offsets that may set only some of the offsets says which ones it has set', async () => {
+test('reset-offsets with permission for only some offsets reports which ones it set', async () => {
   const { 'authorizer.class.name': authorizer } = settings
   const open = { 'authorizer.class.name': authorizer, 'allow.everyone.if.no.acl.found': 'true' }
   await using other = await Broker.start({ storage: 'memory', port: 0, settings: open })

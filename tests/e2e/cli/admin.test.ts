@@ -51,14 +51,14 @@ test('settings of one broker and of all brokers are shown, changed and reset', a
   }
 })
 
-test('a failure that several parts of a request share is told once, with what to do', async () => {
+test('an error shared by several parts of a request is reported once, with a remedy', async () => {
   const told = await ottla(['acl', 'add', 'User:a', '--allow', 'read', '--topic', 't', '--group', 'g'], { code: 1 })
   assert.match(told, /^ottla: Cannot add an ACL for User:a: .*\(SECURITY_DISABLED\)\n.*authorizer\.class\.name.*\n$/)
   const missing = await ottla(['topic', 'describe', 'no1', 'no2'], { code: 4 })
   assert.match(missing, /"no1"[\s\S]*"no2"/)
 })
 
-test('what exists is shown before the error about what does not', async () => {
+test('existing resources are shown before the error about missing ones', async () => {
   await topicWithRecords('known')
   await alterGroupOffsets(client, 'known', { offsets: [{ topic: 'known', partition: 0, offset: 1 }] })
   assert.match(
@@ -96,7 +96,7 @@ test('offsets are found by position and time, and records before an offset are d
   assert.match(await ottla([...deletion, 'beginning'], { code: 2 }), /give end/)
 })
 
-test('delete-records deletes nothing if its position cannot be meant', async () => {
+test('delete-records deletes nothing if the position is implausible', async () => {
   await topicWithRecords('ledger')
   const refused = async (code: number, ...args: string[]) =>
     await ottla(['topic', 'delete-records', 'ledger', '--before', ...args], { code })
@@ -130,7 +130,7 @@ test('a reassignment file is shown, then executed; partitions with problems are 
     assert.match(await ottla(['cluster', 'reassign', 'plan.json'], { file: wrong, code: 2 }), /Cannot read plan\.json/)
 })
 
-test('a plan with an unknown broker, partition or topic starts nothing, and is refused before it is executed', async () => {
+test('a plan with an unknown broker, partition or topic is rejected before any reassignment starts', async () => {
   await createTopics(client, [{ name: 'planned', assignments: [[1], [1]] }])
   const possible = { topic: 'planned', partition: 0, replicas: [2] }
   const cases: [wrong: { topic: string; partition: number; replicas: number[] }, code: number, says: RegExp][] = [
@@ -147,7 +147,7 @@ test('a plan with an unknown broker, partition or topic starts nothing, and is r
   assert.match(await ottla(['topic', 'describe', 'planned']), /0 +1 +1 +1 .*\n +1 +1 +1 +1 /)
 })
 
-test('a throttled plan may change the replication factor, and leaves no throttle behind', async () => {
+test('a throttled plan may change the replication factor, and removes its throttle', async () => {
   await topicWithRecords('gentle')
   const file = JSON.stringify({ partitions: [{ topic: 'gentle', partition: 0, replicas: [2, 1] }] })
   const args = ['cluster', 'reassign', 'plan.json', '--throttle', '1MB']
@@ -183,7 +183,7 @@ test('committed offsets are exported in the form that reset-offsets reads, and d
   await ottla(['group', 'delete-offsets', 'g', '--topic', 'read'], { code: 4 })
 })
 
-test('features are shown with their supported levels, and a higher level is refused', async () => {
+test('features are shown with their supported levels, and a higher level is rejected', async () => {
   const rows: { name: string; level: number; levelMax: number }[] = JSON.parse(
     await ottla(['cluster', 'features', '--json']),
   )
@@ -193,7 +193,7 @@ test('features are shown with their supported levels, and a higher level is refu
   assert.match(await ottla(['cluster', 'features', '--downgrade'], { code: 2 }), /needs --set/)
 })
 
-test('what was probably mistyped is told, although the command can carry it out', async () => {
+test('a probable typo causes a warning, although the command succeeds', async () => {
   await topicWithRecords('typed')
   assert.match(await ottla(['produce', 'tpyed'], { file: 'x\n' }), /^Topic "tpyed" does not exist\. The first record/)
   assert.equal(await ottla(['produce', 'tpyed'], { file: 'x\n' }), '')
@@ -216,7 +216,7 @@ test('what was probably mistyped is told, although the command can carry it out'
   assert.match(await ottla(['topic', 'list', '--under-min-isr']), /^TOPIC.*\ntyped +0 +1 +1 +1\ntyped +1 +1 +1 +1\n$/)
 })
 
-test('with --dry-run deletions show what would go, and delete nothing', async () => {
+test('with --dry-run, delete commands show what they would delete, and delete nothing', async () => {
   await topicWithRecords('kept')
   await alterGroupOffsets(client, 'kept', { offsets: [{ topic: 'kept', partition: 0, offset: 7 }] })
   const deletions: [args: string[], shown: RegExp][] = [
@@ -232,7 +232,7 @@ test('with --dry-run deletions show what would go, and delete nothing', async ()
   assert.match(await ottla(['group', 'describe', 'kept']), /kept +0 +7 +10 +3/)
 })
 
-test('a change whose answer was lost is done once, and said to be done', async () => {
+test('a change whose response was lost is applied once, and reported as successful', async () => {
   const lost = async (...args: string[]): Promise<string> => await ottla(args, { losesAnswer: true, file: 'secret' })
   assert.match(await lost('topic', 'create', 'unheard', '-p', '2'), /^Created topic unheard with 2 partitions, /)
   // Every broker has known this topic for long.
@@ -251,7 +251,7 @@ test('a change whose answer was lost is done once, and said to be done', async (
   assert.match(deleted, /^Deleted topic unheard\nottla: Cannot delete topic "typo": it does not exist/)
 })
 
-test('while a broker is missing, commands show what they can, and say what waits for it', async () => {
+test('while a broker is down, commands show partial results, and report what is waiting for it', async () => {
   await createTopics(client, [{ name: 'parted', assignments: [[1], [2]] }])
   await cluster.brokers[1]![Symbol.asyncDispose]()
   const told = await ottla(['topic', 'offsets', 'parted'], { code: 1, isHasty: true })

@@ -17,7 +17,7 @@ const client = stack.use(await openClient({ bootstrap: old.bootstrap }))
 const [ottlaOld, ottla] = [ottlaAt(old.bootstrap), ottlaAt(other.bootstrap)]
 const START_MS = Date.parse('2026-01-01T00:00:00Z')
 
-test('topic create --like takes partitions and settings from another cluster, also those of its brokers', async () => {
+test('topic create --like copies partitions and settings from another cluster, including its broker defaults', async () => {
   const configs = { 'cleanup.policy': 'compact', 'segment.ms': '604800000', 'max.message.bytes': '2000000' }
   await createTopics(client, [
     { name: 'keys', partitions: 3, configs },
@@ -42,7 +42,7 @@ test('topic create --like takes partitions and settings from another cluster, al
   assert.match(await ottla(['topic', 'create', 'x', '--like-config', 'f'], { code: 2 }), /--like-config needs --like/)
 })
 
-test('a group reads on behind its last record in a copy that has other offsets', async () => {
+test('a group resumes after its last record in a copy with different offsets', async () => {
   await createTopics(client, [{ name: 'sales', partitions: 4 }])
   await using producer = new Producer(client)
   const records = (partition: number, count: number) =>

@@ -23,7 +23,7 @@ after(async () => {
   await source?.[Symbol.asyncDispose]()
 })
 
-test('a link copies topics until they are promoted, and then they take records', async () => {
+test('a link mirrors topics until they are promoted, after which they accept writes', async () => {
   await there(['topic', 'create', 'orders', 'others', '--partitions', '2'])
   await there(['produce', 'orders', '--quiet'], { file: 'a\nb\nc\n' })
   const created = await here(['link', 'create', 'old', '--from', source!.bootstrap, '--topics', 'ord*'])
@@ -46,7 +46,7 @@ test('a link copies topics until they are promoted, and then they take records',
   assert.equal(await here(['link', 'delete', 'old']), 'Deleted link old.\n')
 })
 
-test('a copy that has failed is promoted only with --now, and the command says so', async () => {
+test('a failed mirror is promoted only with --now, and the command says so', async () => {
   await there(['topic', 'create', 'bills'])
   await there(['produce', 'bills', '--quiet'], { file: 'a\n' })
   await here(['link', 'create', 'broken', '--from', source!.bootstrap, '--topics', 'bills'])
@@ -64,7 +64,7 @@ test('a copy that has failed is promoted only with --now, and the command says s
   await here(['link', 'delete', 'broken'])
 })
 
-test('a topic that is not copied is shown, and stops a promotion until it is accepted by name', async () => {
+test('an unmirrored topic is shown, and blocks promotion until it is accepted by name', async () => {
   await there(['topic', 'create', 'pl-a', 'pl-x.y'])
   await here(['topic', 'create', 'pl-x_y'])
   const created = await here(['link', 'create', 'partial', '--from', source!.bootstrap, '--topics', 'pl-*,pl.*'])
@@ -81,7 +81,7 @@ test('a topic that is not copied is shown, and stops a promotion until it is acc
   assert.match(await here(['link', 'delete', 'partial']), difference)
 })
 
-test('a link is changed with what is given, and not to an address without a cluster', async () => {
+test('altering a link changes only the given settings, and rejects an address without a cluster', async () => {
   await here(['link', 'create', 'changed', '--from', source!.bootstrap, '--topics', 'none*'])
   assert.match(await here(['link', 'alter', 'changed'], { code: 2 }), /Say what to change/)
   assert.equal(await here(['link', 'alter', 'changed', '--topics', 'late*']), 'Changed link changed.\n')
@@ -102,7 +102,7 @@ test('a link is changed with what is given, and not to an address without a clus
   await here(['link', 'delete', 'changed'])
 })
 
-test('a link to nowhere, a link without a name, and a second one of the same name are refused at once', async () => {
+test('a link with an unreachable source, without a name, or with a duplicate name is rejected immediately', async () => {
   const from = ['--from', source!.bootstrap, '--topics', '*']
   await here(['link', 'create', 'twice', ...from])
   assert.match(await here(['link', 'create', 'twice', ...from], { code: 2 }), /The link "twice" exists/)

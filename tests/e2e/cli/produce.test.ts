@@ -22,7 +22,7 @@ async function produced(
   await createTopics(client, [{ name: 't', partitions: 1, configs }])
   const interrupted = new AbortController()
   let said = ''
-  // Each look at the clock finds it a second later, so each step of the progress is shown.
+  // Each clock read advances by a second, so that every progress step is shown.
   let nowMs = 0
   const clock = { ...systemClock, monotonicMs: () => (nowMs += 1000) }
   const streams = fakeStreams({
@@ -43,7 +43,7 @@ async function produced(
   return { code, said, stored: end?.offset }
 }
 
-test('the lines before a wrong line are stored, and the error has their number', { timeout: 30_000 }, async () => {
+test('the lines before an invalid line are stored, and the error reports their number', { timeout: 30_000 }, async () => {
   const done = await produced(async function* () {
     yield Buffer.from('{"value":"1"}\n{"value":"2"}\n')
     yield Buffer.from('{"value":"3"}\nbad\n{"value":"5"}\n')
@@ -79,7 +79,7 @@ test('a record may be as large as its topic allows', { timeout: 30_000 }, async 
   assert.match(refused.said, /MESSAGE_TOO_LARGE.*max\.message\.bytes/)
 })
 
-test('no progress line mixes with lines that are typed', { timeout: 30_000 }, async () => {
+test('progress output does not interleave with typed input', { timeout: 30_000 }, async () => {
   const input = async function* () {
     yield Buffer.from('{"value":"1"}\n')
     yield Buffer.from('{"value":"2"}\n')

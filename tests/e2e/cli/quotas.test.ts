@@ -8,7 +8,7 @@ const broker = await Broker.start({ storage: 'memory', port: 0 })
 const ottla = ottlaAt(broker.bootstrap)
 after(() => broker[Symbol.asyncDispose]())
 
-test('quotas are set, shown with what stays of them, and removed', async () => {
+test('quotas are set, shown with their remaining limits, and removed', async () => {
   await ottla(['quota', 'set', '--user', 'alice', '--produce', '10MiB', '--cpu', '12.5%'])
   const changed = await ottla(['quota', 'set', '--user', 'alice', '--fetch', '1KiB'])
   assert.match(changed, /alice +- +10\.0 MiB\/s +1\.0 KiB\/s +12\.5 %/)
@@ -37,7 +37,7 @@ test('addresses have a quota for new connections', async () => {
   ])
 })
 
-test('a quota for a name that nobody can have is refused, and can be removed', async () => {
+test('a quota for an impossible name is rejected, but can be removed', async () => {
   const refused = async (...args: string[]) => await ottla(['quota', 'set', ...args], { code: 2 })
   assert.match(await refused('--user', '<default>', '--fetch', '1MB'), /give --every-user/)
   assert.match(await refused('--user', 'User:alice', '--fetch', '1MB'), /give --user alice/)

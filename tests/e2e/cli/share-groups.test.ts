@@ -44,9 +44,9 @@ async function fixture() {
   return { client, run, offsets, [Symbol.asyncDispose]: () => stack[Symbol.asyncDispose]() }
 }
 
-test('a share group is set to the beginning, works off its records, and is deleted', { timeout: 60_000 }, async () => {
+test('a share group is reset to the beginning, consumes its records, and is deleted', { timeout: 60_000 }, async () => {
   await using it = await fixture()
-  // The group gets its first offsets, and with them its kind, from its first member.
+  // The group gets its first offsets, and thus its type, from its first member.
   assert.equal((await it.run('consume', 't', '--share', 'work', '--count', '0')).code, 0)
   const first = it.run('consume', 't', '--share', 'work', '--count', '1')
   await using producer = new Producer(it.client)
@@ -76,7 +76,7 @@ test('a share group is set to the beginning, works off its records, and is delet
   assert.equal((await it.run('group', 'delete', 'work')).text, 'Deleted group work\n')
 })
 
-test('the description of a share group tells which records are with members, came back, and were given up', async () => {
+test('describing a share group shows which records are acquired, released and archived', async () => {
   await using it = await fixture()
   const changes = [{ name: 'share.auto.offset.reset', operation: 'set', value: 'earliest' }] as const
   await incrementalAlterConfigs(it.client, [{ resource: { type: 'group', name: 'work' }, changes }])
@@ -98,7 +98,7 @@ test('the description of a share group tells which records are with members, cam
   assert.match(text, /t +0 +1 +5 +4 +4 +0 +0 +1 /)
 })
 
-test('options that a share group does not need are refused', async () => {
+test('options that do not apply to a share group are rejected', async () => {
   await using it = await fixture()
   const refused = await it.run('consume', 't', '--share', 'work', '--group', 'other')
   assert.equal(refused.code, 2)

@@ -25,7 +25,7 @@ test('subscriptions for the metrics of clients are set, changed, shown and delet
   assert.doesNotMatch(await ottla(['telemetry', 'list']), /all /)
 })
 
-test('a subscription that cannot work is refused', async () => {
+test('an invalid subscription is rejected', async () => {
   await assert.rejects(ottla(['telemetry', 'set', 'a', '--match', 'client_id=(']), /not a valid regular expression/)
   await assert.rejects(ottla(['telemetry', 'set', 'a', '--match', 'nobody=x']), /the key one of client_instance_id/)
   await assert.rejects(ottla(['telemetry', 'set', 'a', '--interval', 'PT2H']), /interval\.ms/)

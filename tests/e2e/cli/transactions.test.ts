@@ -87,7 +87,7 @@ test('transactions are listed by state, age and pattern, and described with thei
   assert.match(await ottla(['transaction', 'describe', 'nobody'], { code: 4 }), /transactional id "nobody"/)
 })
 
-/** A producer has its answer before the end markers of its transaction are written. */
+/** A producer receives its response before the transaction markers are written. */
 async function untilEnd(topic: string, offset: number): Promise<void> {
   const query = { topic, partition: 0, at: 'end' } as const
   await waitUntil(`offset ${offset} of ${topic}`, async () => (await listOffsets(client, [query]))[0]!.offset >= offset)
@@ -145,7 +145,7 @@ test('records of aborted and open transactions do not become valid through an ex
   assert.doesNotMatch(all, /transaction/, 'who asks for an isolation level gets it')
 })
 
-test('--from -N gives N records, however many offsets hold none', async () => {
+test('--from -N returns N records, regardless of offset gaps', async () => {
   const valid = await mixedRecords('newest')
   const lastValues = async (count: number, ...args: string[]): Promise<string[]> => {
     const text = await ottla(['consume', 'newest', '--from', `-${count}`, ...args])
@@ -175,7 +175,7 @@ test('consume --json --follow waits for open transactions, says so, and marks wh
   assert.match(await following, /"never ended".*"transaction":"aborted"}\n.*"valid","headers":\[\]}\n$/)
 })
 
-test('a transaction without a coordinator is found and aborted, and readers of committed records go on', async () => {
+test('a hanging transaction is found and aborted, and read_committed consumers resume', async () => {
   await createTopic('hanging')
   const { startOffset, producerId } = await leaveOpen('hanging')
   const find = async (...args: string[]) => JSON.parse(await ottla(['transaction', 'find-hanging', '--json', ...args]))
@@ -198,7 +198,7 @@ test('a transaction without a coordinator is found and aborted, and readers of c
   assert.match(await ottla(abort, { code: 4 }), /No open transaction/)
 })
 
-test('a transaction that its coordinator knows does not hang, however old, and is not aborted', async () => {
+test('a transaction known to its coordinator is not considered hanging, however old, and is not aborted', async () => {
   await createTopic('slow')
   const transaction = await openTransaction('slow-1', 'slow')
   assert.equal(await ottla(['transaction', 'find-hanging', '--topic', 'slow', '--json']), '[]\n')
@@ -207,7 +207,7 @@ test('a transaction that its coordinator knows does not hang, however old, and i
   await transaction.end()
 })
 
-test('a search without a broker, topic or partition that exists is refused', async () => {
+test('a search for a nonexistent broker, topic or partition is rejected', async () => {
   await createTopic('here')
   const cases: [args: string[], code: number, says: RegExp][] = [
     [['find-hanging'], 2, /Give --broker or --topic/],
@@ -229,7 +229,7 @@ const PRODUCER = {
   ...{ lastTimestamp: 0, currentTxnStartOffset: 5 },
 }
 
-test('no transaction hangs for certain while one of the coordinators is missing', async () => {
+test('no transaction is reported as certainly hanging while a coordinator is unavailable', async () => {
   const { broker, open, time } = await fakeCluster()
   await time.run(HOUR_MS)
   broker.on(Metadata, ({ topics }) => {
@@ -254,7 +254,7 @@ test('no transaction hangs for certain while one of the coordinators is missing'
   assert.match(said(), /Cannot tell which transactions hang: partition "__transaction_state-0" has no leader/)
 })
 
-test('a transaction is aborted only if its partition says so, also after a lost answer and without a leader', async () => {
+test('an abort is reported only if the partition confirms it, even after a lost response or without a leader', async () => {
   const { broker, open, time } = await fakeCluster()
   await time.run(HOUR_MS)
   const led = metadataAnswer({ names: ['t'], partitions: 1 })
@@ -277,7 +277,7 @@ test('a transaction is aborted only if its partition says so, also after a lost 
   assert.equal(markers, 2)
 })
 
-/** What `t-0` tells of its producers. */
+/** The producer state that `t-0` reports. */
 const OPEN = { topics: [{ name: 't', partitions: [{ partitionIndex: 0, errorCode: 0, activeProducers: [PRODUCER] }] }] }
 
 /** Runs a command on a scripted cluster. */

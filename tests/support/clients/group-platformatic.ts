@@ -10,8 +10,8 @@ const [bootstrap = '', protocol = '', metadata = ''] = process.argv.slice(2)
 const ASSIGNERS = { roundrobin: roundRobinAssigner, 'cooperative-sticky': cooperativeStickyAssigner } as const
 
 /**
- * Version 2.12 has a fault: if a stream waits for metadata while its member gets a partition, it reads this partition
- * from the beginning, and ignores the committed offset. So the client asks for metadata only once.
+ * Version 2.12 has a bug: if a stream is waiting for metadata when its member is assigned a partition, it reads that partition from the
+ * beginning and ignores the committed offset. So the client fetches metadata only once.
  */
 const FIXED_METADATA_MS = 300_000
 const hasFixedMetadata = metadata !== 'fresh-metadata'

@@ -1,4 +1,4 @@
-/** The lines between a test and its processes with members of groups: see tests/compat/groups/member-process.ts. */
+/** The line protocol between a test and its group member processes: see tests/compat/groups/member-process.ts. */
 import { createInterface } from 'node:readline'
 
 /** In KIP-848 the broker decides the first two. */

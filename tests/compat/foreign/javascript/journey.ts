@@ -1,4 +1,4 @@
-/** What the JavaScript programs share: which records go in, what must come out in groups, and the line that is printed. */
+/** Shared by the JavaScript test programs: the records to produce, what groups must consume, and the result line. */
 import assert from 'node:assert/strict'
 import { deferred } from '@ottla/base'
 import { CODECS, type CodecName } from '../../../support/round-trip-clients.ts'
@@ -6,7 +6,7 @@ import { expectedRecord, type ForeignRecord, foreignRecord, PARTITIONS, type Sho
 
 export { PARTITIONS } from '../records.ts'
 
-/** A member that has not read what it wants by then never does. A guard, not a measurement. */
+/** The timeout for a member to consume its records. It guards against hangs, and is not a performance bound. */
 const MEMBER_MS_MAX = 30_000
 
 export type GroupProtocol = 'classic' | 'consumer'
@@ -26,7 +26,7 @@ export interface Membership {
   readonly reading: Reading
 }
 
-/** What the members of a group have read between them. Each record must be its partition's next. */
+/** The records that a group's members have consumed together. Each record must be the next of its partition. */
 export class Reading {
   readonly #codec: CodecName
   readonly #next = Array.from({ length: PARTITIONS }, (_, partition) => partition)
@@ -42,16 +42,16 @@ export class Reading {
     return this.#count
   }
 
-  /** By partition, the one behind what was taken. */
+  /** The next offset to consume, by partition. */
   get offsets(): number[] {
     return this.#next.map((number) => Math.floor(number / PARTITIONS))
   }
 
-  /** Resolves once there are so many; rejects when a record comes that should not, or they do not come. */
+  /** Resolves once `wanted` records have arrived. Rejects on an unexpected record or a timeout. */
   async until(wanted: number): Promise<void> {
     this.#wanted = wanted
     this.#enough = deferred()
-    const late = (): void => this.#enough.reject(new Error(`${this.#count} of ${wanted} records came`))
+    const late = (): void => this.#enough.reject(new Error(`Received ${this.#count} of ${wanted} records`))
     const guard = setTimeout(late, MEMBER_MS_MAX)
     try {
       await this.#enough.promise
@@ -60,7 +60,7 @@ export class Reading {
     }
   }
 
-  /** What comes when there is enough is left alone. */
+  /** Records beyond the wanted number are ignored. */
   take(partition: number, came: ShownRecord): void {
     if (this.#count === this.#wanted) return
     try {
@@ -80,7 +80,7 @@ export interface Client {
   readonly version: string
   readonly protocols: readonly GroupProtocol[]
   readonly produce: (trip: Trip) => Promise<void>
-  /** Joins the group, has the reading take what comes until it has as many as wanted, commits, and leaves. */
+  /** Joins the group, consumes the wanted number of records, commits, and leaves. */
   readonly member: (membership: Membership, wanted: number) => Promise<void>
 }
 
@@ -88,7 +88,7 @@ export function recordsOf({ records, codec }: Trip): ForeignRecord[] {
   return Array.from({ length: records }, (_, number) => foreignRecord(number, codec))
 }
 
-/** Runs a trip for each codec. */
+/** Runs a round trip for each codec. */
 export async function main({ name, version, protocols, produce, member }: Client): Promise<void> {
   const [bootstrap = '', prefix = '', count = ''] = process.argv.slice(2)
   const records = Number(count)

@@ -1,10 +1,10 @@
-/** Arguments: bootstrap, topic prefix, records. What this program does is said in tests/README.md. */
+/** Arguments: bootstrap, topic prefix, records. tests/README.md describes this program. */
 import { readFileSync } from 'node:fs'
 import { Admin, Consumer, type Message, ProduceAcks, Producer } from '@platformatic/kafka'
 import type { ShownRecord } from '../records.ts'
 import { type Membership, main, PARTITIONS, recordsOf, type Trip } from './journey.ts'
 
-// Its package.json is not among what it exports.
+// The package does not export its package.json.
 const manifest = new URL('../package.json', import.meta.resolve('@platformatic/kafka'))
 const { version } = JSON.parse(readFileSync(manifest, 'utf8')) as { version: string }
 

@@ -1,4 +1,4 @@
-/** Produce (0): batches and records, sound and spoiled in one place each. */
+/** Produce (0): valid batches and records, and variants with one defect each. */
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { AT, batch, TIME_MS } from '../batches.ts'
 import { read, write } from '../requests-of-clients.ts'
@@ -8,11 +8,11 @@ const a = { a: {} }
 const FAR_FUTURE_MS = 4_102_444_800_000
 const LOG_APPEND_TIME_BIT = 0x08
 
-/** Two records that differ from sound ones in one place. */
+/** Two records with one defect. */
 export const spoiled = (spoil: (batch: Buffer) => unknown, wrongCrc = false) =>
   write(batch({ records: ['one', 'two'], spoil, wrongCrc }))
 
-/** Both tell of one record more than there is. */
+/** Both fields claim one record more than the batch contains. */
 function countsThree(bytes: Buffer): void {
   bytes.writeInt32BE(3, AT.recordCount)
   bytes.writeInt32BE(2, AT.lastOffsetDelta)

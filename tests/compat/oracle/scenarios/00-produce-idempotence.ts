@@ -1,4 +1,4 @@
-/** Produce (0) with producer ids: sequences, epochs and duplicates. The ids are invented: brokers take any. */
+/** Produce (0) with producer ids: sequences, epochs and duplicates. The ids are made up, because brokers accept any. */
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { AT, batch } from '../batches.ts'
 import { newProducer, read, write } from '../requests-of-clients.ts'

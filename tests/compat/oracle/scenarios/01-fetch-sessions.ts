@@ -1,4 +1,4 @@
-/** Fetch (1): sessions (KIP-227). What a session answers depends on what it answered before. */
+/** Fetch (1) sessions (KIP-227), where each response depends on the previous ones. */
 
 import type { RequestInputOf, VersionRange } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -12,7 +12,7 @@ const SESSIONS_FROM: VersionRange = [7, 18]
 const a = { a: { partitions: 3 } }
 
 interface SessionText {
-  /** Of the sessions that the broker gave, in order; or an id. */
+  /** An index into the sessions that the broker created, or a session id. */
   readonly session?: number | ((at: At) => number)
   readonly epoch: number
   /** Partitions of `@a` with their offsets. */

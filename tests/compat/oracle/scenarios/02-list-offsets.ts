@@ -1,4 +1,4 @@
-/** ListOffsets (2) and OffsetForLeaderEpoch (23): where a time, an end or an epoch lies in a log. */
+/** ListOffsets (2) and OffsetForLeaderEpoch (23): offset lookups by timestamp, log end and leader epoch. */
 
 import type { RequestInputOf } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
@@ -13,7 +13,7 @@ const SPECIAL = [-1, -2, -3, -4, -5, -6, -7, -100]
 
 const at = (milliseconds: number) => ({ value: `t${milliseconds}`, timestampMs: TIME_MS + milliseconds })
 
-/** Times that go back and forth, inside batches and between them. */
+/** Non-monotonic timestamps, within and across batches. */
 const WRITTEN = [
   write(batch({ records: [at(0), at(20), at(10)] })),
   write(batch({ records: [at(5)] })),

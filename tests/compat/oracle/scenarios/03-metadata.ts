@@ -1,4 +1,4 @@
-/** Metadata (3), DescribeTopicPartitions (75) and DescribeCluster (60): what there is, and where. */
+/** Metadata (3), DescribeTopicPartitions (75) and DescribeCluster (60). */
 
 import { type RequestInputOf, ZERO_UUID } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'

@@ -170,7 +170,7 @@ export const OFFSET_COMMIT: readonly Scenario[] = [
       fetchOffsets({ groupId: '', partitions: [['@a', 0]] }, { version: 9 }),
       commit({ groupId: '', generationIdOrMemberEpoch: 1 }),
       commit({ groupId: '', memberId: 'member' }),
-      // Groups of other runs have other names; this one has but one.
+      // The groups of other runs have other names. This run has only one.
       ask(DeleteGroups, { groupsNames: [''] }),
     ],
   }),

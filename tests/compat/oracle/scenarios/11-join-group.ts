@@ -1,4 +1,4 @@
-/** JoinGroup (11). Who a broker takes in, and how the members of a group come together. */
+/** JoinGroup (11): which members a broker admits, and how a group rebalances. */
 
 import type { VersionRange } from '@ottla/protocol'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
@@ -17,10 +17,10 @@ import {
 } from '../requests-of-groups.ts'
 import { answered, type Scenario, type ScenarioText, type Step, type StepOptions, scenario } from '../scenario.ts'
 
-/** A member that has no id is given one and comes again with it (KIP-394), or is taken in at once. */
+/** A member without an id either receives one and rejoins with it (KIP-394), or is admitted immediately. */
 const ASKED_FOR_ID: VersionRange = [4, 9]
 const TAKEN_IN: VersionRange = [0, 3]
-/** Members may have names of their own (KIP-345). */
+/** The versions with static membership (KIP-345). */
 const STATIC: VersionRange = [5, 9]
 
 type Enter = (index: number, text?: JoinText, options?: StepOptions) => Step[]
@@ -35,7 +35,7 @@ const entersTwice: Enter = (index, text = {}, options = {}) => {
 }
 const entersOnce: Enter = (_, text = {}, options = {}) => [join(text, options)]
 
-/** The same of the newer versions, and of those that have no second step to come in. */
+/** Creates the scenario for both the newer versions and those with a one-step join. */
 function inBothWays(name: string, { steps, ...text }: BothText): Scenario[] {
   const profile = 'groups'
   return [
@@ -191,7 +191,7 @@ const ALONE: readonly Scenario[] = [
     covers: ['8.14'],
     profile: 'strict',
     versions: [8, 9],
-    // Static members are never only about to join: an empty group does not last in this profile.
+    // Static members are never pending, and an empty group expires quickly in this profile.
     steps: [
       join(named, first),
       join(other, b),

@@ -12,7 +12,7 @@ const NEWEST = { version: 9 }
 const named = { groupInstanceId: 'i0' }
 const profile = 'groups'
 
-/** Two members; `#0` leads generation 2, and nobody has synced. */
+/** Two members. `#0` leads generation 2, and neither has synced. */
 const PAIR: readonly Step[] = [
   ...enter(0),
   ...enter(1, {}, { on: 'b', reply: 'later' }),

@@ -77,7 +77,7 @@ export const DESCRIBE_GROUPS: readonly Scenario[] = [
   }),
 ]
 
-/** Groups of all kinds and states that last. */
+/** Groups of every type, in every non-transient state. */
 const MANY: readonly Step[] = [
   commit({ groupId: '@offsets' }),
   ...settled({ groupId: '@stable' }),

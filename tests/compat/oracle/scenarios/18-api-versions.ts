@@ -10,7 +10,7 @@ import { type AskStep, ask, raw, type Scenario, scenario } from '../scenario.ts'
 const software = (clientSoftwareName: string, clientSoftwareVersion: string): AskStep =>
   ask(ApiVersions, { clientSoftwareName, clientSoftwareVersion })
 
-/** A request that says version `version` and is laid out as the newest one that there is. */
+/** A request whose header claims `version`, encoded in the newest existing version. */
 function ofVersion(version: number): Buffer {
   const header = { correlationId: 77, clientId: 'oracle' }
   const request = { clientSoftwareName: 'oracle', clientSoftwareVersion: '1' }

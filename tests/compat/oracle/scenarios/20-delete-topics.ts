@@ -1,4 +1,4 @@
-/** DeleteTopics (20), and what a deleted topic answers. */
+/** DeleteTopics (20), and the responses for a deleted topic. */
 
 import { ZERO_UUID } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'

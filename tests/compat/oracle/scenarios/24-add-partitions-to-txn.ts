@@ -1,4 +1,4 @@
-/** AddPartitionsToTxn (24) and AddOffsetsToTxn (25): what takes part in a transaction. */
+/** AddPartitionsToTxn (24) and AddOffsetsToTxn (25). */
 
 import type { VersionRange } from '@ottla/protocol'
 import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'

@@ -23,13 +23,13 @@ import { type Scenario, type Step, scenario } from '../scenario.ts'
 
 const profile = 'transactions'
 const a = { a: { partitions: 2, configs: ONE_SEGMENT } }
-/** The epoch stays, or is raised by each end (KIP-890). */
+/** The versions that keep the epoch, and those that bump it after each transaction (KIP-890). */
 const SAME_EPOCH: VersionRange = [0, 4]
 const NEXT_EPOCH: VersionRange = [5, 5]
 
 const READ = [read(), read({ isolationLevel: 1 }), offsetAt(-1, { isolationLevel: 1 })]
 
-/** A partition with a record, as clients of either protocol bring it into the transaction. */
+/** Adds a partition with one record to the transaction, as a client of either protocol does. */
 const written = (sequence = 0): Step[] => [add({}, BY_NAME), send({ sequence }, WRITTEN_BY_NAME)]
 
 export const END_TXN: readonly Scenario[] = [

@@ -1,4 +1,4 @@
-/** TxnOffsetCommit (28): offsets of a group that count with a transaction. */
+/** TxnOffsetCommit (28): offsets that are committed as part of a transaction. */
 
 import type { VersionRange } from '@ottla/protocol'
 import { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'

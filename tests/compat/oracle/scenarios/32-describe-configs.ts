@@ -1,4 +1,4 @@
-/** DescribeConfigs (32): settings of every type of resource, with where each comes from. */
+/** DescribeConfigs (32): the settings of every resource type, with their sources. */
 
 import type { RequestInputOf } from '@ottla/protocol'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'

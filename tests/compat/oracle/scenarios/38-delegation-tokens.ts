@@ -48,13 +48,13 @@ const renew = (on: string, renewPeriodMs = -1): AskStep =>
   ask(RenewDelegationToken, (at) => ({ hmac: at.token().hmac, renewPeriodMs }), { on })
 const expire = (on: string, expiryTimePeriodMs = -1, options: StepOptions = {}): AskStep =>
   ask(ExpireDelegationToken, (at) => ({ hmac: at.token().hmac, expiryTimePeriodMs }), { on, ...options })
-/** The first token of a broker is known to it only after a while. */
+/** A broker recognizes its first token only after a delay. */
 const isKnown = ({ errorCode: code }: { errorCode: number }): boolean =>
   code !== errorCode('DELEGATION_TOKEN_NOT_FOUND')
 const describe = (on: string, owners: readonly string[] | null = null): AskStep =>
   ask(DescribeDelegationToken, { owners: owners?.map(user) ?? null }, { on })
 
-/** With the last token that was created. */
+/** Authenticates with the most recently created token. */
 const logInByToken = (on: string): readonly AskStep[] => {
   const client = (at: At): ScramClient => {
     const { id, hmac } = at.token()
@@ -70,7 +70,7 @@ const logInByToken = (on: string): readonly AskStep[] => {
   ]
 }
 
-/** Takes a right from ann. */
+/** Denies ann a permission. */
 function deny(operation: AclOperationName, type: AclResourceType, resourceName: string): AskStep {
   const resource = {
     resourceType: ACL_RESOURCE_TYPES[type],
@@ -93,7 +93,7 @@ const restored = ask(
   { on: 'ann', version: 3 },
 )
 
-/** The rights without which ann is asked about tokens of bob, by API. */
+/** The permissions that are denied to ann before she accesses bob's tokens, by API. */
 const RIGHTS: readonly (readonly [apiKey: number, operation: AclOperationName, type: AclResourceType])[] = [
   [CreateDelegationToken.key, 'createTokens', 'user'],
   [DescribeDelegationToken.key, 'describe', 'delegationToken'],
@@ -106,7 +106,7 @@ export function isAskedAboutTokens(apiKey: number, operation: string, type: stri
 
 const BOTH = [...logIn('ann'), ...logIn('bob', 'bob')]
 
-/** Each scenario leaves no token behind: `expire` removes the last one. */
+/** Each scenario cleans up its tokens: `expire` removes the last one. */
 export const DELEGATION_TOKENS: readonly Scenario[] = [
   scenario(CreateDelegationToken, 'tokens for oneself and others', {
     ...COVERS,
@@ -137,7 +137,7 @@ export const DELEGATION_TOKENS: readonly Scenario[] = [
     ...COVERS,
     steps: [
       ...[...BOTH, expire('ann'), create('ann'), expire('bob'), expire('ann', 30 * DAY_MS), expire('ann', 0)],
-      // Some milliseconds later it has expired, and is still there.
+      // A few milliseconds later, the token has expired but still exists.
       ...[ask(ListGroups, {}, { on: 'bob', reply: 'later' }), answered(ListGroups, 'bob')],
       ...[renew('ann'), expire('ann', 1000), expire('ann'), expire('ann')],
     ],

@@ -1,4 +1,4 @@
-/** ElectLeaders (43), where a broker is alone: every leader is the preferred one. */
+/** ElectLeaders (43) on a single broker, where every leader is the preferred one. */
 import { ElectLeaders } from '@ottla/protocol/apis/43-elect-leaders.ts'
 import { look } from '../requests-of-admins.ts'
 import { type AskStep, ask, type Scenario, scenario } from '../scenario.ts'
@@ -8,7 +8,7 @@ const UNCLEAN = 1
 
 type Wanted = readonly (readonly [topic: string, ...partitions: number[]])[]
 
-/** Version 0 knows preferred elections only. */
+/** Version 0 supports only preferred elections. */
 const elect = (topics: Wanted, electionType = PREFERRED): AskStep =>
   ask(ElectLeaders, ({ version }) => ({
     ...(version === 0 ? {} : { electionType }),

@@ -1,4 +1,4 @@
-/** IncrementalAlterConfigs (44) and AlterConfigs (33). What a scenario sets on the broker it takes back. */
+/** IncrementalAlterConfigs (44) and AlterConfigs (33). Each scenario reverts the broker settings that it changes. */
 import { AlterConfigs } from '@ottla/protocol/apis/33-alter-configs.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { NODE_ID } from '../profiles.ts'
@@ -44,7 +44,7 @@ type Put = (
 
 type StepsByName = { readonly [scenario: string]: readonly AskStep[] }
 
-/** What both APIs refuse alike, of topics and brokers. */
+/** The topic and broker settings that both APIs reject in the same way. */
 function alike(put: Put): StepsByName {
   return {
     ...alikeElsewhere(put),

@@ -1,6 +1,6 @@
 /**
- * AlterPartitionReassignments (45) and ListPartitionReassignments (46), where a broker is alone: nothing can move, so all
- * that is asked for is there already, or cannot be.
+ * AlterPartitionReassignments (45) and ListPartitionReassignments (46) on a single broker, where every reassignment is either a no-op or
+ * invalid.
  */
 import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-partition-reassignments.ts'
 import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'
@@ -13,7 +13,7 @@ const NOBODY = 77
 
 type Wanted = readonly (readonly [topic: string, ...rows: (readonly [index: number, replicas: number[] | null])[]])[]
 
-/** Version 0 says nothing of the replication factor. */
+/** Version 0 has no flag for replication factor changes. */
 const alter = (topics: Wanted, allowReplicationFactorChange = true): AskStep =>
   ask(AlterPartitionReassignments, ({ version }) => ({
     ...(version === 0 ? {} : { allowReplicationFactorChange }),

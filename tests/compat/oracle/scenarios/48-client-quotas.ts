@@ -1,4 +1,4 @@
-/** DescribeClientQuotas (48) and AlterClientQuotas (49), and the quota for changes. Each scenario leaves no quota behind. */
+/** DescribeClientQuotas (48), AlterClientQuotas (49), and the controller mutation quota. Each scenario removes its quotas. */
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DescribeClientQuotas } from '@ottla/protocol/apis/48-describe-client-quotas.ts'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
@@ -14,7 +14,7 @@ const RATE = { producer_byte_rate: 5000 }
 
 const CHANGES = 'controller_mutation_rate'
 
-/** The limit null removes. */
+/** A null limit removes the quota. */
 const alter = (...changes: readonly (readonly [Entity, Limits])[]): AskStep =>
   ask(AlterClientQuotas, () => ({
     entries: changes.map(([entity, limits]) => ({
@@ -37,7 +37,7 @@ const describe = (
     until === undefined ? {} : { until },
   )
 
-/** Kafka shows a change a moment after its answer. */
+/** In Kafka, a change becomes visible shortly after the response. */
 const has = (count: number): StepOptions['until'] =>
   ((reply: { entries: unknown[] | null }) => reply.entries?.length === count) as never
 
@@ -101,10 +101,7 @@ export const CLIENT_QUOTAS: readonly Scenario[] = [
   ...[5, 7].map((version) => beyondQuota(version, `changer-${version}`)),
 ]
 
-/**
- * The broker reads nothing more from a connection that must pause, so each request has a connection of its own. Clients share what
- * they use by their client id.
- */
+/** The broker mutes a throttled connection, so each request uses its own connection. Usage is shared by client id. */
 function beyondQuota(version: number, clientId: string): Scenario {
   const entity = { 'client-id': clientId }
   const fixed = (step: AskStep): AskStep => ({ ...step, options: { ...step.options, version: 1 } })

@@ -1,11 +1,11 @@
-/** DescribeUserScramCredentials (50) and AlterUserScramCredentials (51). Each scenario leaves no user behind. */
+/** DescribeUserScramCredentials (50) and AlterUserScramCredentials (51). Each scenario removes its users. */
 import { DescribeUserScramCredentials } from '@ottla/protocol/apis/50-describe-user-scram-credentials.ts'
 import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-scram-credentials.ts'
 import { type AskStep, ask, type Scenario, scenario } from '../scenario.ts'
 
 type Credential = readonly [user: string, mechanism: number, iterations?: number]
 
-/** An entry without iterations deletes. */
+/** An entry without iterations is a deletion. */
 const alter = (...credentials: readonly Credential[]): AskStep =>
   ask(AlterUserScramCredentials, () => ({
     deletions: credentials.flatMap(([name, mechanism, iterations]) =>

@@ -1,4 +1,4 @@
-/** DescribeProducers (61), DescribeTransactions (65) and ListTransactions (66): what operators look at. */
+/** DescribeProducers (61), DescribeTransactions (65) and ListTransactions (66): the APIs for operators. */
 
 import type { VersionRange } from '@ottla/protocol'
 import { DescribeProducers } from '@ottla/protocol/apis/61-describe-producers.ts'
@@ -25,14 +25,14 @@ const OTHER_STATES = ['Dead', 'PrepareEpochFence', 'ongoing', 'NONSENSE', '']
 const WITH_AGES: VersionRange = [1, 2]
 const WITH_PATTERNS: VersionRange = [2, 2]
 
-/** One id in each state that lasts. */
+/** One transactional id in each non-transient state. */
 const IN_ALL_STATES = [
   ...['@empty', '@ongoing', '@committed', '@aborted'].map((id) => init({ id })),
   ...[1, 2, 3].map((producer) => send({ id: ['', '@ongoing', '@committed', '@aborted'][producer]!, producer })),
   ...[end({ id: '@committed', producer: 2 }), abort({ id: '@aborted', producer: 3 })],
   ...[ended('@committed'), ended('@aborted')],
 ]
-/** So that the topic can go. */
+/** Ends the transactions, so that the topic can be deleted. */
 const OVER = [abort({ id: '@ongoing', producer: 1 }), ended('@ongoing')]
 
 export const DESCRIBE_PRODUCERS: readonly Scenario[] = [

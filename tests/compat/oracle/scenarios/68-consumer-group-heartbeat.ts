@@ -28,7 +28,7 @@ const WITH_REGEX: VersionRange = [1, 1]
 const MADE_BY_BROKER: VersionRange = [0, 0]
 const UNKNOWN_TOPIC = 'b3R0bGFfdW5rbm93bl9pZA'
 
-/** The group, in the newest form. */
+/** Describes the group with the newest version. */
 const look = (): AskStep => describedNext('@g', { version: 1, on: 'look' })
 const lookUntil = (isThere: (group: DescribedNext) => boolean): AskStep => {
   const until = (reply: { groups: DescribedNext[] }): boolean => isThere(reply.groups[0]!)

@@ -24,11 +24,11 @@ import { type AskStep, type Scenario, type Step, scenario } from '../scenario.ts
 const profile = 'groups'
 const a = { a: { partitions: 4 } }
 const NEWEST = { version: 9 }
-/** Both protocols' forms are alike in both versions of the heartbeat. */
+/** Migration behaves the same in both heartbeat versions. */
 const ONCE = [1, 1] as const
 
 const CONSUMER: JoinText = { protocols: [['range', subscription()]] }
-/** Where two members are assigned at once, their ids decide which partitions each has; the broker makes those by chance. */
+/** When two members are assigned together, their ids determine their partitions, and the broker generates the ids randomly. */
 const OTHER_TOPIC = { subscribedTopicNames: ['@b'] }
 const look = (): AskStep => describedNext('@g', { version: 1, on: 'look' })
 

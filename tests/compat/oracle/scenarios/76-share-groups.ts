@@ -22,7 +22,7 @@ const a = { a: { partitions: 2 } }
 /** The share coordinator knows a state by the id of its topic, so each run has its own. */
 const GROUP = 'share-states'
 
-/** Requests for the API of the scenario come in all its versions. */
+/** Requests for the scenario's API are sent in all its versions. */
 function shares(api: AnyApi, name: string, text: ScenarioText): Scenario {
   const made = scenario(api, name, { profile: 'shares', ...text })
   const steps = made.steps.map((step) => {
@@ -190,7 +190,7 @@ interface StateOptions {
   readonly until?: (reply: { results: { partitions: { errorCode: number }[] }[] }) => boolean
 }
 
-/** Kafka makes the internal topic when the first group needs it. */
+/** Kafka creates the internal topic when the first group needs it. */
 const coordinator: readonly AskStep[] = [joining(), untilAssigned(), beat({ memberEpoch: -1 })]
 
 const initialize = (stateEpoch: number, startOffset: number, options?: StateOptions): AskStep =>
@@ -288,7 +288,7 @@ const FORGOTTEN = shares(DeleteShareGroupOffsets, 'offsets of a topic', {
   steps: [alter([['@a', 0, 5]]), forget(['@a'])],
 })
 
-/** Requests of consumer groups for a group that is none. */
+/** Consumer group requests for a group of another type. */
 const OTHERS = shares(ShareGroupHeartbeat, 'committed offsets of a share group', {
   covers: [],
   topics: a,

@@ -51,7 +51,7 @@ function acknowledge(epoch: number, acks: readonly Ack[], text: Text & { isRenew
   return ask(ShareAcknowledge, request)
 }
 
-/** The group begins with the first record, and its coordinator has made its state. */
+/** A group that starts at the first record, and whose state the coordinator has initialized. */
 function group(changes: Readonly<Record<string, string>> = {}): AskStep[] {
   const beat = (memberEpoch: number, options: StepOptions): AskStep => {
     const request = { groupId: '@g', memberId: 'm', memberEpoch, rackId: null, subscribedTopicNames: ['@a'] }

@@ -1,4 +1,4 @@
-/** What a connection endures: unknown APIs and versions, frames that are cut short or too long, garbage, pipelines. */
+/** Connection handling: unknown APIs and versions, truncated or oversized frames, garbage, and pipelining. */
 
 import { type AnyApi, encodeRequest } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -18,7 +18,7 @@ function request<A extends AnyApi>(api: A, version: number, value: object, corre
   return Buffer.concat(encodeRequest(api, version, { correlationId, clientId: 'oracle' }, value as never))
 }
 
-/** A sound Metadata request that says something else in its header. */
+/** A valid Metadata request with a modified header. */
 function spoiled(spoil: (bytes: Buffer) => unknown): Buffer {
   const bytes = request(Metadata, 1, { topics: [] })
   spoil(bytes)
@@ -31,7 +31,7 @@ function written(bytes: Buffer, write: (copy: Buffer) => unknown): Buffer {
   return copy
 }
 
-/** The same request with its body changed and its size put right. */
+/** The same request with a modified body and a corrected size. */
 function body(bytes: Buffer, changed: (body: Buffer) => Buffer): Buffer {
   return framed(changed(Buffer.from(bytes.subarray(4))))
 }
@@ -100,7 +100,7 @@ export const CONNECTIONS: readonly Scenario[] = [
       ),
       raw(body(NOTHING_ASKED, (bytes) => written(bytes, (copy) => copy.writeInt16BE(1000, 8)))),
       raw(body(NOTHING_ASKED, (bytes) => written(bytes, (copy) => copy.writeInt16BE(-2, 8)))),
-      // Another protocol. The browser's is answered at this port.
+      // Another protocol. HTTP is not used here, because this port serves it.
       raw(Buffer.from('SSH-2.0-OpenSSH_9.2\r\n')),
       raw(framed(Buffer.alloc(100, 0xff))),
     ],

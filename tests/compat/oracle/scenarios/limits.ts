@@ -1,4 +1,4 @@
-/** How many connections a broker has, and how long one may be silent. Limits that a scenario sets it takes back. */
+/** Connection limits and idle timeouts. Each scenario reverts the limits that it sets. */
 
 import { encodeRequest } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -14,7 +14,7 @@ const SOUND = Buffer.concat(
   encodeRequest(Metadata, 1, { correlationId: 1, clientId: 'oracle' }, { topics: [] } as never),
 )
 
-/** On the first connection, for the whole cluster; null takes it back. */
+/** Sets a cluster-wide limit through the first connection. Null removes it. */
 const limit = (name: string, value: string | null): AskStep =>
   ask(IncrementalAlterConfigs, {
     resources: [

@@ -1,6 +1,6 @@
 /**
- * The log as clients see it (section 16 of rules.md): when segments are rolled, by what DeleteRecords frees; when
- * producers are forgotten; what is committed; and that a leader's epoch stays while the leader does.
+ * The log as clients see it (section 16 of rules.md): segment rolling, observed through the space that DeleteRecords frees; producer
+ * expiry; what is committed; and that the leader epoch is stable while the leader is.
  */
 
 import { ZERO_UUID } from '@ottla/protocol'
@@ -31,7 +31,7 @@ const before = (offset: number, index = 0): AskStep =>
 const sizes = (indexes: readonly number[] = [0]): AskStep =>
   ask(DescribeLogDirs, { topics: [{ topic: '@a', partitions: [...indexes] }] })
 
-/** Asked until partition 0 is no larger than that: segments go a moment after DeleteRecords was answered. */
+/** Polls until partition 0 is at most this large, because segments are deleted shortly after the DeleteRecords response. */
 const sizesBelow = (bytes: number, indexes: readonly number[] = [0]): AskStep => ({
   ...sizes(indexes),
   options: {
@@ -127,7 +127,7 @@ export const LOG: readonly Scenario[] = [
     covers: ['4.24', '4.21'],
     profile: 'impatient',
     versions: [12, 12],
-    // Kafka reckons from the newest timestamp of a batch, so that has to be the broker's own.
+    // Kafka measures from a batch's maximum timestamp, so the broker must assign it.
     topics: { a: { configs: { 'message.timestamp.type': 'LogAppendTime' } } },
     steps: [numbered(0), untilTaken(numbered(7)), numbered(8), untilTaken(numbered(3)), numbered(3), read()],
   }),

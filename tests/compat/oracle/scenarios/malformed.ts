@@ -1,6 +1,6 @@
 /**
- * Every API in every version, asked in a form that no sound client sends: with a tag that nobody knows or bytes behind
- * the body, which are passed over; cut short or filled with noise, which ends the connection.
+ * Malformed requests for every version of every API. Unknown tags and trailing bytes are ignored; truncated or garbage requests close the
+ * connection.
  */
 
 import type { AnyApi, RequestInputOf, VersionRange } from '@ottla/protocol'
@@ -70,7 +70,7 @@ const NOISE = 0xff
 interface Sound {
   readonly api: AnyApi
   readonly value: object
-  /** In which the request needs nothing that is not there; all when left out. */
+  /** The versions in which the request needs no missing resource. Default: all. */
   readonly versions?: VersionRange
   readonly profile?: ProfileName
 }
@@ -79,7 +79,7 @@ const sound = <A extends AnyApi>(api: A, value: RequestInputOf<A>, versions?: Ve
   versions === undefined ? { api, value } : { api, value, versions }
 
 const MISSING = { name: '@missing', topic: '@missing', topicId: '@missing' }
-/** Of resources with settings. */
+/** The config resource type of groups. */
 const GROUP = 32
 const NO_SETTINGS = [{ resourceType: TOPIC, resourceName: '@missing', configs: [] }]
 
@@ -216,7 +216,7 @@ export const MALFORMED: readonly Scenario[] = SOUND.flatMap(({ api, value, versi
   ]
 })
 
-/** A flexible request ends with the tagged section of its body; others just go on. */
+/** A flexible request ends with the tagged fields of its body. For other requests, the bytes are simply appended. */
 function withMore(bytes: Buffer, isFlexible: boolean): Buffer {
   if (!isFlexible) return framed(Buffer.concat([bytes.subarray(SIZE_BYTES), SURPLUS]))
   const header = bytes.subarray(SIZE_BYTES, HEADER_BYTES)

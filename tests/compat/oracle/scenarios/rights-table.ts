@@ -1,7 +1,7 @@
 /**
- * What the table of rights asks: the rights that are denied together, and the request that a client without them sends. rights.ts
- * makes a scenario of each row. Requests with two topics or groups show whether the refusal concerns the whole request or a part of
- * it, and whether that part is hidden.
+ * The ACL test table: the permissions that are denied together, and the request that a client without them sends. rights.ts turns each row
+ * into a scenario. Requests with two topics or groups show whether the denial applies to the whole request or to a part, and whether that
+ * part is hidden.
  */
 import { type AclOperationName, type AclResourceType, ZERO_UUID } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
@@ -130,7 +130,7 @@ const offsets = [
   ['@a', 0, 5],
   ['@b', 0, 5],
 ] as const
-/** Kafka looks for the topics after its first answer. */
+/** Kafka resolves the pattern after its first response. */
 const beatByPattern = ask(
   ConsumerGroupHeartbeat,
   {
@@ -159,7 +159,7 @@ const offsetsAsked = ask(OffsetFetch, {
   groups: [{ groupId: '@g', topics: BOTH.map((name) => ({ name, topicId: name, partitionIndexes: [0] })) }],
 })
 
-/** The rights that are denied together, the request, and what others ask before. */
+/** The permissions that are denied together, the request, and the setup requests of other clients. */
 export type Row = readonly [rights: readonly Right[], request: AskStep, ...before: AskStep[]]
 
 const shareBeat = ask(ShareGroupHeartbeat, {

@@ -1,6 +1,6 @@
 /**
- * The table of rights: what each API answers a client that lacks one of them. Each row of rights-table.ts is a scenario for all
- * versions of the API. The client comes from an address for which the rights are denied; everybody may do everything else.
+ * How each API responds to a client that lacks a permission. Each row of rights-table.ts is a scenario for all versions of the API. The
+ * client connects from an address for which the permissions are denied; everything else is allowed.
  */
 import { ACL_OPERATIONS, ACL_PATTERN_TYPES, ACL_PERMISSIONS, ACL_RESOURCE_TYPES } from '@ottla/protocol'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
@@ -10,7 +10,7 @@ import { type AskStep, ask, type Scenario, scenario } from '../scenario.ts'
 import { ALL_ACLS } from './29-acls.ts'
 import { type Right, type Row, TABLE } from './rights-table.ts'
 
-/** Everybody has all rights on the resource; the client from elsewhere lacks one. */
+/** All principals have all permissions on the resource, except that the client with the other address lacks one. */
 function denied(rights: readonly Right[]): AskStep {
   const creations = rights.flatMap(([operation, type, resourceName]) => {
     const resource = {
@@ -37,12 +37,12 @@ const restored = ask(
 
 const nameOf = ([operation, type, name]: Right): string => `${operation} on ${type} ${name.replace('@', '')}`
 
-/** The rules of rules.md that are about rights alone. */
+/** The rules of rules.md that concern only authorization. */
 const COVERS: Readonly<Record<string, readonly string[]>> = { Metadata: ['2.7'], ConsumerGroupHeartbeat: ['9.2'] }
 
 function rowOf([rights, request, ...before]: Row, index: number): Scenario {
   const { api } = request
-  // Several requests of an API may lack the same right.
+  // Several requests of an API may lack the same permission.
   const twins = TABLE.slice(0, index).filter((row) => row[1].api === api && rightsText(row[0]) === rightsText(rights))
   const asked = { ...request, options: { ...request.options, on: ELSEWHERE } }
   const number = twins.length === 0 ? '' : `, request ${twins.length + 1}`
@@ -58,7 +58,7 @@ function rightsText(rights: readonly Right[]): string {
   return rights.map(nameOf).join(' and ')
 }
 
-/** Whether a row denies this right to a client of the API. */
+/** Whether a row denies this permission to a client of the API. */
 export function isInTable(apiKey: number, operation: string, type: string): boolean {
   const rights = TABLE.filter(([, { api }]) => api.key === apiKey).flatMap(([denied]) => denied)
   return rights.some((right) => right[0] === operation && right[1] === type)

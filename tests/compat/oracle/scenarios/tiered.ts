@@ -9,7 +9,7 @@ import { type AskStep, ask, type Scenario, scenario } from '../scenario.ts'
 
 const SET = 0
 const SPECIAL = [-1, -2, -3, -4, -5, -6]
-/** Room for two batches of one record. */
+/** A segment holds two single-record batches. */
 const CONFIGS = {
   'retention.ms': '-1',
   'remote.storage.enable': 'true',
@@ -22,7 +22,7 @@ const SIX = [0, 10, 20, 30, 40, 50].map((ms) => write(batch({ records: [at(ms)] 
 
 type Offsets = { readonly topics: readonly { readonly partitions: readonly { readonly offset: number }[] }[] }
 
-/** Asks until the answer to this special timestamp is the offset: copies and deletions come seconds later. */
+/** Polls until this special timestamp resolves to the offset, because uploads and deletions take seconds. */
 function until(timestamp: number, offset: number): AskStep[] {
   const topics = [{ name: '@a', partitions: [{ partitionIndex: 0, timestamp }] }]
   const isThere = (reply: Offsets): boolean => reply.topics[0]!.partitions[0]!.offset === offset

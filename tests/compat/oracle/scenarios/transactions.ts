@@ -1,4 +1,4 @@
-/** What transactions change in the APIs that every client uses; the APIs of transactions alone have files of their own. */
+/** The effects of transactions on the general APIs. The transaction APIs have their own files. */
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
@@ -29,7 +29,7 @@ import { type AskStep, ask, type Scenario, scenario } from '../scenario.ts'
 
 const profile = 'transactions'
 const a = { a: { partitions: 2, configs: ONE_SEGMENT } }
-/** No broker has given this id. */
+/** A producer id that no broker has assigned. */
 const STRANGER = 5_000_000
 
 const plain = (value: string): AskStep => write(batch({ records: [value] }))
