@@ -3,6 +3,6 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { consoleSchemas, SCHEMAS_FILE } from './console-schemas.ts'
 
-test('the schemas of the API are those of its types: else run scripts/console-schemas.ts', () => {
+test('the API schemas match the types (otherwise run scripts/console-schemas.ts)', () => {
   assert.deepEqual(JSON.parse(readFileSync(SCHEMAS_FILE, 'utf8')), JSON.parse(consoleSchemas()))
 })

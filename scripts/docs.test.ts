@@ -6,7 +6,10 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
-/** Where ARCHITECTURE.md may begin a path: it leaves out `packages/broker/src/`, and `packages/` and `src/` of others. */
+/**
+ * The directories to which paths in ARCHITECTURE.md may be relative: it omits `packages/broker/src/`, and `packages/` and `src/` of other
+ * packages.
+ */
 const PLACES = ['', 'packages/broker/src/', 'packages/']
 
 const files = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard'], { cwd: ROOT })
@@ -20,12 +23,12 @@ function read(path: string): string {
   return readFileSync(join(ROOT, path), 'utf8')
 }
 
-/** Without blocks of code, whose comments look like headings and whose types look like links. */
+/** Returns the page without code blocks, whose comments look like headings and whose types look like links. */
 function prose(path: string): string {
   return read(path).replaceAll(/^ *```.*?^ *```$/gms, '')
 }
 
-/** As GitHub names the headings of a page in links. */
+/** Returns the anchors that GitHub generates for a page's headings. */
 function anchorsOf(path: string): ReadonlySet<string> {
   const titles = [...prose(path).matchAll(/^#+ (.*)$/gm)].map(([, title]) => title!)
   return new Set(
@@ -38,7 +41,7 @@ function anchorsOf(path: string): ReadonlySet<string> {
   )
 }
 
-/** What a link on a page lacks; null where it leads to a file, and to a heading if it names one. */
+/** Returns why a link is broken, or null if its file and its heading, if any, exist. */
 function brokenLink(page: string, link: string): string | null {
   const [path = '', anchor] = link.split('#')
   const target = path === '' ? page : join(dirname(page), path)
@@ -46,7 +49,7 @@ function brokenLink(page: string, link: string): string | null {
   return anchor === undefined || anchorsOf(target).has(anchor) ? null : `${page}: ${target} has no heading #${anchor}`
 }
 
-test('each link of a page leads to a file, and to a heading that is there', () => {
+test('every link points to an existing file and heading', () => {
   const broken = pages.flatMap((page) => {
     // Code such as `console[level](message)` looks like a link.
     const links = [
@@ -62,7 +65,7 @@ test('each link of a page leads to a file, and to a heading that is there', () =
   )
 })
 
-test('each page that source files name is there', () => {
+test('every page that a source file mentions exists', () => {
   const sources = files.filter((path) => /\.(ts|js|cjs|sh|py|go|rs|java)$|^scripts\/\w+$/.test(path))
   const missing = sources.flatMap((path) => {
     const named = [...read(path).matchAll(/\b(?:docs|tests|deploy|packages\/\w+)\/[\w/-]+\.md\b/g)].map(
@@ -73,7 +76,7 @@ test('each page that source files name is there', () => {
   assert.deepEqual(missing, [])
 })
 
-test('each file and folder that ARCHITECTURE.md names is there', () => {
+test('every file and folder that ARCHITECTURE.md mentions exists', () => {
   const named = [...read('ARCHITECTURE.md').matchAll(/`([\w./-]+(?:\.ts|\/))`/g)].map(([, path]) => path!)
   assert.ok(named.length > 0)
   assert.deepEqual(
@@ -82,7 +85,7 @@ test('each file and folder that ARCHITECTURE.md names is there', () => {
   )
 })
 
-test('each source file that another page names is there', () => {
+test('every source file that another page mentions exists', () => {
   const missing = pages.flatMap((page) => {
     const text = read(page).replaceAll(/@ottla\/(\w+)\//g, 'packages/$1/src/')
     const named = [...text.matchAll(/(?<![\w.*/-])[\w-][\w./-]*\.ts\b/g)].map(([path]) => path)
@@ -92,7 +95,7 @@ test('each source file that another page names is there', () => {
   assert.deepEqual(missing, [])
 })
 
-test('no setting on a page has a comment behind its value, as that would be part of the value', () => {
+test('no setting on a page has a trailing comment, which would become part of the value', () => {
   const blocks = pages.flatMap((page) => [...read(page).matchAll(/^ *```properties\n(.*?)^ *```$/gms)])
   const lines = blocks.flatMap(([, block]) => block!.split('\n'))
   assert.ok(lines.length > 50)

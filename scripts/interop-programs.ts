@@ -1,8 +1,11 @@
-/** The test programs in tests/support/ that `npm test` does not run. interop.ts lists and runs them, and its test checks that none is missing. */
+/**
+ * The manual test programs in tests/, which `npm test` does not run. interop.ts lists and runs them, and its test checks that none is
+ * missing.
+ */
 
 export interface InteropProgram {
   readonly name: string
-  /** The entry point, relative to tests/support/. */
+  /** The entry point, relative to tests/. */
   readonly path: string
   /** Options for Node. */
   readonly nodeFlags?: readonly string[]

@@ -11,7 +11,7 @@ const FINGERPRINTS = new URL('../packages/protocol/src/testing/schemas.txt', imp
 const [directory] = process.argv.slice(2)
 if (directory === undefined) throw new Error('The directory of Kafka’s sources is missing')
 
-/** The files have comments, which JSON does not know. */
+/** The files contain comments, which JSON does not allow. */
 function schemaIn(path: string): Schema {
   return JSON.parse(readFileSync(path, 'utf8').replace(/("(?:[^"\\]|\\.)*")|\/\/.*$/gm, '$1')) as Schema
 }

@@ -6,7 +6,7 @@ import { type Finding, finding } from './tidy-source.ts'
 export interface Entry {
   readonly text: string
   readonly isType: boolean
-  /** What has no comment. */
+  /** The declarations that lack a comment. */
   readonly findings: readonly Finding[]
 }
 
@@ -16,9 +16,9 @@ export interface EntryOptions {
   readonly declarations: Declarations
 }
 
-/** What a class is for says what these do. */
+/** The class's own description covers these members. */
 const PLAIN_MEMBERS: readonly string[] = ['', '[Symbol.asyncDispose]']
-/** A longer list of names says less than its own name. */
+/** Beyond this many names, the type's name is more informative than the list. */
 const NAMES_MAX = 30
 const LINE_LENGTH_MAX = 140
 
@@ -35,7 +35,7 @@ export class EntryWriter {
     const { name, isType, unit, declarations } = this.#exported
     const [first] = declarations
     const parts = isType ? this.#typeParts(first) : this.#valueParts()
-    // A type may be explained by its fields alone. What a program may leave out has to say what happens then.
+    // A type may be documented by its fields alone. An optional field must document its default.
     const isOptional = (member: Declaration): boolean => name.endsWith('Options') && isLeftOut(member)
     const needing = isType
       ? fieldsOf(first).filter(isOptional)
@@ -93,13 +93,13 @@ export class EntryWriter {
       return [commentOf(declaration), ...inherited, this.#fieldTable(fields)]
     }
     const text = this.#typeText(declaration.type)
-    // What is computed from code says nothing without it.
+    // A `typeof` type is meaningless without the code that it refers to.
     if (text.includes('typeof')) return [commentOf(declaration)]
     const isLong = text.length > LINE_LENGTH_MAX && text.startsWith('{')
     return [commentOf(declaration), code(isLong ? text.replaceAll('} | {', '}\n| {') : text)]
   }
 
-  /** The fields of parents that no program can import belong to the type itself. */
+  /** Inlines the fields of base types that are not exported. */
   #fieldsWithParents(declaration: Declaration): { inherited: string[]; fields: Declaration[] } {
     const heritage = heritageOf(declaration)
     const left = [...heritage.matchAll(/'(\w+)'/g)].map(([, name]) => name!)
@@ -148,7 +148,7 @@ export class EntryWriter {
     return `${name}${generic}(${given.join(', ')})${type === undefined ? '' : `: ${this.#typeText(type)}`}`
   }
 
-  /** Names that no program can import are replaced by what they stand for, if that is short. */
+  /** Replaces unexported type names with their definitions, if those are short. */
   #typeText(type: Node | undefined): string {
     if (type === undefined) return ''
     const text = plainText(type.getText())
@@ -166,7 +166,7 @@ export class EntryWriter {
     })
   }
 
-  /** The keys of a constant object, or the texts in a constant list. */
+  /** The keys of a constant object, or the strings in a constant array. */
   #namesOf(constant: string): string[] {
     const text = plainText(
       this.#options.declarations.find(this.#exported.unit, constant)?.declarations[0].getText() ?? '',
@@ -177,7 +177,7 @@ export class EntryWriter {
   }
 }
 
-/** The public members of a class or interface. Programs make no errors, so their constructors are left out. */
+/** The public members of a class or interface. Applications do not construct errors, so their constructors are omitted. */
 function fieldsOf(declaration: Declaration): Declaration[] {
   const isError = heritageOf(declaration).includes('extends Error')
   return (declaration.members ?? []).filter((member) => {
@@ -195,7 +195,7 @@ function isLeftOut({ questionToken, postfixToken, initializer }: Declaration): b
   return questionToken !== undefined || postfixToken !== undefined || initializer !== undefined
 }
 
-/** On one line, without comments, and without `readonly`, which almost everything is. */
+/** Returns the text on one line, without comments, and without the ubiquitous `readonly`. */
 function plainText(text: string): string {
   return text
     .replaceAll(/\/\*[\s\S]*?\*\/|\/\/.*/g, '')

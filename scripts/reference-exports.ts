@@ -1,8 +1,8 @@
-/** Finds the declarations behind the exports of an entry point, through the files that export them again. */
+/** Resolves the exports of an entry point to their declarations, following re-exports. */
 import { type Node, SyntaxKind } from 'typescript/unstable/ast'
 import { importsOf, isErased, ownPath, type SourceUnit } from './tidy-source.ts'
 
-/** What the nodes of declarations have. The compiler's own types are not stable yet. */
+/** The fields of declaration nodes. The compiler's own types are not stable yet. */
 export interface Declaration extends Node {
   readonly name?: Node
   readonly modifiers?: readonly Node[]
@@ -23,9 +23,9 @@ export interface Export {
   readonly unit: SourceUnit
   /** Several, if a function has overloads. */
   readonly declarations: readonly [Declaration, ...Declaration[]]
-  /** An interface or type, which a program without types never names. */
+  /** Whether this is an interface or type alias, which JavaScript code never names. */
   readonly isType: boolean
-  /** A class that programs only get from functions and other classes. */
+  /** Whether applications obtain instances only from functions and other classes. */
   readonly isGiven: boolean
 }
 
@@ -57,7 +57,7 @@ export class Declarations {
     return [...byName.values()].sort((left, right) => left.unit.path.localeCompare(right.unit.path, 'en'))
   }
 
-  /** What a name means in a file, which declares or imports it; null if it comes from elsewhere. */
+  /** Resolves a name that the file declares or imports. Returns null if it comes from elsewhere. */
   find(unit: SourceUnit, name: string): Export | null {
     const own = declared(unit, name)
     if (own !== null) return own
@@ -108,7 +108,7 @@ function statementsOf(unit: SourceUnit): readonly Declaration[] {
   return (unit.source as Node & { readonly statements: readonly Declaration[] }).statements
 }
 
-/** The name that a statement declares; null for other statements. Of several variables the first counts. */
+/** The name that a statement declares, or null for other statements. For several variables, the first. */
 function nameOf(statement: Declaration): string | null {
   if (!DECLARING.includes(statement.kind)) return null
   if (statement.kind !== SyntaxKind.VariableStatement) return statement.name?.getText() ?? null

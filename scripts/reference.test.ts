@@ -93,7 +93,7 @@ Options of paint.
 | \`thick?\` | \`boolean\` |  |
 `
 
-test('the reference has what programs can import, with types, links and comments, and tells what has no comment', () => {
+test('the reference lists the exports with types, links and comments, and reports those without a comment', () => {
   const root = mkdtempSync(join(realpathSync(tmpdir()), 'ottla-reference-'))
   const compiler = new API({ cwd: root })
   try {

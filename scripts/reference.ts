@@ -24,9 +24,9 @@ interface Page {
   readonly file: string
   readonly title: string
   readonly about: string
-  /** The module that exports what is here. */
+  /** The module that exports this page's entries. */
   readonly module: string
-  /** The beginnings of the paths of its files. The longest one that fits decides. */
+  /** The path prefixes of this page's source files. The longest match wins. */
   readonly holds: readonly string[]
 }
 
@@ -123,7 +123,7 @@ const ENTRY_POINTS = [
 interface Reference {
   /** The text of each page, by the name of its file. */
   readonly pages: ReadonlyMap<string, string>
-  /** What has no comment. */
+  /** The declarations that lack a comment. */
   readonly findings: readonly Finding[]
 }
 
@@ -158,7 +158,7 @@ async function allPages(api: Reference): Promise<Map<string, string>> {
   ])
 }
 
-/** What is wrong with the pages that are there. */
+/** Reports the problems of the checked-in pages. */
 export async function referenceFindings(units: readonly SourceUnit[], root: string): Promise<Finding[]> {
   const api = referenceOf(units)
   const stale = [...(await allPages(api))].filter(

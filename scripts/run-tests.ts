@@ -13,7 +13,7 @@ import { type Job, JobPool } from './test-jobs.ts'
 import { TestReport, type Tier } from './test-report.ts'
 import { entriesOf, processesOf, ROOT, TIER_NAMES, type TierName, testFiles } from './test-tiers.ts'
 
-/** A job that has not ended by then hangs. This is a guard, not a measurement. */
+/** The timeout of a job. It only guards against hangs. */
 const JOB_MS_MAX = 15 * 60_000
 
 const CHECKS = ['check:types', 'check:tidy', 'check:lint'].map(

@@ -95,7 +95,7 @@ function mutatedByCall(callee: Node): Node | null {
   return MUTATING_METHODS.has(name.getText()) ? expression : null
 }
 
-/** `a` of `a.b[c]!.d`; null where a call or something else stands at the beginning. */
+/** Returns `a` for `a.b[c]!.d`, or null if the expression starts with a call or anything else. */
 function rootOf(target: Node): Node | null {
   const steps = [
     ...[SyntaxKind.PropertyAccessExpression, SyntaxKind.ElementAccessExpression, SyntaxKind.NonNullExpression],

@@ -1,6 +1,6 @@
 /**
- * Checks that the package uses no global name that its oldest Node lacks. The library in tsconfig.json leaves out what JavaScript has got
- * since then, but the types of Node bring some of it back.
+ * Checks that the package uses no global that its oldest supported Node lacks. The `lib` in tsconfig.json excludes newer JavaScript
+ * features, but Node's types reintroduce some.
  */
 import { SyntaxKind } from 'typescript/unstable/ast'
 import { descendants, type Finding, finding, type SourceUnit } from './tidy-source.ts'

@@ -1,6 +1,6 @@
 /**
- * Checks that only packages/base uses what is not deterministic: time, timers, random numbers, files, sockets, threads and `new Promise`.
- * Has the lists of banned names, and the exceptions with their reasons.
+ * Checks that only packages/base uses nondeterministic APIs: time, timers, random numbers, files, sockets, threads and `new Promise`.
+ * Contains the lists of banned names, and the exceptions with their reasons.
  */
 import { isBuiltin } from 'node:module'
 import { type Node, SyntaxKind } from 'typescript/unstable/ast'
@@ -44,7 +44,7 @@ const BANNED_MODULES = new Set([
     'node:perf_hooks',
   ],
   ...['node:process', 'node:os', 'node:events', 'node:async_hooks', 'node:sqlite', '@grpc/grpc-js'],
-  // It takes a random seed. Tests get it with the seeds of packages/base/src/testing/seeds.ts.
+  // fast-check picks a random seed. Tests import it through packages/base/src/testing/seeds.ts, which supplies the seeds.
   'fast-check',
 ])
 
@@ -69,7 +69,7 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/cli/src/main.ts': ['process'],
   // It runs before packages/base is loaded.
   'packages/ottla/src/code-cache.ts': ['process', 'node:fs', 'setTimeout'],
-  // In a browser, this file has the part of packages/base.
+  // In the browser, this file plays the role of packages/base.
   'packages/console/src/pages/browser.ts': ['fetch', 'Date', 'setTimeout', 'setInterval', 'new Promise'],
   // The search runs outside the simulation: it starts processes, and reads and writes files of the repository.
   'packages/simulator/src/main.ts': ['process', 'node:os'],

@@ -40,7 +40,7 @@ function broken(path: string, text: string): string[] {
 }
 
 describe('layers', () => {
-  /** Each is an import that must not be there. */
+  /** Each entry is a forbidden import. */
   const forbidden: [string, string][] = [
     ['packages/base/src/a.ts', '@ottla/protocol'],
     ['packages/base/src/disk/a.ts', '../network/b.ts'],
@@ -97,7 +97,7 @@ describe('layers', () => {
     })
   }
 
-  test('every way to name a module counts', () => {
+  test('every form of module reference is checked', () => {
     const text = [
       "import type { A } from '@ottla/broker'",
       "export * from '@ottla/broker'",
@@ -111,7 +111,7 @@ describe('layers', () => {
     assert.deepEqual(lines, ['1 layers', '2 layers', '3 layers', '4 layers', '5 layers'])
   })
 
-  test('files that import each other in a circle are found once', () => {
+  test('an import cycle is reported once', () => {
     const files = {
       'packages/base/src/a.ts': "import { b } from './b.ts'\n",
       'packages/base/src/b.ts': "export { c } from './c.ts'\n",
@@ -120,7 +120,7 @@ describe('layers', () => {
     assert.deepEqual(findingsOf(files), ['packages/base/src/c.ts:1 cycle'])
   })
 
-  test('types and lazy imports close a circle too', () => {
+  test('type imports and lazy imports also form cycles', () => {
     for (const back of [
       "import type { A } from './a.ts'",
       "export type { A } from './a.ts'",
@@ -132,7 +132,7 @@ describe('layers', () => {
     }
   })
 
-  test('a circle through two packages is found', () => {
+  test('detects a cycle across two packages', () => {
     const files = {
       'packages/base/src/a.ts': "import type { B } from '../../protocol/src/b.ts'\n",
       'packages/protocol/src/b.ts': "import type { A } from '../../base/src/a.ts'\n",
@@ -179,7 +179,7 @@ describe('purity', () => {
     "const fs = await import('node:fs')",
   ]
   for (const text of impure) {
-    test(`${text} is refused outside base`, () => {
+    test(`${text} is rejected outside base`, () => {
       assert.deepEqual(new Set(broken('packages/storage/src/a.ts', text)), new Set(['1 purity']))
       assert.deepEqual(broken('packages/base/src/a.ts', text), [])
       assert.deepEqual(broken('tests/a.ts', text), [])
@@ -200,15 +200,15 @@ describe('purity', () => {
     'interface Clock { performance(): number; Date: string }',
   ]
   for (const text of pure) {
-    test(`${text} is fine everywhere`, () => assert.deepEqual(broken('packages/storage/src/a.ts', text), []))
+    test(`${text} is allowed everywhere`, () => assert.deepEqual(broken('packages/storage/src/a.ts', text), []))
   }
 
-  test('tests may reach the real system, but not the real time', () => {
+  test('tests may use the real system, but not real time', () => {
     const text = "import fs from 'node:fs'\nimport net from 'node:net'\nprocess.pid\nsetTimeout(f, 1)\nDate.now()\n"
     assert.deepEqual(broken('packages/storage/src/a.test.ts', text), ['4 purity', '5 purity'])
   })
 
-  test('an adapter may use what it is for, and nothing else', () => {
+  test('an adapter may use only the APIs that it adapts', () => {
     const text = "import { DatabaseSync } from 'node:sqlite'\nimport fs from 'node:fs'\n"
     assert.deepEqual(broken('packages/metadata/src/store/sqlite-store.ts', text), ['2 purity'])
     assert.deepEqual(broken('packages/server/src/main.ts', 'process.exitCode = 1\n'), [])
@@ -254,7 +254,7 @@ describe('state', () => {
 })
 
 describe('any', () => {
-  test('is for codec.ts alone', () => {
+  test('is allowed only in codec.ts', () => {
     const text = 'const a = (b: any) => b\nconst any = 1\ntype C = any[]\n// any\n'
     assert.deepEqual(broken('packages/protocol/src/a.ts', text), ['1 any', '3 any'])
     assert.deepEqual(broken('packages/protocol/src/codec.ts', text), [])
@@ -284,12 +284,12 @@ describe('sizes', () => {
     }
   })
 
-  test('a list of tests may be long, each of its tests not', () => {
+  test('a test suite may be long, but its tests may not', () => {
     const text = `describe('a', () => {\n${calls(80)}test('b', () => {\n${calls(51)}})\n})\n`
     assert.deepEqual(broken('packages/base/src/a.test.ts', text), ['82 size'])
   })
 
-  test('what is beyond the goal is listed', () => {
+  test('sizes above the goal are listed', () => {
     const text = `${lines(290)}function f() {\n${calls(21)}}\n`
     const report = sizeReport(parse({ 'packages/base/src/a.ts': text }))
     assert.deepEqual(report.findings, [])

@@ -2,19 +2,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseBenchArguments, UsageError } from './arguments.ts'
 
-test('a bench without arguments runs everything three times and writes no file', () => {
+test('without arguments, runs every row three times and writes no file', () => {
   const places = { json: null, markdown: null, data: null }
   const numbers = { repeat: 3, historyGigabytes: null }
   const expected = { against: [], quick: false, only: null, ...numbers, ...places, list: false, modules: false }
   assert.deepEqual(parseBenchArguments([]), expected)
 })
 
-test('a quick bench runs once unless told otherwise', () => {
+test('a quick run defaults to one repetition', () => {
   assert.equal(parseBenchArguments(['--quick']).repeat, 1)
   assert.equal(parseBenchArguments(['--quick', '--repeat', '4']).repeat, 4)
 })
 
-test('every option arrives', () => {
+test('parses every option', () => {
   const places = ['--json', 'a.json', '--markdown', 'a.md', '--data', '/mnt', '--history-gb', '2.5']
   const options = parseBenchArguments(['--against', 'kafka', '--only', '^raw', ...places, '--list', '--modules'])
   assert.deepEqual(options, {
@@ -31,7 +31,7 @@ test('every option arrives', () => {
   })
 })
 
-test('a wrong option is refused, and the message names it', () => {
+test('rejects an invalid option with a message that names it', () => {
   const refused: [string[], RegExp][] = [
     [['--repeat', '0'], /--repeat "0"/],
     [['--repeat', '101'], /--repeat "101"/],

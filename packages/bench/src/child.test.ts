@@ -31,6 +31,6 @@ test('a generator that prints no JSON fails', async () => {
   await assert.rejects(runGenerator(...node(`console.log('done')`), { timeoutMs }), /"done"/)
 })
 
-test('a command that does not end is ended', async () => {
+test('kills a command that times out', async () => {
   await assert.rejects(runCommand(...node('setInterval(() => {}, 1000)'), { timeoutMs: 1 }), /did not end in time/)
 })

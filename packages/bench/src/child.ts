@@ -1,6 +1,4 @@
-/**
- * Runs processes that end by themselves: commands whose output is needed, and load generators that print one line of JSON.
- */
+/** Runs short-lived processes: commands whose output is needed, and load generators that print one line of JSON. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { interruption } from './interruption.ts'
@@ -17,7 +15,7 @@ export class CommandError extends Error {
 }
 
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024
-/** How much of the end of a failed command's output is shown. */
+/** The number of trailing characters shown from a failed command's output. */
 const COMPLAINT_LENGTH_MAX = 500
 
 /** Resolves with the command's standard output. Rejects with CommandError. */

@@ -21,7 +21,7 @@ test('a requirement is met by exactly its value', () => {
   assert.equal(judge(lineOf('idle MB', { ottla: 100, kafka: 199 }, 2), 'kafka')?.isMet, false)
 })
 
-test('a figure that only explains others has a ratio, but no verdict', () => {
+test('an informational metric has a ratio, but no verdict', () => {
   assert.deepEqual(judge(lineOf('max ms', { ottla: 1, kafka: 4 }, null), 'kafka'), { ratio: 4, isMet: null })
 })
 
@@ -37,12 +37,12 @@ test('a cost of 0 is infinitely better than another, and equal to 0', () => {
   assert.equal(judge(lineOf('idle CPU ms', { ottla: 0, kafka: 0 }, 2), 'kafka'), null)
 })
 
-test("the unit, a figure's last word, tells whether less is better", () => {
+test("the unit, which is the last word of a metric, determines whether lower is better", () => {
   for (const name of ['p99.9 ms', 'idle MB', 'broker CPU s/GB', 'load CPU s/M']) assert.ok(isCost(name), name)
   for (const name of ['messages/s', 'MB/s', 'requests/s']) assert.ok(!isCost(name), name)
 })
 
-test('the row’s requirement applies to all figures without their own', () => {
+test('the row’s requirement applies to all metrics without their own', () => {
   const figures = [{ name: 'a ms' }, { name: 'b ms', required: 3 }, { name: 'c ms', required: null }]
   const row = { ...rowOf('row', figures), required: 2 }
   const samples = [sampleOf('ottla', { 'a ms': 1, 'b ms': 1, 'c ms': 1 })]
@@ -59,7 +59,7 @@ test('the row’s requirement applies to all figures without their own', () => {
   assert.equal(plain[0]!.required, 1)
 })
 
-test('figures without samples have no line, and each contestant has its own summary', () => {
+test('metrics without samples have no line, and each contestant has its own summary', () => {
   const samples = [
     sampleOf('ottla', { rate: 1 }, { residentBytes: 80e6 }),
     sampleOf('ottla', { rate: 3 }, { residentBytes: 90e6 }),

@@ -1,6 +1,6 @@
 /**
- * Evaluates the samples: each contestant's summary for every figure of a row, how many times better Ottla is than the
- * others, and whether that is enough.
+ * Evaluates the samples: each contestant's summary for every metric of a row, Ottla's ratio to the others, and whether it meets the
+ * requirement.
  */
 import type { ContestantName } from './contestants/contestant.ts'
 import type { Row, RowResult, Sample, Target } from './row.ts'
@@ -9,9 +9,9 @@ import { type Summary, summarize } from './statistics.ts'
 export interface FigureLine {
   readonly name: string
   readonly target?: Target
-  /** Null if the figure is not judged. */
+  /** Null if the metric is informational. */
   readonly required: number | null
-  /** Without contestants that have no sample of the figure. */
+  /** Excludes contestants without a sample of the metric. */
   readonly summaries: ReadonlyMap<ContestantName, Summary>
 }
 
@@ -21,13 +21,13 @@ export interface Verdict {
   readonly isMet: boolean | null
 }
 
-/** For these units less is better. The last word of a figure's name is its unit. */
+/** The units for which lower is better. The last word of a metric's name is its unit. */
 const COSTS = new Set(['ms', 'MB', 's/GB', 's/M'])
-/** How many times less memory than other brokers Ottla has to use. */
+/** The required factor by which Ottla uses less memory than other brokers. */
 const RESIDENT_REQUIRED = 2
 const MEGABYTE = 1e6
 
-/** Figures that every row has besides its own, in the order of the table. */
+/** The metrics that every row has in addition to its own, in table order. */
 const MEASURED: readonly { name: string; required: number | null; of: (sample: Sample) => number | null }[] = [
   { name: 'broker CPU s/GB', required: null, of: ({ brokerCpuPerGigabyte }) => brokerCpuPerGigabyte },
   { name: 'broker CPU s/M', required: null, of: ({ brokerCpuPerMillion }) => brokerCpuPerMillion },
@@ -37,7 +37,7 @@ const MEASURED: readonly { name: string; required: number | null; of: (sample: S
   { name: 'loop delay max ms', required: null, of: ({ loopDelay }) => loopDelay?.maxMs ?? null },
 ]
 
-/** Leaves out figures without a sample. */
+/** Omits metrics without a sample. */
 export function figureLines({ row, samples }: Pick<RowResult, 'row' | 'samples'>): FigureLine[] {
   const own = row.figures.map((figure) => ({
     ...figure,
@@ -62,8 +62,8 @@ export function summariesOf(
 }
 
 /**
- * Null if one of the two has no sample, or if a ratio has no meaning. Beside an earlier version it is enough that the best run is not
- * worse than the worst run of that version.
+ * Returns null if either contestant has no sample, or if the ratio is meaningless. Against an earlier version, it suffices that the best
+ * run is no worse than that version's worst run.
  */
 export function judge({ name, required, summaries }: FigureLine, peer: ContestantName): Verdict | null {
   const [ours, theirs] = [summaries.get('ottla')?.median, summaries.get(peer)?.median]

@@ -1,4 +1,4 @@
-/** Rows that fill a disk ask here first whether it has the room. */
+/** Checks free disk space for rows that write a lot of data. */
 import type { Surroundings } from './row.ts'
 
 /**
@@ -9,7 +9,7 @@ const ROOM_SHARE = 1.5
 const ROOM_BYTES = 5e9
 const GIGABYTE = 1e9
 
-/** The reason why the disk cannot take so many bytes of records; null if it can. */
+/** Returns why the disk cannot hold this many bytes of records, or null if it can. */
 export function missingRoom({ ports, directory }: Surroundings, bytes: number): string | null {
   const { usableBytes } = ports.disk.space(directory)
   const neededBytes = bytes * ROOM_SHARE + ROOM_BYTES

@@ -15,7 +15,7 @@ function headerOf(frame: Buffer) {
   return { reader, header: readRequestHeader(reader, () => Number.POSITIVE_INFINITY) }
 }
 
-test('a produce frame holds one batch of the records that were asked for', () => {
+test('a produce frame contains one batch with the requested records', () => {
   const frame = produceFrame({
     topic,
     partition: 3,
@@ -49,7 +49,7 @@ test('the position of the error code in a produce response is correct', () => {
   assert.equal(decoded.responses[0]!.partitionResponses[0]!.baseOffset, 7)
 })
 
-test('a fetch frame asks for the offset that is patched into it', () => {
+test('a fetch frame requests the offset that is patched into it', () => {
   const frame = fetchFrame(topic)
   frame.writeBigInt64BE(123_456_789n, fetchOffsetAt(topic))
   const { reader, header } = headerOf(frame)

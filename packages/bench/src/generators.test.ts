@@ -15,7 +15,7 @@ const directory = `${tmpdir()}/ottla-bench-test-${process.pid}`
 const timeoutMs = 60_000
 const topic = 'load'
 
-/** A program that is missing skips its test by name, except where everything has to be there. */
+/** Skips the test if the generator is missing, except where all tools are required. */
 function programOr(context: TestContext, built: Generators[Generator]): string | null {
   if ('path' in built) return built.path
   assert.notEqual(process.env['CI'], 'true', built.missing)
@@ -43,7 +43,7 @@ describe('load generators against a broker in memory', () => {
     await disk.removeTree(directory)
   })
 
-  test('raw produce counts the answers of all its connections', async (context) => {
+  test('raw produce counts the responses on all its connections', async (context) => {
     const program = programOr(context, generators['raw-produce'])
     if (program === null) return
     const frames = [0, 1].map((partition) =>
@@ -53,7 +53,7 @@ describe('load generators against a broker in memory', () => {
     const where = ['-b', broker.bootstrap, '-f', `${directory}/frames`]
     const load = [...where, '-c', '3', '-d', '4', '-e', `${produceErrorAt(topic)}`]
     let result = await runGenerator(program, [...load, '-t', '0.2'], { timeoutMs })
-    // On a busy machine the broker may answer nothing in so short a time.
+    // On a busy machine, the broker may not respond within such a short time.
     if (numberOf(result, 'requests') === 0) result = await runGenerator(program, [...load, '-t', '10'], { timeoutMs })
     assert.ok(numberOf(result, 'requests') > 0)
     assert.ok(numberOf(result, 'allRequests') >= numberOf(result, 'requests'))
@@ -70,7 +70,7 @@ describe('load generators against a broker in memory', () => {
     await assert.rejects(runCommand(program, argv, { timeoutMs }), /answered with error 3/)
   })
 
-  test('latency sees every record come back, those of the warm-up aside', async (context) => {
+  test('latency receives every record, excluding the warm-up', async (context) => {
     const program = programOr(context, generators['latency'])
     if (program === null) return
     const name = 'latency'
@@ -108,7 +108,7 @@ describe('load generators against a broker in memory', () => {
     )
   })
 
-  test('librdkafka produces and reads back what it is told to', async (context) => {
+  test('librdkafka produces and consumes the requested records', async (context) => {
     const program = programOr(context, generators['librdkafka'])
     if (program === null) return
     const where = ['-b', broker.bootstrap, '-t', 'kafka', '-p', '1']
@@ -119,7 +119,7 @@ describe('load generators against a broker in memory', () => {
     assert.equal(numberOf(consumed, 'bytes'), numberOf(consumed, 'messages') * 100)
   })
 
-  test('so many producers as are asked for share the messages, compressed', async (context) => {
+  test('the requested number of producers share the messages, with compression', async (context) => {
     const program = programOr(context, generators['librdkafka'])
     if (program === null) return
     const load = ['-t', topic, '-p', '2', '-P', '3', '-n', '1000', '-X', 'compression.codec=lz4']
@@ -127,7 +127,7 @@ describe('load generators against a broker in memory', () => {
     assert.equal(numberOf(produced, 'messages'), 1000)
   })
 
-  test('producers write transactions of so many records as are asked for', async (context) => {
+  test('producers write transactions of the requested size', async (context) => {
     const program = programOr(context, generators['transactions'])
     if (program === null) return
     const load = ['-p', '2', '-n', '7', '-s', '100', '-T', '0', '-P', '2', '-O', `${directory}/committed`]
@@ -137,7 +137,7 @@ describe('load generators against a broker in memory', () => {
     assert.ok(numberOf(result, 'committed.p50') > 0)
   })
 
-  test('librdkafka ends when its time is over', async (context) => {
+  test('librdkafka stops at its deadline', async (context) => {
     const program = programOr(context, generators['librdkafka'])
     if (program === null) return
     const load = ['-t', topic, '-p', '2', '-n', '1000000000', '-T', '0']
@@ -166,12 +166,12 @@ describe('load generators against a broker in memory', () => {
     const load = ['-t', 'tail', '-p', '1', '-n', '300', '-m', '300', '-r', '3000', '-s', '100', '-c', '2']
     const result = await runGenerator(program, ['-b', broker.bootstrap, ...load], { timeoutMs })
     assert.equal(numberOf(result, 'produced'), 300)
-    // What came with a consumer's first batch is not counted.
+    // A consumer's first batch is not counted.
     assert.equal(numberOf(result, 'consumedBytes'), numberOf(result, 'consumed') * 100)
     assert.ok(numberOf(result, 'acknowledged.p99') > 0)
   })
 
-  test('a producer beside readers of history ends with them', async (context) => {
+  test('a producer stops when the concurrent history readers finish', async (context) => {
     const program = programOr(context, generators['mixed'])
     const filler = programOr(context, generators['librdkafka'])
     if (program === null || filler === null) return

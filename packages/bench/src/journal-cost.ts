@@ -25,7 +25,7 @@ import { summarize } from './statistics.ts'
 
 const TOPIC = 'each'
 const COMMAND_MS_MAX = 120_000
-/** Until the broker is killed, its journal fills with batches of all partitions. */
+/** The load duration before the kill. It fills the journal with batches of all partitions. */
 const SECONDS_BEFORE_KILL = 2
 
 const { values } = parseArgs({
@@ -109,7 +109,7 @@ async function measure({ syncMs, partitions, valueBytes, journal }: Conditions, 
   }
 }
 
-/** The median of several starts on what a killed broker has left. */
+/** Returns the median of several startups on the data of a killed broker. */
 async function startCpuSeconds(args: readonly string[]): Promise<number> {
   disk.rename(dataDir, killedDir)
   try {
@@ -133,7 +133,7 @@ async function createTopic(bootstrap: string, partitions: number): Promise<void>
   if (created!.error !== null) throw created!.error
 }
 
-/** What the process has given to the disk, or has still to give. */
+/** The bytes that the process has written to disk, including pending writeback. */
 function writtenBytesOf(pid: number): number {
   return Number(/^write_bytes: (\d+)$/m.exec(disk.readFile(`/proc/${pid}/io`).toString())![1])
 }

@@ -31,7 +31,7 @@ export function latenciesOf(samplesNs: readonly number[]): LatencyPoint[] {
   return PERCENTILES.map((percentile) => ({ percentile, ms: histogram.percentile(percentile) / NS_PER_MS }))
 }
 
-/** The latency at one of the kept percentiles. */
+/** The latency at one of the tracked percentiles. */
 export function latencyMs(points: readonly LatencyPoint[], percentile: number): number {
   const point = points.find((one) => one.percentile === percentile)
   assert(point !== undefined, `Percentile ${percentile} is kept`)

@@ -1,8 +1,8 @@
 /**
- * Prints how long each API holds the event loop when one request names very many things: once for each array of the request, in a new
- * broker in memory. Counts the time of the processor, so other programs may run meanwhile.
+ * Prints how long each API blocks the event loop when one request names very many entities. Measures each array of the request once, on a
+ * new in-memory broker. It measures CPU time, so other processes may run meanwhile.
  *
- * `scripts/node26 packages/bench/src/longest-turns.ts [COUNT] [denied]`: `denied` asks without any right.
+ * `scripts/node26 packages/bench/src/longest-turns.ts [COUNT] [denied]`: `denied` sends the requests without any permission.
  */
 
 import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'

@@ -24,7 +24,7 @@ test('a broker without event-loop metrics has no reading', () => {
   assert.equal(parseLoopReading('process_resident_memory_bytes 5\n'), null)
 })
 
-test('delays before the first reading do not count', () => {
+test('delays before the first reading are ignored', () => {
   const before = new Map([
     [1, 0],
     [2, 0],
@@ -44,7 +44,7 @@ test('delays before the first reading do not count', () => {
   assert.deepEqual(loopDelayBetween(...readings), { p50Ms: 1, p99Ms: 2, maxMs: 12.5 })
 })
 
-test('without delays between two readings there is no figure', () => {
+test('there is no result without delays between two readings', () => {
   const buckets = new Map([
     [1, 7],
     [Infinity, 7],

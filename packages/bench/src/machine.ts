@@ -1,4 +1,4 @@
-/** Describes the machine and the versions for the head of the report, as figures have no meaning without them. */
+/** Describes the machine and the versions for the report header. Results are meaningless without them. */
 import os from 'node:os'
 import type { Disk } from '@ottla/base/disk'
 

@@ -10,7 +10,7 @@ const row = rowOf(
   'synced',
 )
 
-test('a row has its figures below each other, what broker and memory cost, and in bold what is not reached', () => {
+test('a row lists its metrics and the broker’s CPU and memory, with missed requirements in bold', () => {
   const samples = [
     sampleOf('ottla', { 'MB/s': 300, 'p99 ms': 10 }, measured),
     sampleOf('ottla', { 'MB/s': 330, 'p99 ms': 10, 'max ms': 12 }, measured),
@@ -34,7 +34,7 @@ test('a row that only one broker ran is left out', () => {
   assert.equal(renderMarkdown([{ row, samples, failures: [], skipped: null }], ['kafka']).split('\n').length, 3)
 })
 
-test('beside an earlier version a figure is bold only if all runs are worse than all runs of that version', () => {
+test('against an earlier version, a metric is bold only if all runs are worse than all runs of that version', () => {
   const samples = [
     sampleOf('ottla', { 'MB/s': 90, 'p99 ms': 12 }),
     sampleOf('ottla', { 'MB/s': 110, 'p99 ms': 12 }),

@@ -5,13 +5,13 @@ import { numberText } from './report.ts'
 import type { RowResult } from './row.ts'
 import { rowTitle } from './row-title.ts'
 
-/** These explain the others. They stand once for each row, in the last columns. */
+/** Informational metrics. They appear once per row, in the last columns. */
 const CPU = /^broker CPU s\/(GB|M)$/
 const RESIDENT = 'resident MB'
 /** Ratios from here on need no decimals. */
 const WHOLE_RATIO_FROM = 10
 
-/** Leaves out rows that only one broker ran, and figures that only explain others. */
+/** Omits rows that only one broker ran, and informational metrics. */
 export function renderMarkdown(results: readonly RowResult[], peers: readonly ContestantName[]): string {
   const headings = [
     'workload',
@@ -46,13 +46,13 @@ function medianText({ summaries }: FigureLine, name: ContestantName): string {
   return summary === undefined ? '–' : numberText(summary.median)
 }
 
-/** The median of several runs comes with the distance between the lowest and the highest. */
+/** The median of several runs is shown with their spread. */
 function summaryText(line: FigureLine, name: ContestantName): string {
   const spread = line.summaries.get(name)?.spread ?? 0
   return spread === 0 ? medianText(line, name) : `${medianText(line, name)} (${Math.round(spread * 100)} %)`
 }
 
-/** Bold where Ottla falls short of what the row asks for. */
+/** Bold if Ottla misses the row's requirement. */
 function verdictText(line: FigureLine, peer: ContestantName): string {
   const verdict = judge(line, peer)
   if (verdict === null) return ''

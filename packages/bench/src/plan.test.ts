@@ -12,7 +12,7 @@ function namesOf(selection: Parameters<typeof selectGroups>[1]): string[] {
   return selectGroups(allGroups(), selection).flatMap((group) => group.rows.map(rowTitle))
 }
 
-test('every row has a name of its own and figures that differ', () => {
+test('every row has a unique name and distinct metrics', () => {
   assert.equal(new Set(all.map(rowTitle)).size, all.length)
   for (const { figures } of all) assert.equal(new Set(figures.map(({ name }) => name)).size, figures.length)
 })
@@ -61,7 +61,7 @@ test('rows are chosen by name, and groups without rows are left out', () => {
   assert.deepEqual(selectGroups(allGroups(), { quick: false, only: /no such row/ }), [])
 })
 
-test('a row that is named runs also when quick', () => {
+test('a row selected by name runs even in a quick run', () => {
   const named = all.map(rowTitle).filter((title) => /1000 partitions/.test(title))
   assert.ok(named.length > 0)
   assert.deepEqual(namesOf({ quick: true, only: /1000 partitions/ }), named)

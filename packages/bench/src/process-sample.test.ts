@@ -11,7 +11,7 @@ test('CPU time is user and system time in seconds, memory is in bytes', () => {
   assert.deepEqual(sample, { cpuSeconds: 3.75, residentBytes: 81_920_000 })
 })
 
-test("parentheses and spaces in a process's name shift nothing", () => {
+test("parentheses and spaces in a process name do not shift the fields", () => {
   assert.equal(parseProcessSample(`4242 (a) b (c)) ${fields}`, status).cpuSeconds, 3.75)
 })
 
@@ -19,7 +19,7 @@ test('a process that does not exist has no sample', () => {
   assert.equal(sampleProcess(new NodeDisk(), 2 ** 30), null)
 })
 
-test('this process has a sample where the system tells', { skip: process.platform !== 'linux' }, () => {
+test('this process has a sample on systems with /proc', { skip: process.platform !== 'linux' }, () => {
   const sample = sampleProcess(new NodeDisk(), process.pid)
   assert.ok(sample !== null && sample.residentBytes > 1e6)
 })

@@ -36,7 +36,7 @@ test('a line has median, spread, target and whether it was met', () => {
   assert.deepEqual(cellsOf(alone, /^slow /), ['slow', 'rate', '900', '0 %', '≥ 1,000', 'MISSED'])
 })
 
-test('a comparison has both contestants’ figures, the ratio, and the verdict', () => {
+test('a comparison has both contestants’ results, the ratio, and the verdict', () => {
   const expected = ['2,000', '15 %', '1,000', '0 %', '2.00', '≥ 1', 'met', '≥ 1,000', 'met']
   assert.deepEqual(cellsOf(against, /^fast /), ['fast (cached)', 'rate', ...expected])
   assert.deepEqual(cellsOf(against, /^slow /).slice(2, 7), ['900', '0 %', '–', '–', '–'])
@@ -54,7 +54,7 @@ test('skipped and failed rows have their reason', () => {
   assert.match(text, /^Failed: slow, kafka: the broker ended$/m)
 })
 
-test('the head of the report has machine, versions, file system, settings and durability', () => {
+test('the report header has the machine, versions, file system, settings and durability', () => {
   const text = renderReport(against).split('workload')[0]!
   for (const fact of ['Some CPU', '2 cores', '24 GB', 'ext4 on /dev/vda', 'v26.0.0'])
     assert.ok(text.split('\n')[0]!.includes(fact), fact)
@@ -87,7 +87,7 @@ test('columns are as wide as their widest cell', () => {
   )
 })
 
-test('numbers have three digits, and whole numbers all of them', () => {
+test('numbers have three significant digits, and integers have all digits', () => {
   assert.deepEqual([1_234_567, 999.6, 12.345, 0.12345, 0].map(numberText), ['1,234,567', '1000', '12.3', '0.123', '0'])
 })
 

@@ -89,7 +89,7 @@ export function reportData({ machine, contestants, quick, repeat, results }: Rep
   return { machine, contestants, quick, repeat, rows }
 }
 
-/** The machine, the contestants and their settings, without which the figures have no meaning. */
+/** The machine, the contestants and their settings, without which the results are meaningless. */
 export function settingLines({ machine, contestants }: Pick<Report, 'machine' | 'contestants'>): string[] {
   const { cpu, cores, memoryBytes, system, node, fileSystem, load } = machine
   const peers = peersOf(contestants)
@@ -144,7 +144,7 @@ function verdictColumns(peer: ContestantName, required: Column): Column[] {
   ]
 }
 
-/** The first line of a row has its name. Each further figure has its own line. */
+/** The first line of a row has its name. Each further metric has its own line. */
 function rowLines({ row, samples }: RowResult, columns: readonly Column[]): string[][] {
   const lines = figureLines({ row, samples })
   return lines.map((line, index) =>

@@ -1,4 +1,4 @@
-/** The title of a row in reports: its name with the durability, without which its figures have no meaning. */
+/** The title of a row in reports: its name and durability level, without which its results are meaningless. */
 import type { Row } from './row.ts'
 
 export function rowTitle({ name, durability }: Pick<Row, 'name' | 'durability'>): string {

@@ -1,20 +1,19 @@
 /**
- * The types of the bench. A row is one workload with its figures, which runs against each contestant in turn. A group has
- * rows that belong together.
+ * The benchmark's types. A row is one workload with its metrics, and runs against each contestant in turn. A group contains related rows.
  */
 import type { BenchPorts, ContestantName, Durability, LiveBroker, StartOptions } from './contestants/contestant.ts'
 import type { Generator, Generators } from './generators.ts'
 import type { LatencyPoint } from './latency-histogram.ts'
 import type { LoopDelay } from './loop-delay.ts'
 
-/** The project's target for a figure, on the machine that the README names. */
+/** The project's target for a metric, on the machine that the README names. */
 export type Target = { readonly atLeast: number } | { readonly atMost: number }
 
 export interface Figure {
   /** The outcome uses the same name. Its last word is the unit, which decides whether more or less is better. */
   readonly name: string
   readonly target?: Target
-  /** Overrides the row's value; null if the figure only explains others and is not judged. */
+  /** Overrides the row's value. Null if the metric is informational. */
   readonly required?: number | null
 }
 
@@ -71,11 +70,11 @@ export interface RowRun extends Surroundings {
 }
 
 export interface Outcome {
-  /** Values by the names of the figures. */
+  /** Values by metric name. */
   readonly figures: Readonly<Record<string, number>>
-  /** All messages that the broker handled during the row, to compute its CPU time for each; 0 if that has no meaning. */
+  /** The number of messages that the broker handled during the row, for its CPU time per message. 0 if not applicable. */
   readonly messages: number
-  /** Size of the values of these messages; 0 if that has no meaning. */
+  /** The total size of these messages' values. 0 if not applicable. */
   readonly bytes: number
   /** The generator's CPU time for a million messages; null if it uses busy waiting, or if there is none. */
   readonly loadCpuPerMillion: number | null

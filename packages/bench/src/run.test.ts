@@ -11,7 +11,7 @@ import type { Generators } from './generators.ts'
 import type { Group, Row } from './row.ts'
 import { type RunOptions, runGroups } from './run.ts'
 
-/** Nothing has to settle here. */
+/** These tests need no settling time. */
 const UNHURRIED: Timers = {
   after: (delayMs, callback) => systemTimers.after(delayMs, callback),
   endOfTurn: (callback) => systemTimers.endOfTurn(callback),
@@ -19,7 +19,7 @@ const UNHURRIED: Timers = {
   sleep: async () => {},
 }
 
-/** Two contestants that are both our broker, in this process, and everything that befell them. */
+/** Two contestants that are both in-process Ottla brokers, and a log of their events. */
 class Fixture implements Disposable {
   readonly directory = mkdtempSync(join(tmpdir(), 'ottla-bench-run-'))
   readonly events: string[] = []

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { NodeDisk } from '@ottla/base/disk'
 import { folderOf, loadOrder, measureStartBudget, moduleName, renderStartBudget } from './start-budget.ts'
 
-/** An idle broker may hold 100 MB; one that was loaded piece by piece on some machine gets half as much again. */
+/** An idle broker may use 100 MB. Module-by-module loading on an arbitrary machine is allowed 50% more. */
 const RESIDENT_BYTES_MAX = 150e6
 
 test('modules are loaded after their imports', () => {
@@ -30,7 +30,7 @@ test('modules that a package loads count as part of it', () => {
   assert.deepEqual(order, [entry])
 })
 
-test('names are short and say the folder', () => {
+test('names are short and include the folder', () => {
   assert.equal(moduleName('file:///home/me/ottla/packages/broker/src/log/segment.ts'), 'broker/log/segment.ts')
   assert.equal(moduleName('file:///home/me/ottla/node_modules/@x/lib/index.js'), 'packages/@x/lib/index.js')
   assert.equal(moduleName('node:sqlite'), 'node:sqlite')

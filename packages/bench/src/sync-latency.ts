@@ -50,22 +50,22 @@ import { loadDirectory } from './paths.ts'
 const VALUE_BYTES = 100
 const COMPILE_MS_MAX = 60_000
 const CREATE_MS_MAX = 120_000
-/** Apache Kafka opens the logs of 10,000 partitions in minutes. */
+/** Apache Kafka takes minutes to open the logs of 10,000 partitions. */
 const LEADERS_MS_MAX = 600_000
-/** Apache Kafka refuses a request that needs more than 10,000 records in its metadata log. */
+/** Apache Kafka rejects a request that needs more than 10,000 records in its metadata log. */
 const PARTITIONS_PER_REQUEST = 5000
-/** A request that takes longer is not waited for (paced-produce.c). */
+/** The generator's request timeout (paced-produce.c). */
 const REQUEST_MS_MAX = 30_000
-/** Of these the last one counts. The first also make the names of the files durable. */
+/** Only the last of these requests is measured. The first ones also fsync the directories. */
 const FIRST_REQUESTS = 5
 const LATE_REQUESTS_MAX = 2
 const WARM_UP_SECONDS = 1
-/** For the records a second. */
+/** The duration of the throughput measurement. */
 const FULL_SECONDS = 4
 const SLOW_MS = 2000
-/** With `--single`: as many for one partition as for a thousand. */
+/** With `--single`: the same number of connections for one partition as for a thousand. */
 const SINGLE_CONNECTIONS_MIN = 1000
-/** With `--single`: each connection has sent so many requests before the times count. */
+/** With `--single`: the number of warm-up requests per connection. */
 const SINGLE_WARM_UP_REQUESTS = 3
 const STEADY_PARTITIONS_PER_REQUEST = 100
 
@@ -136,7 +136,7 @@ async function measureBroker(name: BrokerName, { syncMs, generators, slowness }:
     for (const partitions of values.partitions.split(',').map(Number)) {
       const cell = { broker, generators, partitions, configs: BROKERS[name].configs }
       for (const measured of measurementsOf(cell)) {
-        // The rest of a long table is still wanted.
+        // Continue with the rest of the table after a failure.
         const cells = await measured().catch((error: Error) => [`   not measured: ${error.message.split('\n')[0]}`])
         console.log(syncMs.padStart(7), '', name.padEnd(12), `${partitions}`.padStart(11), ...cells)
       }
@@ -192,7 +192,7 @@ async function measureSingle({ broker, generators, partitions, configs }: Cell, 
   const frames = Array.from({ length: partitions }, (_, partition) => produceFrame({ ...record, partition }))
   const run = loadOf({ broker, generators, topic, frames: Buffer.concat(frames) })
   const connections = Math.max(SINGLE_CONNECTIONS_MIN, partitions)
-  // The first record of a partition also makes the names of its files durable, which takes seconds for all of them on a slow disk.
+  // The first record of a partition also fsyncs its directory, which takes seconds for all partitions on a slow disk.
   await run('paced-produce', { c: connections, r: rate, w: 0, t: Math.ceil(connections / rate) })
   const warmUpSeconds = Math.ceil((SINGLE_WARM_UP_REQUESTS * connections) / rate)
   const paced = await run('paced-produce', { c: connections, r: rate, w: warmUpSeconds, t: Number(values.seconds) })
@@ -212,7 +212,7 @@ async function measureSteady(
   const run = loadOf({ broker, generators, topic, frames: Buffer.concat(frames) })
   if (isFirst) {
     await createTopic(broker, { name: topic, partitions, configs })
-    // The first record of a partition also makes the names of its files durable, so it is not timed.
+    // The first record of a partition also fsyncs its directory, so it is not timed.
     const t = Math.ceil(partitions / 500)
     await run('paced-produce', { c: connections, r: connections / t, w: 0, t })
   }
@@ -271,7 +271,7 @@ async function untilLed(client: Client, topic: string, partitions: number): Prom
   await listOffsets(client, ends, { timeoutMs: LEADERS_MS_MAX })
 }
 
-/** How long the last of the first requests takes, in ms. Null if requests take too long. */
+/** Returns the latency of the last initial request, in ms, or null if requests time out. */
 async function lastOf(one: () => Promise<number | null>): Promise<number | null> {
   let last: number | null = null
   for (let i = 0, late = 0; i < FIRST_REQUESTS && late < LATE_REQUESTS_MAX; i++) {
@@ -281,7 +281,7 @@ async function lastOf(one: () => Promise<number | null>): Promise<number | null>
   return last
 }
 
-/** The generator has given up, or the broker has answered with REQUEST_TIMED_OUT (7). */
+/** The generator timed out, or the broker returned REQUEST_TIMED_OUT (7). */
 function unlessLate(error: unknown): null {
   if (error instanceof CommandError && /answers did not come|with error 7$/.test(error.message)) return null
   throw error

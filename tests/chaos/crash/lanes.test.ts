@@ -36,7 +36,7 @@ test('accepts a lane that contains each record once, including when checked incr
 test('detects a missing acknowledged record', async () => {
   const lane = await laneHolding('short', [0, 1])
   lane.acknowledge({ first: 0, count: 3, offset: 0 })
-  await assert.rejects(lane.check(connection), /3 records were acknowledged and 2 are there/)
+  await assert.rejects(lane.check(connection), /3 records were acknowledged, but the log has 2/)
 })
 
 test('detects a duplicate, a gap and a moved record', async () => {

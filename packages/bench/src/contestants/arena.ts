@@ -1,7 +1,6 @@
 /**
- * Manages the contestants' processes. Each is started when it is first needed, loaded until it is warm, and kept until the
- * end of the bench: a cold JVM would be measured by its interpreter. Only one runs at a time. The others are suspended by
- * SIGSTOP, so that they use no CPU time.
+ * Manages the contestants' processes. Each is started on first use, warmed up, and reused until the benchmark ends, because a cold JVM
+ * would only measure its interpreter. Only one runs at a time. The others are suspended with SIGSTOP, so that they use no CPU time.
  */
 
 import { openClient } from '@ottla/client'
@@ -23,7 +22,7 @@ interface Place {
 }
 
 const ALIVE_TOPIC = 'bench-alive'
-/** Records that a resumed contestant has to acknowledge before it is measured. Its late timers have fired by then. */
+/** The number of records that a resumed contestant must acknowledge before it is measured. Its overdue timers have fired by then. */
 const ALIVE_RECORDS = 100
 
 export class Arena implements AsyncDisposable {
@@ -53,10 +52,7 @@ export class Arena implements AsyncDisposable {
     }
   }
 
-  /**
-   * Ends the process of a contestant, because its state after a failed row is not known. Returns how it had ended, if it had
-   * ended before.
-   */
+  /** Stops a contestant's process, whose state is unknown after a failed row. If it had already exited, returns how. */
   async dismiss(name: ContestantName): Promise<string | null> {
     const place = this.#places.get(name)
     const obituary = place?.broker.obituary ?? null

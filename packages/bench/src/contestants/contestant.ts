@@ -1,6 +1,6 @@
 /**
- * The types for measured brokers. A contestant is a kind of broker as its users run it, with the settings that make its
- * topics equally durable. A live broker is one process of it. Rows talk to all of them in Kafka's protocol.
+ * The types for benchmarked brokers. A contestant is a broker implementation as its users run it, with settings that give its topics equal
+ * durability. A live broker is one of its processes. Rows use the Kafka protocol for all of them.
  */
 
 import type { BlockingDisk } from '@ottla/base/disk'
@@ -53,7 +53,7 @@ export interface LiveBroker extends AsyncDisposable {
   readonly readyMs: number
   /** The directory with the directories of the partitions. */
   readonly logDirectory: string
-  /** How the broker has ended, with the end of its output; null while it runs. */
+  /** How the broker exited, with the tail of its output. Null while it runs. */
   readonly obituary: string | null
   /** Sends a signal: SIGSTOP or SIGCONT. */
   signal(name: NodeJS.Signals): void

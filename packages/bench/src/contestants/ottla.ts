@@ -23,7 +23,7 @@ const SETTINGS = { 'log.segment.delete.delay.ms': '100' }
 
 const VERSION_MS_MAX = 10_000
 const STOP_MS_MAX = 120_000
-/** How many lines of the broker's log error messages have. It has warnings and errors only. */
+/** The number of broker log lines included in error messages. The log contains only warnings and errors. */
 const LOG_LINES_SHOWN = 40
 
 export const OTTLA = contestantOf('ottla')
@@ -109,7 +109,7 @@ export class OttlaBroker implements LiveBroker {
     return this.#process.isRunning ? null : `The broker has ended. ${logOf(this.#process)}`
   }
 
-  /** The endpoint with the metrics and the console. Not without `watchesLoop`. */
+  /** The endpoint with the metrics and the console. Available only with `watchesLoop`. */
   get httpUrl(): string {
     return this.#process.httpUrl
   }

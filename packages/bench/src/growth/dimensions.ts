@@ -1,4 +1,6 @@
-/** What the growth rows multiply: partitions, topics, groups, connections and bytes. Each is created as clients create it. */
+/**
+ * The dimensions that the growth rows scale: partitions, topics, groups, connections and bytes. Each is created as clients would create it.
+ */
 import { NodeNetwork } from '@ottla/base/network'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { type Client, openClient } from '@ottla/client'
@@ -9,7 +11,7 @@ import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { append, batchOf, TOPIC } from './operations.ts'
 
-/** Lives as long as the measurement: groups and connections are there only while their clients are. */
+/** Lives for the whole measurement, because groups and connections exist only while their clients do. */
 export interface Crowd {
   readonly bootstrap: string
   readonly client: Client
@@ -20,14 +22,14 @@ export interface Crowd {
 export interface Dimension {
   readonly name: string
   readonly sizes: readonly number[]
-  /** How much disk one of them needs. Default: little. */
+  /** The disk space per unit. Default: negligible. */
   readonly bytesEach?: number
-  /** Creates `count` of them. */
+  /** Creates `count` units. */
   readonly create: (crowd: Crowd, count: number) => Promise<void>
 }
 
 const SIZES = [100, 1000, 10_000]
-/** Topics of one request, and connections that are opened at the same time. */
+/** The number of topics per request, and of connections opened concurrently. */
 const TOGETHER = 100
 /** Up to 30 GB. */
 const MEGABYTES = [300, 3000, 30_000]
@@ -46,7 +48,7 @@ export const DIMENSIONS: readonly Dimension[] = [
       await make(client, [{ name: 'growth', partitions, replicationFactor: 1 }]),
   },
   { name: 'topics', sizes: SIZES, create: makeTopics },
-  // Each in a group of its own. The name has no "group", which `--only group` would find.
+  // Each consumer has its own group. The name avoids "group", which `--only group` would match.
   { name: 'lone consumers', sizes: SIZES, create: joinGroups },
   { name: 'connections', sizes: SIZES, create: connectAll },
   { name: 'MB in one partition', sizes: MEGABYTES, bytesEach: 1e6, create: fill },

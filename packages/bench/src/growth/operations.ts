@@ -15,21 +15,21 @@ import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
 
-/** The topic, group and member that the operations use. They are there at every size. */
+/** The topic, group and member that the operations use. They exist at every size. */
 export const TOPIC = 'growth-first'
 export const GROUP = 'growth-group-first'
 export const MEMBER = 'member'
 
 export interface Surrounding {
   readonly connection: BrokerConnection
-  /** Of the broker's HTTP endpoint. */
+  /** The URL of the broker's HTTP endpoint. */
   readonly httpUrl: string
   readonly nowMs: number
   readonly memberEpoch: number
 }
 
 export interface Operation {
-  /** The name of its figure: CPU time of the broker for one of them. */
+  /** The name of the metric: the broker's CPU time per operation. */
   readonly figure: string
   readonly run: (surrounding: Surrounding) => Promise<unknown>
 }

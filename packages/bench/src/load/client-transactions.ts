@@ -30,7 +30,7 @@ const bytes = Number(values.bytes)
 const turns = Number(values.turns)
 const turnMs = Number(values.seconds) * 1000
 
-/** Both ways are compiled after this many turns. */
+/** Both code paths are JIT-compiled after this many turns. */
 const WARM_UP_TURNS = 2
 const NS_PER_MS = 1e6
 

@@ -96,7 +96,7 @@ async function joinAll(members: readonly Member[]): Promise<void> {
   await Promise.all(joining)
 }
 
-/** Classic members are settled when they have joined, as the group's leader has assigned everything by then. */
+/** Classic members are stable once they have joined, because the group leader has assigned all partitions by then. */
 async function untilSettled(byGroup: readonly (readonly Member[])[]): Promise<void> {
   const endMs = nowMs() + SETTLE_MS_MAX
   while (byGroup.some((members) => !isSettled(members))) {

@@ -1,7 +1,7 @@
 /**
- * One client in the race: writes to an existing topic for some seconds, or reads all records of it, as fast as it can. Prints one
- * line of JSON, {"allMessages":…,"messages":…,"seconds":…,"cpuSeconds":…,"peakBytes":…}. The first part warms the program up, and only
- * `allMessages` counts it.
+ * One client in the client comparison: produces to an existing topic for some seconds, or consumes all its records, as fast as possible.
+ * Prints one line of JSON, {"allMessages":…,"messages":…,"seconds":…,"cpuSeconds":…,"peakBytes":…}. The first part is a warm-up, which only
+ * `allMessages` includes.
  */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -24,7 +24,7 @@ const CALLS = {
   'in batches': { callers: 8, records: 1000 },
 } as const
 
-/** Of the time of writing, and of the records that are read. */
+/** The warm-up's fraction of the produce time, or of the consumed records. */
 const WARM_UP_SHARE = 0.25
 
 const { values: given } = parseArgs({
@@ -36,7 +36,7 @@ const { values: given } = parseArgs({
     partitions: { type: 'string', default: '6' },
     bytes: { type: 'string', default: '100' },
     codec: { type: 'string', default: 'none' },
-    /** One of CALLS. When left out, the client reads. */
+    /** One of CALLS. If omitted, the client consumes. */
     produce: { type: 'string' },
     /** Only writes the records that the clients will read. */
     fill: { type: 'boolean', default: false },
@@ -54,7 +54,7 @@ const place: Place = {
 const bytes = Number(given.bytes)
 const client = CLIENTS[given.client as Racer]
 
-/** What the program has used so far. */
+/** The process's resource usage so far. */
 interface Reading {
   readonly ms: number
   readonly cpuSeconds: number
@@ -73,7 +73,7 @@ function print(counts: { messages: number; allMessages: number }, from: Reading)
     cpuSeconds: to.cpuSeconds - from.cpuSeconds,
     peakBytes: process.resourceUsage().maxRSS * 1024,
   }
-  // Several clients would go on for a while, or for ever.
+  // Exit explicitly: several clients would keep the process alive for a while, or indefinitely.
   process.stdout.write(`${JSON.stringify(result)}\n`, () => process.exit(0))
 }
 

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { UsageError } from '../arguments.ts'
 import { parsePeersArguments, renderPeers } from './peers-command.ts'
 
-test('the cached results stand before the synced ones, and what was not measured is a dash', () => {
+test('cached results precede synced ones, and a missing measurement is a dash', () => {
   const lines = renderPeers([
     { system: 'ottla', durability: 'synced', figures: { written: 1, read: 5 } },
     { system: 'ottla', durability: 'cached', figures: { written: 2, read: 6 } },
@@ -19,7 +19,7 @@ test('the cached results stand before the synced ones, and what was not measured
   ])
 })
 
-test('an unknown system and a wrong number are refused with the usage', () => {
+test('an unknown system or an invalid number is rejected with the usage text', () => {
   for (const argv of [['--only', 'pulsar'], ['--repeat', '0'], ['--other']]) {
     assert.throws(() => parsePeersArguments(argv), UsageError)
   }

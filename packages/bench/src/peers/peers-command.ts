@@ -1,7 +1,7 @@
 /**
- * The command `npm run bench -- peers`: the same loads on Ottla, NATS JetStream, Redis Streams and RabbitMQ streams. They do
- * not speak Kafka's protocol, so each has its own client, in the Go program of ../../peers. Each server is started anew for
- * each durability, runs alone, and is stopped before the next.
+ * `npm run bench -- peers`: runs the same workloads on Ottla, NATS JetStream, Redis Streams and RabbitMQ streams. These do not speak the
+ * Kafka protocol, so each uses its own client, in the Go program in ../../peers. Each server is restarted for each durability level, and
+ * runs alone.
  */
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
@@ -83,7 +83,7 @@ export function parsePeersArguments(argv: readonly string[]) {
   }
 }
 
-/** In every round each system has its turn. */
+/** Each round runs every system once. */
 async function measureAll(systems: readonly PeerSystem[], repeat: number, context: Context): Promise<Sample[]> {
   const samples: Sample[] = []
   for (let round = 1; round <= repeat; round++) {
@@ -141,7 +141,7 @@ function cpuSecondsOf({ pid }: Server, { disk }: BenchPorts): number {
   return sampleProcess(disk, pid)?.cpuSeconds ?? Number.NaN
 }
 
-/** A line for each figure, and a column for each system with its durability. */
+/** One line per metric, and one column per system and durability level. */
 export function renderPeers(samples: readonly Sample[]): string {
   const columns = [...Map.groupBy(samples, ({ system, durability }) => `${system}, ${durability}`)].toSorted(
     ([, [left]], [, [right]]) => left!.durability.localeCompare(right!.durability),

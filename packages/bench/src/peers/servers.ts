@@ -18,7 +18,7 @@ export interface PeerSystem {
   readonly name: SystemName
   /** The version. Rejects with CommandError if the system cannot run on this machine. */
   describe(): Promise<string>
-  /** The reason why the system cannot acknowledge like this; null if it can. */
+  /** Returns why the system does not support this durability level, or null if it does. */
   readonly obstacle: (durability: Durability) => string | null
   /** False if its records cannot be read again by its client. */
   readonly reads: boolean
@@ -117,7 +117,7 @@ async function startRedis({ ports, directory }: Place, durability: Durability): 
   return await launch(ports, { port: port!, command: ['redis-server', ...argv] })
 }
 
-/** epmd, by which Erlang's nodes find each other, would otherwise listen on all addresses and go on after the end. */
+/** Otherwise epmd, Erlang's port mapper, would listen on all addresses and outlive the benchmark. */
 async function startRabbit({ ports, directory }: Place): Promise<Server> {
   const [port, amqp, epmd, distribution] = await freePorts(4)
   const listeners = [`listeners.tcp.1 = ${HOST}:${amqp}`, `stream.listeners.tcp.1 = ${HOST}:${port}`]

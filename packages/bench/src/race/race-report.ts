@@ -1,4 +1,4 @@
-/** Writes the results of the race as Markdown: a table for each figure, with a line for each workload and a column for each client. */
+/** Renders the client comparison as Markdown: one table per metric, with a line per workload and a column per client. */
 import { isCost, summariesOf } from '../comparison.ts'
 import { numberText } from '../report.ts'
 import type { RowResult } from '../row.ts'

@@ -23,7 +23,7 @@ const INSTALLATIONS: Readonly<Record<ForeignRacer, Installation>> = {
   kafkajs: { packages: ['kafkajs@2.2.4', 'lz4-napi@2.10.0'] },
   platformatic: { packages: ['@platformatic/kafka@2.15.0'] },
   'kafka-ts': { packages: ['kafka-ts@1.5.0'] },
-  // If there is no finished binary, the package compiles librdkafka, with the libraries of this machine.
+  // Without a prebuilt binary, the package compiles librdkafka against this machine's libraries.
   confluent: { packages: ['@confluentinc/kafka-javascript@1.11.1'], retryWith: { CKJS_LINKING: 'dynamic' } },
 }
 
@@ -48,7 +48,7 @@ async function install(disk: Disk, name: ForeignRacer): Promise<Built> {
   // Native modules are for one version of Node.
   const version = packages[0]!.slice(packages[0]!.lastIndexOf('@') + 1)
   const path = join(cache, 'ottla', 'racers', `${name}-${version}-node${process.versions.modules}`)
-  // An empty directory. It is made last, so that an installation that was cut off is made again.
+  // An empty marker directory. It is created last, so that an interrupted installation is repeated.
   const mark = join(path, 'complete')
   if (disk.exists(mark)) return { path }
   disk.makeDirectory(path)

@@ -1,6 +1,6 @@
 /**
- * Rows that show what more cores carry: one broker, and a broker for each core (`--brokers auto`). The generator of each broker
- * sends prebuilt requests, so that it takes little of the cores that it shares with them. Each topic is led by one broker.
+ * Rows that show how throughput scales with cores: one broker, and one broker per core (`--brokers auto`). Each broker's generator sends
+ * prebuilt requests, so that it uses little of the shared CPU. Each topic is led by one broker.
  */
 import { availableParallelism } from 'node:os'
 import { openClient } from '@ottla/client'
@@ -13,7 +13,7 @@ import { produceAtFullSpeed, RAW_VALUE_BYTES, type RawLoad } from './raw-load.ts
 
 /** For each broker. */
 const CONNECTIONS = 8
-/** So many requests are answered together that the generator needs few system calls. */
+/** Enough responses arrive together that the generator needs few system calls. */
 const DEPTH = 50
 const WARM_UP = { warmUp: 0, run: 4 }
 const SECONDS = { full: { warmUp: 0.5, run: 4 }, quick: { warmUp: 0.5, run: 2 } }

@@ -1,7 +1,7 @@
 /**
- * Rows of growth: what 10 times the partitions, topics, groups, connections and bytes of a partition cost. The broker's time and
- * memory must not grow faster than their number, and a request that names one of them must cost the same at every size. growth/ says
- * what is created and which requests are measured. Only on request: `npm run bench -- --only growth`.
+ * Growth rows: the cost of ten times as many partitions, topics, groups, connections or bytes per partition. The broker's time and memory
+ * must grow at most linearly, and a request for a single entity must cost the same at every size. growth/ defines what is created and which
+ * requests are measured. These rows run only on request: `npm run bench -- --only growth`.
  */
 import { type OttlaBroker, startOttla } from '../contestants/ottla.ts'
 import { missingRoom } from '../disk-room.ts'

@@ -18,7 +18,7 @@ const PARTITIONS = 6
 const QUICK_GIGABYTES_MAX = 0.3
 const PRODUCED_MEGABYTES_PER_SECOND = 20
 const MESSAGES_PER_SECOND = Math.round((PRODUCED_MEGABYTES_PER_SECOND * 1e6) / LARGE.bytes)
-/** Time limit for one read. */
+/** The timeout of one read. */
 const SECONDS_MAX = 300
 const DROP_MS_MAX = 120_000
 /** The share of the history that may stay in memory after the kernel was asked to drop it. */

@@ -141,7 +141,7 @@ async function onTopic(
   const configs = {
     // Otherwise the kernel would still write the data of a deleted topic during the next row.
     'file.delete.delay.ms': '0',
-    // Otherwise a slow follower could leave the in-sync set, and the rest would be measured.
+    // Otherwise a slow follower could leave the ISR, and only the remaining replicas would be measured.
     'min.insync.replicas': `${replicas.length}`,
     ...CONTESTANTS[run.contestant.name].topicConfigs[setting.durability],
   }

@@ -1,7 +1,4 @@
-/**
- * Rows that show what security costs: the same loads on a broker without it, with access control lists, and with TLS. Each row starts
- * a broker of its own.
- */
+/** Rows that measure the cost of security: the same workloads without security, with ACLs, and with TLS. Each row starts its own broker. */
 
 import { openClient } from '@ottla/client'
 import { createAcls, createTopics } from '@ottla/client/admin'
@@ -20,12 +17,12 @@ type Security = (typeof SECURITY)[number]
 
 const PARTITIONS = 6
 const MESSAGES = { full: 1_500_000, quick: 300_000 }
-/** Entries for other topics and users, as a company has them. */
+/** The number of ACLs for other topics and users, as in a typical company. */
 const OTHER_ACLS = 1_000
 const GIGABYTE = 1e9
 const AUTHORIZER = {
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
-  // The topics of the row have entries. Everything else stays open.
+  // The row's topics have ACLs. Everything else stays open.
   'allow.everyone.if.no.acl.found': 'true',
 }
 

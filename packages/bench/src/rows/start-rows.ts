@@ -1,4 +1,4 @@
-/** Rows of starts: a broker's process until it serves, the same process when it is idle, and a broker inside a program. */
+/** Startup rows: the time until a broker process serves, its idle usage, and an embedded broker. */
 
 import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
@@ -16,7 +16,7 @@ interface Start {
 }
 
 const STARTS = { full: 3, quick: 2 }
-/** A broker counts as idle after this time without requests. */
+/** A broker is considered idle after this time without requests. */
 const SETTLE_MS = 2000
 /** Time in which the CPU use of an idle broker is measured. */
 const IDLE_MS = { full: 10_000, quick: 3000 }
@@ -46,7 +46,7 @@ function emptyRow(): Row {
   }
 }
 
-/** Another broker has written the data before, and was stopped in an orderly way. */
+/** Another broker process wrote the data, and shut down cleanly. */
 function topicsRow(): Row {
   return {
     ...START_ROW,
@@ -94,7 +94,7 @@ async function measureStarts(run: RowRun, start: (which: Start) => Promise<LiveB
   return { figures, messages: 0, bytes: 0, loadCpuPerMillion: null }
 }
 
-/** CPU time for each second. NaN if the system does not report it. */
+/** CPU time per second. NaN if the system does not report it. */
 async function watchIdle({ ports, quick }: RowRun, pid: number): Promise<{ residentBytes: number; cpuMs: number }> {
   await ports.timers.sleep(SETTLE_MS)
   const idleMs = quick ? IDLE_MS.quick : IDLE_MS.full

@@ -12,7 +12,7 @@ const BYTES = 1024
 const MEGABYTES_PER_SECOND = 100
 const MESSAGES_PER_SECOND = Math.round((MEGABYTES_PER_SECOND * 1e6) / BYTES)
 const SECONDS = { full: 6, quick: 2 }
-/** Time limit, which leaves a slow broker time to catch up. */
+/** The timeout. It leaves a slow broker time to catch up. */
 const SECONDS_MAX = 60
 /** Contestants that keep up all reach the same rate. Differences up to this share are noise. */
 const PACED_REQUIRED = 0.95

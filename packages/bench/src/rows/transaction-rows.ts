@@ -1,7 +1,6 @@
 /**
- * Rows of transactions: how many messages a second pass in them, and how long a transaction of one message takes. Beside them the
- * same producers without transactions, which wait at the same places until their messages are acknowledged. With Ottla's client
- * both take turns within one row.
+ * Transaction rows: the throughput of transactional producers, and the latency of a single-message transaction. The baseline is the same
+ * producers without transactions, which wait for acknowledgements at the same points. With Ottla's client, both alternate within one row.
  */
 import { NODE26 } from '../../../../tests/support/processes.ts'
 import { numberOf, runGenerator } from '../child.ts'

@@ -1,4 +1,4 @@
-/** kafka-ts in the race. It gives the program batches of records, with values as texts, and writes without compression only. */
+/** The adapter for kafka-ts, which delivers batches of records with string values, and produces only without compression. */
 import type { RacingClient } from './racing-client.ts'
 
 interface KafkaTs {

@@ -1,4 +1,4 @@
-/** kafkajs in the race, and Confluent's client, which has the same interface and takes its options inside an object. */
+/** The adapter for kafkajs, and for Confluent's client, which has the same interface but nests its options in an object. */
 import type { Place, RacingClient } from './racing-client.ts'
 
 interface KafkaJs {

@@ -1,4 +1,4 @@
-/** Ottla's client in the race. */
+/** The adapter for Ottla's client. */
 import { Kafka } from '@ottla/client/kafka'
 import type { RacingClient } from './racing-client.ts'
 

@@ -1,4 +1,4 @@
-/** @platformatic/kafka in the race. */
+/** The adapter for @platformatic/kafka. */
 import type { RacingClient } from './racing-client.ts'
 
 interface Platformatic {

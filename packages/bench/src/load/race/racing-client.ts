@@ -1,4 +1,4 @@
-/** What the race asks of a client. Each one is written as its own documentation shows it, with its defaults. */
+/** The interface of a client in the comparison. Each adapter follows the client's own documentation, with default settings. */
 
 export type RaceCodec = 'none' | 'lz4'
 

@@ -1,4 +1,4 @@
-/** The values of the race's records: JSON, as most programs send, with as much repetition. */
+/** The record values of the client comparison: JSON, as most applications send, with typical redundancy. */
 
 /** More than a call sends. */
 const COUNT = 1000
