@@ -1,5 +1,5 @@
 /**
- * Runs test files in this process, one after the other, and writes a line of JSON for each event to file descriptor 3. run-tests.ts
+ * Runs test files in this process, one after another, and writes a line of JSON for each event to file descriptor 3. run-tests.ts
  * starts it, and decides which files share a process.
  *
  *   test-process.ts [--hermetic] FILE...

@@ -23,7 +23,7 @@ const [GROUP_RESOURCE, SET] = [32, 0]
 
 const obstacle = kafkaObstacle()
 
-/** Longer than a Java program needs to start. One record in so many is delayed. */
+/** Longer than a Java program needs to start. One record in this many is delayed. */
 const DELAY_MS = 4_000
 const DELAYED_ONE_IN = 20
 

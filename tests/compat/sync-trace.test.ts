@@ -13,7 +13,7 @@ function syncedAtReply(...lines: readonly string[]): number | undefined {
   return reply.synced.get(LOG)
 }
 
-test('a sync between a write and the reply covers the write', () => {
+test('a sync between a write and the response covers the write', () => {
   assert.equal(syncedAtReply(WRITE, `8 fdatasync(5<${LOG}>) = 0`, REPLY), 70)
 })
 

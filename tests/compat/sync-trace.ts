@@ -6,7 +6,7 @@
  * it started, and takes effect when it returns 0.
  */
 
-/** The kernel has taken the first byte of a reply. */
+/** The kernel has taken the first byte of a response. */
 export interface TracedReply {
   /** The port of the client. */
   readonly clientPort: number
@@ -33,7 +33,7 @@ interface Call {
   readonly written: number
 }
 
-/** All replies, in their order. */
+/** All responses, in their order. */
 export function tracedReplies(trace: string): TracedReply[] {
   const replies: TracedReply[] = []
   const state = {

@@ -1,6 +1,6 @@
 /**
  * `kill -9` keeps the page cache, so it cannot show that data was synced. System calls can. A broker runs under strace.
- * Each reply to acks=all must leave after a sync that began after its batch was written, and has ended.
+ * Each response to acks=all must leave after a sync that began after its batch was written, and has ended.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -83,7 +83,7 @@ interface Run {
   readonly perRequest?: number
 }
 
-/** For each reply: how many bytes of its partition's log were written and synced when the reply left. */
+/** For each response: how many bytes of its partition's log were written and synced when the response left. */
 async function traceOf({ name, acks, args = [], perRequest }: Run): Promise<LogAtReply[]> {
   const tracePath = directory.of(`${name}.trace`)
   const dataDir = directory.of(name)

@@ -131,7 +131,7 @@ test('an error of the backoff function ends forEach, and its job is released', a
   assert.equal((await next.records().next()).value?.deliveryCount, 2)
 })
 
-test('the lag of a share group leaves out the finished jobs after a delayed one', async () => {
+test('the lag of a share group omits the finished jobs after a delayed one', async () => {
   await using queue = await fixture([])
   const [producer, admin] = [await queue.kafka.producer(), await queue.kafka.admin()]
   // The group has a share setting and no member yet.

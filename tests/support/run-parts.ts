@@ -1,5 +1,5 @@
 /**
- * Runs named parts one after the other, prints a line for each, and writes the transcript. A part fails if it throws.
+ * Runs named parts one after another, prints a line for each, and writes the transcript. A part fails if it throws.
  * The other parts run nevertheless.
  */
 import { writeFileSync } from 'node:fs'

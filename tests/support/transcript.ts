@@ -1,4 +1,4 @@
-/** The Markdown form of runs against foreign programs: commands, output and results. Pure functions. */
+/** The Markdown form of runs against third-party programs: commands, output and results. Pure functions. */
 
 /** One command. */
 export interface Step {

@@ -1,6 +1,6 @@
 /**
  * The bench: `npm run bench`, or `npm run bench -- peers`. Handles arguments, the working directory and the exit code. Exit codes:
- * 0 all rows ran, 1 some failed, 2 wrong arguments, 130 interrupted by Ctrl-C. A missed target is no failure, because targets are
+ * 0 all rows ran, 1 some failed, 2 wrong arguments, 130 interrupted by Ctrl-C. A missed target is not a failure, because targets are
  * for a certain machine.
  */
 import { NodeDisk } from '@ottla/base/disk'

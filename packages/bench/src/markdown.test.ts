@@ -29,7 +29,7 @@ test('a row lists its metrics and the broker’s CPU and memory, with missed req
   )
 })
 
-test('a row that only one broker ran is left out', () => {
+test('a row that only one broker ran is omitted', () => {
   const samples = [sampleOf('ottla', { 'MB/s': 300 })]
   assert.equal(renderMarkdown([{ row, samples, failures: [], skipped: null }], ['kafka']).split('\n').length, 3)
 })

@@ -52,7 +52,7 @@ test('group rows run only on request', () => {
   assert.equal(namesOf({ quick: true, only: /group/ }).length, 4)
 })
 
-test('rows are chosen by name, and groups without rows are left out', () => {
+test('rows are chosen by name, and groups without rows are omitted', () => {
   const groups = selectGroups(allGroups(), { quick: false, only: /^latency/ })
   assert.deepEqual(
     groups.map((group) => group.name),

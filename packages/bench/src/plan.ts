@@ -1,4 +1,4 @@
-/** Chooses the rows to run: all groups in the order of the table, without those that the command line leaves out. */
+/** Chooses the rows to run: all groups in the order of the table, without those that the command line omits. */
 import type { Generators } from './generators.ts'
 import type { Group, Row, Surroundings } from './row.ts'
 import { rowTitle } from './row-title.ts'
@@ -61,7 +61,7 @@ export function allGroups({ historyGigabytes }: Sizes = { historyGigabytes: null
   ]
 }
 
-/** Leaves out groups without a selected row. */
+/** Omits groups without a selected row. */
 export function selectGroups(groups: readonly Group[], { quick, only }: Selection): Group[] {
   const isWanted = (row: Row): boolean =>
     (!quick || row.quick || only !== null) && (only === null || only.test(rowTitle(row)))

@@ -1,5 +1,5 @@
 /**
- * Prints how long `acks=all` takes, and how many records a second a broker takes, by the number of partitions and by how long the disk
+ * Prints how long `acks=all` takes, and how many records per second a broker takes, by the number of partitions and by how long the disk
  * takes for a sync. Each request has a record of 100 bytes for each partition.
  *
  *   scripts/node26 packages/bench/src/sync-latency.ts [--partitions 1,10,100,1000,10000] [--sync-ms 0,2,10] [--rate 10] [--seconds 10]
@@ -14,15 +14,15 @@
  * | `kafka-synced` | Apache Kafka with flush.messages=1, which syncs before it answers, as Ottla does      |
  * | `kafka`        | Apache Kafka as it comes. It answers without a sync, so only one sync time is measured |
  *
- * p50 and p99 are those of `--rate` requests a second, from the time at which each was due. A broker that cannot take twice as many gets
- * half of what it can take, which the last column then shows. Records a second are those of eight connections with a request each. If
+ * p50 and p99 are those of `--rate` requests per second, from the time at which each was due. A broker that cannot take twice as many gets
+ * half of what it can take, which the last column then shows. Records per second are those of eight connections with a request each. If
  * a request takes more than two seconds, or the eight of them more than four, there is time for one at a time only, and for no p99.
  *
- * With `--single RATE` each request has one record for one of the partitions, and there are RATE requests a second for all of them
+ * With `--single RATE` each request has one record for one of the partitions, and there are RATE requests per second for all of them
  * together. So the processor has the same work for any number of partitions. Each partition has a connection; there are at least
  * `SINGLE_CONNECTIONS_MIN`.
  *
- * With `--steady` the load is so many MB a second, one rate after the other for `--seconds` each. A request has a record of
+ * With `--steady` the load is so many MB per second, one rate after the other for `--seconds` each. A request has a record of
  * `--value-bytes` for each of 100 partitions, and the requests go round all partitions.
  *
  * With `--replicas N` there are N brokers of Ottla on the same disk, and the first leads all partitions.

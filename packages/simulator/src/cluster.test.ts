@@ -72,7 +72,7 @@ test('after a leader loses power, an in-sync replica is elected, no acknowledged
   assert.deepEqual(await w.contents(), ['a', 'b', 'c', 'd'])
 })
 
-test('producers continue within three seconds of a kill, also if the leader was the controller', async () => {
+test('producers continue within three seconds of a kill, even if the leader was the controller', async () => {
   await using w = await fixture({ seed: 'quick' })
   await w.produce('a')
   const startMs = w.cluster.time.monotonicMs()

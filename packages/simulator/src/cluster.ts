@@ -486,7 +486,7 @@ export class SimulatedCluster implements AsyncDisposable {
     }
   }
 
-  /** Reads of the files whose paths match fail with EIO, also after a restart, until the returned function is called. */
+  /** Reads of the files whose paths match fail with EIO, even after a restart, until the returned function is called. */
   failReads(id: number, paths: RegExp): () => void {
     const { unreadable } = this.#machineOf(id)
     const own = new RegExp(paths)

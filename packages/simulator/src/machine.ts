@@ -236,7 +236,7 @@ export class Machine {
     return this.lastServing > this.#lostAfter && ['none', 'there'].includes(this.secondDirectory)
   }
 
-  /** Copies the log directories, also while a process writes to them. */
+  /** Copies the log directories, even while a process writes to them. */
   copyData(): void {
     const { disk, lives, logDirectories } = this
     const copies = logDirectories.filter((path) => disk.exists(path)).map((path) => copyOf(disk, path))

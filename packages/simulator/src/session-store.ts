@@ -187,7 +187,7 @@ export class SessionStore implements MetadataStore {
     return !this.#isOver && this.#absent === null && !this.#trouble.isDown
   }
 
-  /** Starts the timers of leases that are not renewed any more, and stops those of leases that are renewed again. */
+  /** Starts the timers of leases that are not renewed anymore, and stops those of leases that are renewed again. */
   readonly #updateExpiries = (): void => {
     const keep = (timer: Timer | null, isRunning: boolean, start: () => Timer): Timer | null => {
       if (!isRunning) timer?.cancel()

@@ -257,7 +257,7 @@ test('a replica that joins the ISR of a stale leader compares its own log when i
   assert.deepEqual(await w.read(), [...numbers(9), 'value'])
 })
 
-test('the comparison times out, also if a truncation ends while the first read of the manifest hangs', async () => {
+test('the comparison times out, even if a truncation ends while the first read of the manifest hangs', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   const { time } = cluster

@@ -120,7 +120,7 @@ test('uploaded records that an unclean leader has replaced during an outage of t
   )
 })
 
-test('a cluster that is restored from a backup continues after the uploaded records, also if a producer is waiting', async () => {
+test('a cluster that is restored from a backup continues after the uploaded records, even if a producer is waiting', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   await w.put(4)

@@ -27,7 +27,7 @@ async function fixture(seed: string) {
   return { cluster, time, client, state, send, rejoin, saved }
 }
 
-test('a leader that is killed with unreplicated records saves nothing, also after a rolling restart', async () => {
+test('a leader that is killed with unreplicated records saves nothing, even after a rolling restart', async () => {
   const { cluster, time, state, send, rejoin, saved } = await fixture('failover')
   await using _ = cluster
   await send('committed', 'all')
@@ -46,7 +46,7 @@ test('a leader that is killed with unreplicated records saves nothing, also afte
   assert.deepEqual(cluster.ids.flatMap(saved), [])
 })
 
-test('a replica with a stale high watermark saves committed records, also if the leader has changed again', async () => {
+test('a replica with a stale high watermark saves committed records, even if the leader has changed again', async () => {
   const { cluster, time, client, state, send, rejoin, saved } = await fixture('loss')
   await using _ = cluster
   await send('of all', 'all')

@@ -125,7 +125,7 @@ export class RawProducer implements CrashProducer {
   }
 }
 
-/** Null if the connection breaks before the reply. */
+/** Null if the connection breaks before the response. */
 async function send(connection: BrokerConnection, lane: Lane, batch: Batch): Promise<Produced | null> {
   const { topic, partition } = lane
   return await produce(connection, { topic, partition }, batch.bytes).catch(() => null)

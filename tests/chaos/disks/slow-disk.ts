@@ -83,7 +83,7 @@ export async function slowDisk(_steps: Step[]): Promise<string> {
   })
 }
 
-/** Producers to the fast directory get their replies as soon as without a slow one. */
+/** Producers to the fast directory get their responses as soon as without a slow one. */
 export async function slowDirectory(_steps: Step[]): Promise<string> {
   using quick = new TempDirectory('quick')
   using slow = new TempDirectory('slow')

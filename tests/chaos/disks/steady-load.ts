@@ -11,7 +11,7 @@ import { recordsOf } from '../../support/partition-contents.ts'
 import { type BrokerAddress, batchOf, connect, produce } from '../../support/requests.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 
-/** The pause between a reply and the next batch. */
+/** The pause between a response and the next batch. */
 const PAUSE_MS = 50
 const PADDING = 'x'.repeat(100_000)
 
@@ -20,7 +20,7 @@ export interface Target {
   readonly partition: number
 }
 
-/** The outcome of the batches whose replies came in this phase. */
+/** The outcome of the batches whose responses came in this phase. */
 export class Phase {
   acknowledged = 0
   readonly refused = new Map<ErrorName, number>()

@@ -1,4 +1,4 @@
-/** The metadata store when etcd returns older data than before: one stale reply, or a restored backup. */
+/** The metadata store when etcd returns older data than before: one stale response, or a restored backup. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
@@ -18,7 +18,7 @@ const WENT_BACK = { name: StoreBroken.name, message: /went back in time/ }
 /** Time runs faster for the store, so that the test need not wait as long as an election may take. */
 const QUICK_CLOCK: Clock = { ...systemClock, monotonicMs: () => 8 * systemClock.monotonicMs() }
 
-/** A store that has seen newer data than `older` has. Its next replies come from `older`. */
+/** A store that has seen newer data than `older` has. Its next responses come from `older`. */
 async function withOlderAnswers(
   clock: Clock,
   run: (fixture: {
@@ -47,7 +47,7 @@ async function withOlderAnswers(
   await run({ store, etcd, older, proxy, isDoubted })
 }
 
-test('a stale reply has no effect', options, async () => {
+test('a stale response has no effect', options, async () => {
   await withOlderAnswers(systemClock, async ({ store, etcd, proxy, isDoubted }) => {
     const reading = store.read('a')
     await isDoubted()

@@ -69,7 +69,7 @@ async function replicasOf(client: Client): Promise<Record<string, readonly numbe
   return Object.fromEntries(state.partitions.map(({ topic, replicas }) => [topic, replicas]))
 }
 
-test('a move of an outdated plan is skipped: a raised replication factor stays, a deleted topic is no error', {
+test('a move of an outdated plan is skipped: a raised replication factor stays, a deleted topic is not an error', {
   timeout: 30_000,
 }, async () => {
   await using it = await fixture(['deleted', 'raised', 'same'])

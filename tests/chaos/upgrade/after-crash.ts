@@ -1,5 +1,5 @@
 /**
- * Upgrades a broker that lost its power with records in its journal, and with two open transactions: one producer continues, the other
+ * Upgrades a broker that lost power with records in its journal, and with two open transactions: one producer continues, the other
  * never returns.
  *
  *   npm run interop -- upgrade-after-crash REVISION

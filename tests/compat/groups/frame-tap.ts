@@ -1,7 +1,7 @@
 /**
  * A relay between clients and a broker. It records the frames that show from which offset a member reads: heartbeats,
  * OffsetFetch, OffsetCommit and Fetch, decoded, in their order. The broker advertises the address of the relay. The
- * relay does not change frames, but it can delay replies to Metadata, as a slow network does.
+ * relay does not change frames, but it can delay responses to Metadata, as a slow network does.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { deferred } from '@ottla/base'
@@ -88,7 +88,7 @@ export class FrameTap implements AsyncDisposable {
       requests.push(bytes)
       broker.write(bytes)
     })
-    // Replies keep their order. A delayed reply also delays the replies after it.
+    // Replies keep their order. A delayed response also delays the responses after it.
     let last = Promise.resolve()
     const onFrame = (frame: Buffer): void => {
       last = last.then(async () => {

@@ -3,7 +3,7 @@
  * whose names contain a NAME run. In each row, twenty members share a hundred partitions, a group goes through its life
  * under load (life.ts), and a group with a pattern follows topics that are created and deleted (pattern-life.ts).
  * Prints the rounds of each change as a Markdown table. The exit code is 1 if something failed. Needs `java` with
- * Kafka's jars, and `python3` with `venv`. Without them it leaves out their clients, and says so.
+ * Kafka's jars, and `python3` with `venv`. Without them it omits their clients, and says so.
  */
 import assert from 'node:assert/strict'
 import { systemTimers } from '@ottla/base/time'

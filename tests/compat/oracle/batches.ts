@@ -58,7 +58,7 @@ export const AT = {
   records: 61,
 } as const
 
-/** All whole batches. An incomplete batch at the end is left out, because clients ignore it. */
+/** All whole batches. An incomplete batch at the end is omitted, because clients ignore it. */
 export function shownBatches(records: Buffer): unknown[] {
   return [...batchesIn(records)].map(shownBatch)
 }

@@ -5,7 +5,7 @@ import { differences } from './compare.ts'
 const paths = (kafka: unknown, ottla: unknown) => differences([kafka], [ottla]).map(({ path }) => path)
 
 describe('comparing replies', () => {
-  test('equal replies have no difference', () => {
+  test('equal responses have no difference', () => {
     const reply = { errorCode: 'NONE', topics: [{ name: '@a', partitions: [] }], clusterId: null }
     assert.deepEqual(paths(reply, structuredClone(reply)), [])
   })
@@ -33,7 +33,7 @@ describe('comparing replies', () => {
     assert.deepEqual(paths([1, 2], [1]), ['step 1:'])
   })
 
-  test('a closed connection differs from a reply, and a missing step differs from any outcome', () => {
+  test('a closed connection differs from a response, and a missing step differs from any outcome', () => {
     assert.deepEqual(paths('<closed>', { errorCode: 'NONE' }), ['step 1:'])
     assert.deepEqual(
       differences(['<closed>', 'x'], ['<closed>']).map(({ path }) => path),

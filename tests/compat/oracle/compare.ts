@@ -1,5 +1,5 @@
 /**
- * Compares the replies of two brokers and names the differences. Elements of lists are matched by their names, if they
+ * Compares the responses of two brokers and names the differences. Elements of lists are matched by their names, if they
  * have names.
  */
 

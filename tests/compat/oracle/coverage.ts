@@ -31,7 +31,7 @@ export function staleWaits(): string[] {
   return Object.keys(WAITS_FOR).filter((id) => !uncovered.has(id))
 }
 
-/** Each step of a scenario is compared in each version. A closed connection counts as a reply. */
+/** Each step of a scenario is compared in each version. A closed connection counts as a response. */
 function numbersText(): string {
   const byApi = [...Map.groupBy(SCENARIOS, ({ api }) => api)].toSorted(([a], [b]) => a.key - b.key)
   return byApi

@@ -1,4 +1,4 @@
-/** What one run learns from replies: the ids of its topics, sessions and producers. Replaces them by symbols. */
+/** What one run learns from responses: the ids of its topics, sessions and producers. Replaces them by symbols. */
 import type { At } from './scenario.ts'
 
 const TOPIC_OF_A_RUN = /^o-\d+-/
@@ -54,7 +54,7 @@ export class Learnt implements At {
     return name.startsWith(this.#prefix)
   }
 
-  /** Reads the ids from a reply, before the reply is compared. */
+  /** Reads the ids from a response, before the response is compared. */
   learn(value: unknown): void {
     if (Array.isArray(value)) for (const inner of value) this.learn(inner)
     else if (value !== null && typeof value === 'object' && !Buffer.isBuffer(value)) this.#learnFields(value)
@@ -77,7 +77,7 @@ export class Learnt implements At {
     return `<session ${positionIn(this.#sessions, id)}>`
   }
 
-  /** Scenarios invent only small ids. Ids from a broker are known from its replies. */
+  /** Scenarios invent only small ids. Ids from a broker are known from its responses. */
   producerSymbol(id: number): unknown {
     const position = this.#producers.indexOf(id)
     return position < 0 ? id : `<producer ${position}>`

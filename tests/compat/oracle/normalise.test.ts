@@ -46,14 +46,14 @@ describe('what may differ between brokers', () => {
     assert.deepEqual(reply(-1), { topics: [{ partitions: [{ timestamp: -1 }] }] })
   })
 
-  test('topics of other runs are left out, and lists without a fixed order are sorted', () => {
+  test('topics of other runs are omitted, and lists without a fixed order are sorted', () => {
     const topics = ['o-3-x-v1-b', 'o-3-x-v2-a', 'o-3-x-v1-a', '__consumer_offsets'].map((name) => ({ name }))
     assert.deepEqual(shown(Metadata, { topics }), {
       topics: [{ name: '@a' }, { name: '@b' }, { name: '__consumer_offsets' }],
     })
   })
 
-  test('records are shown one by one, and an incomplete batch is left out', () => {
+  test('records are shown one by one, and an incomplete batch is omitted', () => {
     const records = Buffer.concat([batch({ records: [{ key: 'k', value: 'v' }] }), batch().subarray(0, -1)])
     const [told, ...others] = (shown(Fetch, { records }) as { records: { records: string[] }[] }).records
     assert.deepEqual([told!.records, others], [['0 +0 k:v'], []])

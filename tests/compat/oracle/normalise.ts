@@ -1,6 +1,6 @@
 /**
  * The only place that says what may differ between two brokers: ids, times, addresses, the wording of messages, and the
- * order of some lists. It turns a reply into JSON with symbols for these. After that, two replies are equal, or they
+ * order of some lists. It turns a response into JSON with symbols for these. After that, two responses are equal, or they
  * have a difference.
  */
 import { type AnyApi, errorName, ZERO_UUID } from '@ottla/protocol'

@@ -185,7 +185,7 @@ function lineOf({ path, kafka, ottla }: { path: string; kafka: unknown; ottla: u
  */
 function chosenVersions(scenario: Scenario, recording: Recording, turn: number): number[] {
   const versions = versionsOf(scenario)
-  // Versions with equal replies share them in a recording.
+  // Versions with equal responses share them in a recording.
   const outcomes = versions.map((version) => recording.outcomes(scenario, version))
   const chosen = versions.filter((_, i) => outcomes[i] !== outcomes[i - 1] || i === versions.length - 1)
   const others = versions.filter((version) => !chosen.includes(version))

@@ -1,6 +1,6 @@
 /**
- * Reads and writes `recorded/`, the replies of Apache Kafka. Each API has a file. Its first line has Kafka's version.
- * Each other line has one scenario, with the versions that had equal replies:
+ * Reads and writes `recorded/`, the responses of Apache Kafka. Each API has a file. Its first line has Kafka's version.
+ * Each other line has one scenario, with the versions that had equal responses:
  * `{"scenario":"…","versions":[3,4],"outcomes":[…]}`. Each step has an outcome.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
@@ -17,7 +17,7 @@ interface Line {
   readonly outcomes: readonly unknown[]
 }
 
-/** Kafka's replies by scenario and version. */
+/** Kafka's responses by scenario and version. */
 export class Recording {
   readonly kafkaVersion: string
   readonly #outcomes = new Map<string, readonly unknown[]>()

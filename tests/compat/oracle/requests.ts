@@ -1,5 +1,5 @@
 /**
- * Turns a scenario's value into the bytes of a request: puts in names, and leaves out fields that the version lacks.
+ * Turns a scenario's value into the bytes of a request: puts in names, and omits fields that the version lacks.
  */
 import { type AnyApi, encodeRequest, type FieldType, isPresent, type Table } from '@ottla/protocol'
 import type { At } from './scenario.ts'

@@ -22,7 +22,7 @@ export interface Target {
   readonly port: number
   /** Texts that only this broker has, with their symbols. */
   readonly places: readonly (readonly [string, string])[]
-  /** The time until requests see a change; 0 if they see it before its reply. */
+  /** The time until requests see a change; 0 if they see it before its response. */
   readonly settleMs: number
 }
 
@@ -39,7 +39,7 @@ const RAW_WAIT_MS_MAX = 2_000
 const RETRIES_MAX = 100
 const RETRY_MS = 20
 /**
- * After a request whose reply is not awaited, the broker gets this time to read it, or half of its settleMs if that is
+ * After a request whose response is not awaited, the broker gets this time to read it, or half of its settleMs if that is
  * longer.
  */
 const TAKEN_IN_MS = 8
@@ -216,7 +216,7 @@ class Run implements Disposable {
     return frame === null ? this.#ended(CLOSED, form.on) : new Frame(form.api, form.version, frame)
   }
 
-  /** If a reply is missing, the connection is closed: later replies on it could not arrive. */
+  /** If a response is missing, the connection is closed: later responses on it could not arrive. */
   #ended(outcome: string, on = 'first'): string {
     this.#connections.get(on)?.[Symbol.dispose]()
     this.#connections.delete(on)

@@ -5,7 +5,7 @@
  *
  * In requests, a string that begins with '@' is a topic of the scenario: `@a` becomes its name, or its id in fields for
  * ids. Groups and their members are named in the same way. `#0` is the first member id that the broker made. Every run
- * has its own topics and groups, so that runs do not affect each other. Fields that a version lacks are left out, so
+ * has its own topics and groups, so that runs do not affect each other. Fields that a version lacks are omitted, so
  * one value fits all versions.
  */
 import type { AnyApi, RequestInputOf, VersionRange } from '@ottla/protocol'
@@ -37,11 +37,11 @@ export interface StepOptions {
   /** The version of the request. Default: that of the scenario. */
   readonly version?: number
   /**
-   * Kafka sends no reply to this request. The test compares whether a reply came, and whether the connection stays
+   * Kafka sends no response to this request. The test compares whether a response came, and whether the connection stays
    * open.
    */
   readonly silent?: boolean
-  /** `later` does not wait for the reply. A step with `earlier` sends nothing, and takes that reply. */
+  /** `later` does not wait for the response. A step with `earlier` sends nothing, and takes that response. */
   readonly reply?: 'later' | 'earlier'
   /**
    * Repeats the request, up to a limit, until this returns true. Used for changes that become visible a moment later.
@@ -66,7 +66,7 @@ export interface RawStep {
 export interface RawOptions {
   readonly on?: string
   /**
-   * The APIs of the replies. Default version: that of the scenario. Without this, the outcome is only whether a reply
+   * The APIs of the responses. Default version: that of the scenario. Without this, the outcome is only whether a response
    * came or the connection was closed.
    */
   readonly replies?: readonly { readonly api: AnyApi; readonly version?: number }[]
@@ -101,7 +101,7 @@ export function scenario(api: AnyApi, name: string, text: ScenarioText): Scenari
   return { ...text, api, name, steps: text.steps.flat() }
 }
 
-/** One request. A function gets the version and what earlier replies have shown. */
+/** One request. A function gets the version and what earlier responses have shown. */
 export function ask<A extends AnyApi>(
   api: A,
   request: RequestInputOf<A> | ((at: At) => RequestInputOf<A>),
@@ -110,12 +110,12 @@ export function ask<A extends AnyApi>(
   return { kind: 'ask', api, request, options }
 }
 
-/** Takes the reply to an earlier request on this connection that did not wait for it. */
+/** Takes the response to an earlier request on this connection that did not wait for it. */
 export function answered(api: AnyApi, on: string): AskStep {
   return { kind: 'ask', api, request: {}, options: { on, reply: 'earlier' } }
 }
 
-/** Sends these bytes. The outcome is the replies, or that the connection is closed. */
+/** Sends these bytes. The outcome is the responses, or that the connection is closed. */
 export function raw(bytes: Buffer | ((at: At) => Buffer), options: RawOptions = {}): RawStep {
   return { kind: 'raw', bytes: typeof bytes === 'function' ? bytes : () => bytes, options }
 }

@@ -18,13 +18,13 @@ function asked(step: Step, outcome: unknown): [well: boolean, badly: boolean] {
 }
 
 describe('versions of an API', () => {
-  test('a reply without an error counts as a valid request, all other replies as an invalid one', () => {
+  test('a response without an error counts as a valid request, all other responses as an invalid one', () => {
     assert.deepEqual(asked(OWN, GOOD), [true, false])
     assert.deepEqual(asked(OWN, REFUSED), [false, true])
     assert.deepEqual(asked(OWN, CLOSED), [false, true])
   })
 
-  test('a missing reply counts as neither', () => {
+  test('a missing response counts as neither', () => {
     assert.deepEqual(asked(OWN, NOTHING), [false, false])
   })
 
@@ -34,7 +34,7 @@ describe('versions of an API', () => {
     assert.deepEqual(asked(raw(Buffer.alloc(0)), CLOSED), [false, false])
   })
 
-  test('raw bytes count if their reply is read', () => {
+  test('raw bytes count if their response is read', () => {
     const step = raw(Buffer.alloc(0), { replies: [{ api: Metadata }] })
     assert.deepEqual(asked(step, [{ correlationId: 5, reply: GOOD }]), [true, false])
     assert.deepEqual(asked(step, [CLOSED]), [false, true])

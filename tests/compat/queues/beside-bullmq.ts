@@ -1,7 +1,7 @@
 /**
- * Measures `kafka.queue` beside BullMQ, one server after another: how many jobs a second 1 and 10 workers take from a backlog, and the
- * latency from `add` to the handler. Handlers do nothing, or wait for `--handler-ms` in the backlog. All clients run in this process, each with
- * its own connections.
+ * Measures `kafka.queue` beside BullMQ, one server after another: how many jobs per second 1 and 10 workers take from a backlog, and the
+ * latency from `add` to the handler. Handlers do nothing, or wait for `--handler-ms` in the backlog. All clients run in this process, each
+ * with its own connections.
  */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'

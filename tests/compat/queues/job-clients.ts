@@ -21,7 +21,7 @@ export interface JobServer extends AsyncDisposable {
   connect(queue: string): JobClient
 }
 
-/** One broker with its defaults: an fsync before each reply. */
+/** One broker with its defaults: an fsync before each response. */
 export async function startOttla(dataDir: string): Promise<JobServer> {
   const broker = await BrokerProcess.start({ dataDir })
   const connect = (name: string): JobClient => {

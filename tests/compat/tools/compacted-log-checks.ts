@@ -92,7 +92,7 @@ async function read(connection: BrokerConnection): Promise<Buffer> {
   return (await allBatches(connection, TOPIC, 1))[0]!
 }
 
-/** The newest value of each key. A key with a tombstone is left out. */
+/** The newest value of each key. A key with a tombstone is omitted. */
 function newestOf(bytes: Buffer): Map<string, string> {
   const newest = new Map<string, string>()
   for (const batch of batchesIn(bytes)) {

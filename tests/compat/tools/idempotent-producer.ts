@@ -35,7 +35,7 @@ export class IdempotentProducer {
     this.#producerId = await newProducerId(connection)
   }
 
-  /** Sends all batches without waiting for replies. The broker must append them in their order. */
+  /** Sends all batches without waiting for responses. The broker must append them in their order. */
   async send(connection: BrokerConnection, count: number): Promise<void> {
     const batches = Array.from({ length: count }, () => this.#batch())
     const answers = await Promise.all(batches.map((batch) => this.#produce(connection, batch)))

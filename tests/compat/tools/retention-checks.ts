@@ -14,7 +14,7 @@ import type { ToolSession } from './tool-session.ts'
 
 const TOPIC = 'retention-tool'
 const HOUR_MS = 3_600_000
-/** The broker checks retention several times a second, and deletes files soon. */
+/** The broker checks retention several times per second, and deletes files soon. */
 const QUICK = ['log.initial.task.delay.ms', 'log.retention.check.interval.ms', 'log.segment.delete.delay.ms']
 const QUICK_ARGS = QUICK.flatMap((name) => ['--set', `${name}=200`])
 /** The files of a topic are deleted a moment after the topic. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dumpedEntries, jsonLines, offsetsIn, rowsIn, withoutLoggerNotice } from './tool-output.ts'
 
-test('offsets are found by partition; a partition without an offset is left out', () => {
+test('offsets are found by partition; a partition without an offset is omitted', () => {
   assert.deepEqual(
     offsetsIn('t:0:3\nt:1:\nother:2:9\nt:2:0\n', 't'),
     new Map([

@@ -1,6 +1,6 @@
 /**
  * Produces to or consumes from an existing topic with Ottla's client, as fast as possible, and prints one line of JSON:
- * {"messages":…,"bytes":…,"seconds":…,"cpuSeconds":…}. Each call passes many records, and several calls are under way.
+ * {"messages":…,"bytes":…,"seconds":…,"cpuSeconds":…}. Each call passes many records, and several calls are in flight.
  */
 import { parseArgs } from 'node:util'
 import { systemClock } from '@ottla/base/time'

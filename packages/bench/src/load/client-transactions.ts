@@ -3,7 +3,7 @@
  * and each writes its next records when the last ones are committed or acknowledged. The first turns do not count.
  *
  * Prints one line of JSON: {"messages":…,"bytes":…,"cpuSeconds":…,"with":{"rate":…,"p50Ms":…,"p99Ms":…},"without":{…},"share":…}.
- * A rate is the median of the turns, in messages a second. `share` is the median of the turns' rates with transactions, each divided
+ * A rate is the median of the turns, in messages per second. `share` is the median of the turns' rates with transactions, each divided
  * by the rate without them in the same turn.
  */
 import { parseArgs } from 'node:util'

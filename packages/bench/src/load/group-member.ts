@@ -61,7 +61,7 @@ export class ClassicMember {
   #timer: Timer | null = null
   #isStopped = false
 
-  /** Requests that are under way when everything ends fail with their connection. */
+  /** Requests that are in flight when everything ends fail with their connection. */
   readonly #onFailure = (error: unknown): void => {
     if (!this.#isStopped) throw error
   }
@@ -87,7 +87,7 @@ export class ClassicMember {
     await this.#sync(joined)
   }
 
-  /** Joins twice, because the first answer only assigns the member id. */
+  /** Joins twice, because the first response only assigns the member id. */
   async #enter(): Promise<Joined> {
     const { connection, group, topic } = this.#options
     const metadata = encodeVersioned(ConsumerProtocolSubscription, SUBSCRIPTION_VERSION, { topics: [topic] })
@@ -170,7 +170,7 @@ export class ConsumerMember {
   #timer: Timer | null = null
   #isStopped = false
 
-  /** Requests that are under way when everything ends fail with their connection. */
+  /** Requests that are in flight when everything ends fail with their connection. */
   readonly #onFailure = (error: unknown): void => {
     if (!this.#isStopped) throw error
   }

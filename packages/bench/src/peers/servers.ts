@@ -101,7 +101,7 @@ async function startNats({ ports, directory }: Place): Promise<Server> {
   return await launch(ports, { port: port!, command: ['nats-server', '-c', `${directory}/nats.conf`] })
 }
 
-/** Every write goes to the append-only file before its reply. It is not rewritten, and there are no snapshots besides. */
+/** Every write goes to the append-only file before its response. It is not rewritten, and there are no snapshots besides. */
 async function startRedis({ ports, directory }: Place, durability: Durability): Promise<Server> {
   const [port] = await freePorts(1)
   const settings = {

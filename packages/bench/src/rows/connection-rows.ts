@@ -10,7 +10,7 @@ import { produceAtFullSpeed, RAW_VALUE_BYTES, runRaw } from './raw-load.ts'
 
 const CONNECTIONS = 1000
 const PARTITIONS = 6
-/** Records a second, of all connections together. */
+/** Records per second, of all connections together. */
 const RATE = 5000
 const SECONDS = { full: { warmUp: 1, run: 5 }, quick: { warmUp: 1, run: 2 } }
 /** How many times better than other brokers Ottla has to be, in throughput and at the 99th percentile of latency. */

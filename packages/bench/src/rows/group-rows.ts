@@ -1,5 +1,5 @@
 /**
- * Rows with consumer groups, classic and KIP-848. In some rows, members of thousands of groups join at a thousand a second
+ * Rows with consumer groups, classic and KIP-848. In some rows, members of thousands of groups join at a thousand per second
  * and send heartbeats at their normal intervals. In others, one large group joins until everything is assigned. A lost
  * session fails the row. These rows take minutes and measure no throughput, so they run only on request: `npm run bench --
  * --only group`.

@@ -41,7 +41,7 @@ export class ProcessFaults {
     return partitions.every(({ isr }) => others.some((other) => isr.includes(other)))
   }
 
-  /** Kills the process. With `power` the machine loses its power. */
+  /** Kills the process. With `power` the machine loses power. */
   end(id: number, { power }: { power: boolean }): void {
     const { cluster, events, log } = this.#host
     const before = logFilesOf(cluster.disk(id))

@@ -47,7 +47,7 @@ export class JobHistory {
   readonly jobs: Job[] = []
   /** The last time at which a handler has started or ended. */
   progressMs = 0
-  /** In these periods locks, replies and acknowledgements may be lost. */
+  /** In these periods locks, responses and acknowledgements may be lost. */
   readonly #outages: Period[] = []
   /** From the kill of each worker until its records are released at the latest. */
   readonly #kills = new Map<string, Period>()

@@ -43,7 +43,7 @@ export class WorkerFleet {
     if (this.#live.every(({ topics }) => topics.length < topicCount)) this.#start()
   }
 
-  /** Call it several times a second. */
+  /** Call it several times per second. */
   observe(): void {
     const { cluster, plan } = this.#context
     const atMs = cluster.time.monotonicMs()

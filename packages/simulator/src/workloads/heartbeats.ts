@@ -272,7 +272,7 @@ export class Ownership {
   }
 }
 
-/** On the coordinator that accepted the rejoin, a delayed leave request is no excuse: the coordinator must reject it as stale. */
+/** On the coordinator that accepted the rejoin, a delayed leave request is not an excuse: the coordinator must reject it as stale. */
 function mayBeRemoved(owner: Owner, { nowMs, coordinatorId }: Response): boolean {
   return nowMs - owner.heardMs >= SESSION_MS || (owner.isLeaveInDoubt && coordinatorId !== owner.coordinatorId)
 }

@@ -9,7 +9,7 @@ function kinds(values: readonly string[], all: readonly Written[]): string[] {
   return checkRecreated({ topic: 't', partition: 0, records }, all).map((anomaly) => anomaly.split(':')[0]!)
 }
 
-test('records of the current topic, and of an unknown one, are no anomaly', () => {
+test('records of the current topic, and of an unknown one, are not an anomaly', () => {
   assert.deepEqual(kinds(['b', 'c'], [written('a', 5), written('b', null), written('c', null)]), [])
 })
 

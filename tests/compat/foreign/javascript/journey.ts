@@ -109,7 +109,7 @@ export async function main({ name, version, protocols, produce, member }: Client
   process.stdout.write(`${JSON.stringify(said)}\n`)
 }
 
-/** Two members, one after the other, read half each. */
+/** Two members, one after another, read half each. */
 async function inGroup(trip: Trip, protocol: GroupProtocol, member: Client['member']): Promise<number> {
   const { bootstrap, topic, codec, records } = trip
   const reading = new Reading(codec)
