@@ -37,31 +37,27 @@ test('without a terminal, ottla top prints one snapshot, with the largest topic 
   assert.match(await ottla(['top', 'elsewhere'], { code: 2 }), /overview, topics, groups, brokers/)
 })
 
-test(
-  'ottla top restores the terminal on Ctrl-Z and on exit',
-  await needs('python3'),
-  async () => {
-    await using broker = await Broker.start({ storage: 'memory', port: 0 })
-    const prompt = 'PROMPT> '
-    const { output } = await succeed(
-      PYTHON,
-      [
-        `${REPOSITORY}tests/support/clients/terminal_user.py`,
-        ...[prompt, `${OTTLA} top -b ${broker.bootstrap}\n`],
-        ...['All is well', '\x1a'],
-        ...[prompt, 'fg\n'],
-        ...['All is well', 'q'],
-        ...[prompt, 'echo code $?; stty -a; exit\n'],
-      ],
-      { env: { PS1: prompt, TERM: 'xterm' } },
-    )
-    const text = output.toString()
-    assert.match(text, /Stopped[\s\S]*code 0[\s\S]* icanon[\s\S]* echo /)
-    for (const [taken, givenBack] of [
-      ['\x1b[?1049h', '\x1b[?1049l'],
-      ['\x1b[?25l', '\x1b[?25h'],
-    ] as const) {
-      assert.deepEqual([text.split(taken).length, text.split(givenBack).length], [3, 3])
-    }
-  },
-)
+test('ottla top restores the terminal on Ctrl-Z and on exit', await needs('python3'), async () => {
+  await using broker = await Broker.start({ storage: 'memory', port: 0 })
+  const prompt = 'PROMPT> '
+  const { output } = await succeed(
+    PYTHON,
+    [
+      `${REPOSITORY}tests/support/clients/terminal_user.py`,
+      ...[prompt, `${OTTLA} top -b ${broker.bootstrap}\n`],
+      ...['All is well', '\x1a'],
+      ...[prompt, 'fg\n'],
+      ...['All is well', 'q'],
+      ...[prompt, 'echo code $?; stty -a; exit\n'],
+    ],
+    { env: { PS1: prompt, TERM: 'xterm' } },
+  )
+  const text = output.toString()
+  assert.match(text, /Stopped[\s\S]*code 0[\s\S]* icanon[\s\S]* echo /)
+  for (const [taken, givenBack] of [
+    ['\x1b[?1049h', '\x1b[?1049l'],
+    ['\x1b[?25l', '\x1b[?25h'],
+  ] as const) {
+    assert.deepEqual([text.split(taken).length, text.split(givenBack).length], [3, 3])
+  }
+})

@@ -32,7 +32,9 @@ function launch(directory: TempDirectory, variables: readonly string[], command:
   return BrokerProcess.of(['env', path, ...places, 'OTTLA_HTTP=127.0.0.1:0', ...variables, ...command])
 }
 
-test("Testcontainers' apache/kafka module starts the container and detects readiness", { timeout: 60_000 }, async () => {
+test("Testcontainers' apache/kafka module starts the container and detects readiness", {
+  timeout: 60_000,
+}, async () => {
   using directory = container()
   const [port, innerPort] = await freePorts(2)
   const variables = [
@@ -69,7 +71,9 @@ function endChildOf(pid: number): void {
   process.kill(Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')))
 }
 
-test("a compose file's variables and arguments take effect, and the health check reports the state", { timeout: 60_000 }, async () => {
+test("a compose file's variables and arguments take effect, and the health check reports the state", {
+  timeout: 60_000,
+}, async () => {
   using directory = container()
   const variables = ['KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0', 'KAFKA_NUM_PARTITIONS=3', 'KAFKA_HEAP_OPTS=-Xmx1G']
   await using broker = launch(directory, variables, [SCRIPT, 'KAFKA_NUM_PARTITIONS=4'])

@@ -99,14 +99,10 @@ test('trusted certificates come from PEM and PKCS#12', openssl, () => {
   assert.equal(subjects(clientTls(sources(texts)).trusted!).length, 2)
 })
 
-test(
-  'a key store used as a trust store trusts the key’s certificate, but not the CA that signed it',
-  openssl,
-  () => {
-    const settings = { 'ssl.truststore.location': 'with-authority.p12', 'ssl.truststore.password': PASSWORD }
-    assert.deepEqual(subjects(clientTls(sources(settings)).trusted!), ['O=Tests\nCN=broker'])
-  },
-)
+test('a key store used as a trust store trusts the key’s certificate, but not the CA that signed it', openssl, () => {
+  const settings = { 'ssl.truststore.location': 'with-authority.p12', 'ssl.truststore.password': PASSWORD }
+  assert.deepEqual(subjects(clientTls(sources(settings)).trusted!), ['O=Tests\nCN=broker'])
+})
 
 test('every public CA can be configured as trusted, regardless of its certificate’s length', openssl, () => {
   const texts = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': rootCertificates.join('\n') }

@@ -92,11 +92,15 @@ test('four kinds of clients authenticate with a token, and a token for another a
   })
 
   const obstacle = kafkaObstacle()
-  await t.test('Java’s tools fetch their token with the same properties file', obstacle === null ? {} : { skip: obstacle }, async () => {
-    const allowed = `-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=${provider.urlOf('token')}`
-    const words = [allowed, '-Xmx256M', '-cp', join(await kafkaJars(), '*'), 'org.apache.kafka.tools.TopicCommand']
-    const args = ['--bootstrap-server', bootstrap, '--command-config', config, '--list']
-    const { output } = await succeed('java', [...words, ...args])
-    assert.equal(output.toString().trim(), 'caves')
-  })
+  await t.test(
+    'Java’s tools fetch their token with the same properties file',
+    obstacle === null ? {} : { skip: obstacle },
+    async () => {
+      const allowed = `-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=${provider.urlOf('token')}`
+      const words = [allowed, '-Xmx256M', '-cp', join(await kafkaJars(), '*'), 'org.apache.kafka.tools.TopicCommand']
+      const args = ['--bootstrap-server', bootstrap, '--command-config', config, '--list']
+      const { output } = await succeed('java', [...words, ...args])
+      assert.equal(output.toString().trim(), 'caves')
+    },
+  )
 })

@@ -28,27 +28,23 @@ after(async () => {
   if (!('skip' in disk)) await disk[Symbol.asyncDispose]()
 })
 
-test(
-  'a full disk causes KAFKA_STORAGE_ERROR, and freed space is used without a restart',
-  skip,
-  async (context) => {
-    assert(!('skip' in disk))
-    const dataDir = `${disk.path}/data`
-    await using broker = await BrokerProcess.start({ dataDir })
-    await using client = await connect(broker)
-    await createTopic(client, { name: TOPIC })
-    const acknowledged = await fill(broker, client)
-    context.diagnostic(`${acknowledged.size} batches of ${PADDING.length} bytes were acknowledged`)
-    assert(acknowledged.size > 0)
-    await disk.enlarge(ENLARGED_BYTES)
-    acknowledged.set(await produceInTheEnd(client), 'room again')
-    assertStored(await recordsOf(client, { topic: TOPIC }), acknowledged)
-    assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
-    await using again = await BrokerProcess.start({ dataDir })
-    await using reader = await connect(again)
-    assertStored(await recordsOf(reader, { topic: TOPIC }), acknowledged)
-  },
-)
+test('a full disk causes KAFKA_STORAGE_ERROR, and freed space is used without a restart', skip, async (context) => {
+  assert(!('skip' in disk))
+  const dataDir = `${disk.path}/data`
+  await using broker = await BrokerProcess.start({ dataDir })
+  await using client = await connect(broker)
+  await createTopic(client, { name: TOPIC })
+  const acknowledged = await fill(broker, client)
+  context.diagnostic(`${acknowledged.size} batches of ${PADDING.length} bytes were acknowledged`)
+  assert(acknowledged.size > 0)
+  await disk.enlarge(ENLARGED_BYTES)
+  acknowledged.set(await produceInTheEnd(client), 'room again')
+  assertStored(await recordsOf(client, { topic: TOPIC }), acknowledged)
+  assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
+  await using again = await BrokerProcess.start({ dataDir })
+  await using reader = await connect(again)
+  assertStored(await recordsOf(reader, { topic: TOPIC }), acknowledged)
+})
 
 /** Produces until the disk is full. Returns the name of each acknowledged record by its offset. */
 async function fill(broker: BrokerProcess, client: BrokerConnection): Promise<Map<number, string>> {

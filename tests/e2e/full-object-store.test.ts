@@ -21,32 +21,36 @@ const RECORDS = 17
 
 const disk = await SmallDisk.mount(4 * MEBIBYTE)
 
-test('a full object store is reported, and uploads resume when space is freed', 'skip' in disk ? disk : {}, async (t) => {
-  assert(!('skip' in disk))
-  t.after(() => disk[Symbol.asyncDispose]())
-  using directory = new TempDirectory('full-store')
-  const settings = { ...SETTINGS, 'object.store': `file://${disk.path}` }
-  const args = Object.entries(settings).flatMap(([name, value]) => ['--set', `${name}=${value}`])
-  await using broker = await BrokerProcess.start({
-    dataDir: directory.path,
-    args: [...args, '--http', '127.0.0.1:0'],
-  })
-  await using client = await openClient({ bootstrap: broker.bootstrap })
-  await createTopics(client, [{ name: 'old', partitions: 1, configs: CONFIGS }])
-  await using producer = new Producer(client)
-  // Two fill a segment.
-  for (let index = 0; index < RECORDS; index++) await producer.send('old', { value: Buffer.alloc(400_000, index) })
-  await waitUntil('that the store is full', async () => {
-    const metrics = await (await fetch(`${broker.httpUrl}/metrics`)).text()
-    const missing = /^ottla_remote_full_partitions.*$/m.exec(metrics)?.[0] ?? 'no metric'
-    return missing.endsWith(' 1') ? { found: true } : { missing }
-  })
-  const told = broker.logLines.filter((line) => line.includes('The object store is full'))
-  assert.equal(told.length, 1)
-  assert.match(told[0]!, /no space left on device/)
-  await disk.enlarge(20 * MEBIBYTE)
-  await waitUntil('that all is copied', async () => {
-    const [answer] = await listOffsets(client, [{ topic: 'old', partition: 0, at: 'last-copied' }])
-    return answer!.offset === RECORDS - 2 ? { found: true } : { missing: `copied to ${answer!.offset}` }
-  })
-})
+test(
+  'a full object store is reported, and uploads resume when space is freed',
+  'skip' in disk ? disk : {},
+  async (t) => {
+    assert(!('skip' in disk))
+    t.after(() => disk[Symbol.asyncDispose]())
+    using directory = new TempDirectory('full-store')
+    const settings = { ...SETTINGS, 'object.store': `file://${disk.path}` }
+    const args = Object.entries(settings).flatMap(([name, value]) => ['--set', `${name}=${value}`])
+    await using broker = await BrokerProcess.start({
+      dataDir: directory.path,
+      args: [...args, '--http', '127.0.0.1:0'],
+    })
+    await using client = await openClient({ bootstrap: broker.bootstrap })
+    await createTopics(client, [{ name: 'old', partitions: 1, configs: CONFIGS }])
+    await using producer = new Producer(client)
+    // Two fill a segment.
+    for (let index = 0; index < RECORDS; index++) await producer.send('old', { value: Buffer.alloc(400_000, index) })
+    await waitUntil('that the store is full', async () => {
+      const metrics = await (await fetch(`${broker.httpUrl}/metrics`)).text()
+      const missing = /^ottla_remote_full_partitions.*$/m.exec(metrics)?.[0] ?? 'no metric'
+      return missing.endsWith(' 1') ? { found: true } : { missing }
+    })
+    const told = broker.logLines.filter((line) => line.includes('The object store is full'))
+    assert.equal(told.length, 1)
+    assert.match(told[0]!, /no space left on device/)
+    await disk.enlarge(20 * MEBIBYTE)
+    await waitUntil('that all is copied', async () => {
+      const [answer] = await listOffsets(client, [{ topic: 'old', partition: 0, at: 'last-copied' }])
+      return answer!.offset === RECORDS - 2 ? { found: true } : { missing: `copied to ${answer!.offset}` }
+    })
+  },
+)

@@ -89,7 +89,10 @@ async function runToItsEnd(block: CodeBlock): Promise<void> {
   const closed = once(child, 'close')
   if (/\.(forEach|forEachBatch|listen|work)\(/.test(block.code) && !block.code.includes("'node:test'")) {
     while (!output.includes(HANDLED) && (await cluster.records('invoices')).length === 0) {
-      assert.ok(child.exitCode === null && child.signalCode === null, `The example exited without handling a record:\n${output}`)
+      assert.ok(
+        child.exitCode === null && child.signalCode === null,
+        `The example exited without handling a record:\n${output}`,
+      )
       await producer.send('orders', { key: 'customer 7', value: '{"book":"Emma","count":2}' })
       await sleep(FEED_INTERVAL_MS)
     }

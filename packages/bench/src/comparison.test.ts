@@ -37,7 +37,7 @@ test('a cost of 0 is infinitely better than another, and equal to 0', () => {
   assert.equal(judge(lineOf('idle CPU ms', { ottla: 0, kafka: 0 }, 2), 'kafka'), null)
 })
 
-test("the unit, which is the last word of a metric, determines whether lower is better", () => {
+test('the unit, which is the last word of a metric, determines whether lower is better', () => {
   for (const name of ['p99.9 ms', 'idle MB', 'broker CPU s/GB', 'load CPU s/M']) assert.ok(isCost(name), name)
   for (const name of ['messages/s', 'MB/s', 'requests/s']) assert.ok(!isCost(name), name)
 })

@@ -11,7 +11,7 @@ test('CPU time is user and system time in seconds, memory is in bytes', () => {
   assert.deepEqual(sample, { cpuSeconds: 3.75, residentBytes: 81_920_000 })
 })
 
-test("parentheses and spaces in a process name do not shift the fields", () => {
+test('parentheses and spaces in a process name do not shift the fields', () => {
   assert.equal(parseProcessSample(`4242 (a) b (c)) ${fields}`, status).cpuSeconds, 3.75)
 })
 

@@ -45,4 +45,5 @@ async function restoreMirror(sourceStartOffset: number): Promise<void> {
 
 test('a restored mirror continues its copy after the uploaded records', () => restoreMirror(0))
 
-test('a restored mirror continues even if the source deleted the records that follow the backup', () => restoreMirror(5))
+test('a restored mirror continues even if the source deleted the records that follow the backup', () =>
+  restoreMirror(5))

@@ -85,25 +85,29 @@ async function openWhereRefused(
   return store
 }
 
-test('a store with credentials keeps working when authentication is enabled, disabled and enabled again', options, async () => {
-  await using etcd = await EtcdMember.start()
-  using operator = await Operator.of(etcd)
-  const account = await operator.addUserOf(PREFIX)
-  await using store = await openStore({ addresses: [etcd.address], prefix: PREFIX, account })
-  const start = await committed(store, 'a', '0')
-  const watching = valuesUntil(store, start, '3')
-  const lease = await store.lease(5_000)
-  await operator.enable()
-  await committed(store, 'a', '1')
-  await operator.disable()
-  await committed(store, 'a', '2')
-  await operator.enable()
-  await committed(store, 'a', '3')
-  assert.deepEqual(await watching, ['1', '2', '3'])
-  assert.equal(lease.isLive(), true)
-  await lease.release()
-  assert.deepEqual((await store.read('~leases/')).entries, [])
-})
+test(
+  'a store with credentials keeps working when authentication is enabled, disabled and enabled again',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start()
+    using operator = await Operator.of(etcd)
+    const account = await operator.addUserOf(PREFIX)
+    await using store = await openStore({ addresses: [etcd.address], prefix: PREFIX, account })
+    const start = await committed(store, 'a', '0')
+    const watching = valuesUntil(store, start, '3')
+    const lease = await store.lease(5_000)
+    await operator.enable()
+    await committed(store, 'a', '1')
+    await operator.disable()
+    await committed(store, 'a', '2')
+    await operator.enable()
+    await committed(store, 'a', '3')
+    assert.deepEqual(await watching, ['1', '2', '3'])
+    assert.equal(lease.isLive(), true)
+    await lease.release()
+    assert.deepEqual((await store.read('~leases/')).entries, [])
+  },
+)
 
 test('a watch that starts after authentication was enabled authenticates', options, async () => {
   await using etcd = await EtcdMember.start()
@@ -166,23 +170,19 @@ async function refusedAsAway(store: MetadataStore, message: RegExp): Promise<voi
   assert.deepEqual(commit, { type: 'unknown' })
 }
 
-test(
-  'opening a store without the required permissions fails with an error that names them',
-  options,
-  async () => {
-    await using etcd = await EtcdMember.start()
-    using operator = await Operator.of(etcd)
-    const account = await operator.addUserOf('/another')
-    await operator.enable()
-    const refused = async (given: typeof account | null, message: RegExp): Promise<void> => {
-      const opening = openStore({ addresses: [etcd.address], prefix: PREFIX, account: given })
-      await assert.rejects(opening, { name: StoreBroken.name, message })
-    }
-    await refused(account, /no permission to read and write keys with the prefix "\/test\/"/)
-    await refused({ ...account, password: 'guessed' }, /authentication failed/)
-    await refused(null, /requires authentication: set a user in metadata.store/)
-  },
-)
+test('opening a store without the required permissions fails with an error that names them', options, async () => {
+  await using etcd = await EtcdMember.start()
+  using operator = await Operator.of(etcd)
+  const account = await operator.addUserOf('/another')
+  await operator.enable()
+  const refused = async (given: typeof account | null, message: RegExp): Promise<void> => {
+    const opening = openStore({ addresses: [etcd.address], prefix: PREFIX, account: given })
+    await assert.rejects(opening, { name: StoreBroken.name, message })
+  }
+  await refused(account, /no permission to read and write keys with the prefix "\/test\/"/)
+  await refused({ ...account, password: 'guessed' }, /authentication failed/)
+  await refused(null, /requires authentication: set a user in metadata.store/)
+})
 
 test('reauthenticates when its token expires, even if only a watch is active', options, async () => {
   await using etcd = await EtcdMember.start({ args: ['--auth-token-ttl', '1'] })

@@ -44,22 +44,26 @@ test('a broker recovers its topics and records, even if etcd was restarted meanw
   )
 })
 
-test('brokers without a configured id are assigned unique, persistent ids, even when they start concurrently', options, async () => {
-  await using etcd = await EtcdMember.start()
-  using first = new TempDirectory('etcd-broker')
-  using second = new TempDirectory('etcd-broker')
-  const ids = async (): Promise<number[]> => {
-    await using one = BrokerProcess.launch(launchOptions(etcd, first.path))
-    await using other = BrokerProcess.launch(launchOptions(etcd, second.path))
-    await Promise.all([one.ready(), other.ready()])
-    const found = [await idOf(one), await idOf(other)]
-    for (const broker of [one, other]) assert.equal((await broker.stop()).exitCode, 0)
-    return found
-  }
-  const given = await ids()
-  assert.deepEqual(given.toSorted(), [1, 2])
-  assert.deepEqual(await ids(), given)
-})
+test(
+  'brokers without a configured id are assigned unique, persistent ids, even when they start concurrently',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start()
+    using first = new TempDirectory('etcd-broker')
+    using second = new TempDirectory('etcd-broker')
+    const ids = async (): Promise<number[]> => {
+      await using one = BrokerProcess.launch(launchOptions(etcd, first.path))
+      await using other = BrokerProcess.launch(launchOptions(etcd, second.path))
+      await Promise.all([one.ready(), other.ready()])
+      const found = [await idOf(one), await idOf(other)]
+      for (const broker of [one, other]) assert.equal((await broker.stop()).exitCode, 0)
+      return found
+    }
+    const given = await ids()
+    assert.deepEqual(given.toSorted(), [1, 2])
+    assert.deepEqual(await ids(), given)
+  },
+)
 
 /** The id that the cluster has for the address of this broker. */
 async function idOf(broker: BrokerProcess): Promise<number> {
@@ -78,31 +82,27 @@ test('startup fails with another cluster’s data directory, or with an unreacha
   await assert.rejects(start(etcd, directory.path), ended(new RegExp(`is unavailable: etcd at http://${etcd.address}`)))
 })
 
-test(
-  'a broker connects to etcd over TLS, and reports an untrusted certificate',
-  secure,
-  async () => {
-    using authority = await CertificateAuthority.make()
-    await using etcd = await EtcdMember.start({ tls: { ...(await authority.certify('etcd')), ca: authority.cert } })
-    using directory = new TempDirectory('etcd-broker')
-    const { cert, key } = await authority.certify('broker')
-    const startWith = (options: string, name: string): Promise<BrokerProcess> => {
-      const store = `metadata.store=etcds://${etcd.secureAddress}/one?${options}`
-      return BrokerProcess.start({ dataDir: directory.of(name), args: ['--set', store] })
-    }
-    await Promise.all([
-      assert.rejects(startWith(`cert=${cert}&key=${key}`, 'trusts-nobody'), ended(/is unavailable: .*certificate/)),
-      assert.rejects(startWith(`ca=${authority.cert}`, 'shows-nothing'), ended(/is unavailable: .*certificate/)),
-    ])
-    await using broker = await startWith(`ca=${authority.cert}&cert=${cert}&key=${key}`, 'one')
-    await using client = await connect(broker)
-    await createTopic(client, { name: TOPIC })
-    // The broker must also renew its session over TLS.
-    await etcd.restart()
-    await createTopic(client, { name: 'made-later' })
-    assert.doesNotMatch(broker.logLines.join('\n'), /lease renewal thread/)
-  },
-)
+test('a broker connects to etcd over TLS, and reports an untrusted certificate', secure, async () => {
+  using authority = await CertificateAuthority.make()
+  await using etcd = await EtcdMember.start({ tls: { ...(await authority.certify('etcd')), ca: authority.cert } })
+  using directory = new TempDirectory('etcd-broker')
+  const { cert, key } = await authority.certify('broker')
+  const startWith = (options: string, name: string): Promise<BrokerProcess> => {
+    const store = `metadata.store=etcds://${etcd.secureAddress}/one?${options}`
+    return BrokerProcess.start({ dataDir: directory.of(name), args: ['--set', store] })
+  }
+  await Promise.all([
+    assert.rejects(startWith(`cert=${cert}&key=${key}`, 'trusts-nobody'), ended(/is unavailable: .*certificate/)),
+    assert.rejects(startWith(`ca=${authority.cert}`, 'shows-nothing'), ended(/is unavailable: .*certificate/)),
+  ])
+  await using broker = await startWith(`ca=${authority.cert}&cert=${cert}&key=${key}`, 'one')
+  await using client = await connect(broker)
+  await createTopic(client, { name: TOPIC })
+  // The broker must also renew its session over TLS.
+  await etcd.restart()
+  await createTopic(client, { name: 'made-later' })
+  assert.doesNotMatch(broker.logLines.join('\n'), /lease renewal thread/)
+})
 
 test(
   'certificates for etcd can be rotated, including to another CA, without restarting the broker',

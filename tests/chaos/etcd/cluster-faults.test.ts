@@ -89,14 +89,18 @@ test(
   },
 )
 
-test('producers are unaffected by an etcd that is killed and returns within the session timeout', options, async (t) => {
-  await using etcd = await EtcdMember.start()
-  await underLoad(t, { store: () => place(etcd), sessionMs: LONG_SESSION_MS }, async ({ client }) => {
-    const before = await stateOf(client, TOPIC)
-    await etcd.restart()
-    assert.deepEqual(await stateOf(client, TOPIC), before)
-  })
-})
+test(
+  'producers are unaffected by an etcd that is killed and returns within the session timeout',
+  options,
+  async (t) => {
+    await using etcd = await EtcdMember.start()
+    await underLoad(t, { store: () => place(etcd), sessionMs: LONG_SESSION_MS }, async ({ client }) => {
+      const before = await stateOf(client, TOPIC)
+      await etcd.restart()
+      assert.deepEqual(await stateOf(client, TOPIC), before)
+    })
+  },
+)
 
 test('each of three etcd members may be killed: leaders stay and acknowledge records', options, async (t) => {
   await using etcd = await startEtcd(3)

@@ -109,48 +109,40 @@ test('a slow watcher gets an error if its history was compacted, and reads every
   assert.equal((await store.read('a')).entries[0]?.value, '3')
 })
 
-test(
-  'an etcd out of space fails writes as unknown, is reported once, and still serves reads',
-  options,
-  async () => {
-    await using etcd = await EtcdMember.start({ args: ['--quota-backend-bytes', `${2 * 1024 * 1024}`] })
-    const logger = new MemoryLogger()
-    await using store = await openStore({ addresses: [etcd.address], logger })
-    const big = 'x'.repeat(500_000)
-    let outcome = await store.commit(put('a', big))
-    for (let i = 0; i < 20 && outcome.type === 'committed'; i++) outcome = await store.commit(put('a', big))
-    assert.deepEqual(outcome, { type: 'unknown' })
-    assert.deepEqual(await store.commit(put('b', '1')), { type: 'unknown' })
-    await assert.rejects(store.lease(1_000), StoreUnavailable)
-    assert.equal((await store.read('a')).entries[0]?.value, big)
-    const told = logger.lines.filter(({ level }) => level === 'error')
-    assert.equal(told.length, 1)
-    assert.match(told[0]!.message, /out of space \(alarm NOSPACE\)/)
-    assert.match(String(told[0]!.fields['endpoints']), new RegExp(etcd.address))
-  },
-)
+test('an etcd out of space fails writes as unknown, is reported once, and still serves reads', options, async () => {
+  await using etcd = await EtcdMember.start({ args: ['--quota-backend-bytes', `${2 * 1024 * 1024}`] })
+  const logger = new MemoryLogger()
+  await using store = await openStore({ addresses: [etcd.address], logger })
+  const big = 'x'.repeat(500_000)
+  let outcome = await store.commit(put('a', big))
+  for (let i = 0; i < 20 && outcome.type === 'committed'; i++) outcome = await store.commit(put('a', big))
+  assert.deepEqual(outcome, { type: 'unknown' })
+  assert.deepEqual(await store.commit(put('b', '1')), { type: 'unknown' })
+  await assert.rejects(store.lease(1_000), StoreUnavailable)
+  assert.equal((await store.read('a')).entries[0]?.value, big)
+  const told = logger.lines.filter(({ level }) => level === 'error')
+  assert.equal(told.length, 1)
+  assert.match(told[0]!.message, /out of space \(alarm NOSPACE\)/)
+  assert.match(String(told[0]!.fields['endpoints']), new RegExp(etcd.address))
+})
 
 const [RAISE, CLEAR] = [1, 2]
 
-test(
-  'an etcd with a corruption alarm fails writes as unknown until the alarm is cleared',
-  options,
-  async () => {
-    await using etcd = await EtcdMember.start()
-    const logger = new MemoryLogger()
-    await using store = await openStore({ addresses: [etcd.address], logger })
-    await committed(store, 'a', '1')
-    using channel = await openChannel([etcd.address])
-    await channel.ask(ALARM, { action: RAISE, memberId: 1n, alarm: ALARM_CORRUPT }, TIMEOUT)
-    assert.deepEqual(await store.commit(put('a', '2')), { type: 'unknown' })
-    await assert.rejects(store.lease(1_000), StoreUnavailable)
-    assert.equal((await store.read('a')).entries[0]?.value, '1')
-    const told = logger.lines.filter(({ level }) => level === 'error')
-    assert.deepEqual([told.length, /corrupt data \(alarm CORRUPT\)/.test(told[0]!.message)], [1, true])
-    await channel.ask(ALARM, { action: CLEAR, memberId: 1n, alarm: ALARM_CORRUPT }, TIMEOUT)
-    await committed(store, 'a', '2')
-  },
-)
+test('an etcd with a corruption alarm fails writes as unknown until the alarm is cleared', options, async () => {
+  await using etcd = await EtcdMember.start()
+  const logger = new MemoryLogger()
+  await using store = await openStore({ addresses: [etcd.address], logger })
+  await committed(store, 'a', '1')
+  using channel = await openChannel([etcd.address])
+  await channel.ask(ALARM, { action: RAISE, memberId: 1n, alarm: ALARM_CORRUPT }, TIMEOUT)
+  assert.deepEqual(await store.commit(put('a', '2')), { type: 'unknown' })
+  await assert.rejects(store.lease(1_000), StoreUnavailable)
+  assert.equal((await store.read('a')).entries[0]?.value, '1')
+  const told = logger.lines.filter(({ level }) => level === 'error')
+  assert.deepEqual([told.length, /corrupt data \(alarm CORRUPT\)/.test(told[0]!.message)], [1, true])
+  await channel.ask(ALARM, { action: CLEAR, memberId: 1n, alarm: ALARM_CORRUPT }, TIMEOUT)
+  await committed(store, 'a', '2')
+})
 
 test(
   'an etcd with lower limits fails large writes as unknown with a specific error, and accepts the others',
@@ -171,18 +163,22 @@ test(
   },
 )
 
-test('disposing a store is prompt, even while etcd is unavailable and a lease request is pending', options, async () => {
-  await using etcd = await EtcdMember.start()
-  await using proxy = await TcpProxy.to(etcd.port)
-  const store = await openStore({ addresses: [proxy.address] })
-  proxy.cut()
-  assert.deepEqual(await store.commit(put('a', '1')), { type: 'unknown' }, 'the connection has broken')
-  const leasing = assert.rejects(store.lease(5_000), StoreUnavailable)
-  const disposing = store[Symbol.asyncDispose]()
-  const late = systemTimers.sleep(5_000).then(() => 'late')
-  assert.notEqual(await Promise.race([disposing, late]), 'late')
-  await leasing
-})
+test(
+  'disposing a store is prompt, even while etcd is unavailable and a lease request is pending',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start()
+    await using proxy = await TcpProxy.to(etcd.port)
+    const store = await openStore({ addresses: [proxy.address] })
+    proxy.cut()
+    assert.deepEqual(await store.commit(put('a', '1')), { type: 'unknown' }, 'the connection has broken')
+    const leasing = assert.rejects(store.lease(5_000), StoreUnavailable)
+    const disposing = store[Symbol.asyncDispose]()
+    const late = systemTimers.sleep(5_000).then(() => 'late')
+    assert.notEqual(await Promise.race([disposing, late]), 'late')
+    await leasing
+  },
+)
 
 test('a lease that cannot be renewed is lost before etcd deletes its keys', options, async () => {
   await using etcd = await EtcdMember.start()

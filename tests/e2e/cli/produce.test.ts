@@ -43,7 +43,9 @@ async function produced(
   return { code, said, stored: end?.offset }
 }
 
-test('the lines before an invalid line are stored, and the error reports their number', { timeout: 30_000 }, async () => {
+test('the lines before an invalid line are stored, and the error reports their number', {
+  timeout: 30_000,
+}, async () => {
   const done = await produced(async function* () {
     yield Buffer.from('{"value":"1"}\n{"value":"2"}\n')
     yield Buffer.from('{"value":"3"}\nbad\n{"value":"5"}\n')
