@@ -110,7 +110,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     name: 'groups-long',
     path: 'compat/groups/long.ts',
     usage: '[SECONDS] [NAME]',
-    summary: 'Groups of all clients with changing members, then at rest',
+    summary: 'Groups of all clients with changing members, then idle',
     needs: ['kcat', LIBRDKAFKA],
     duration: '10 min',
   },

@@ -126,10 +126,9 @@ interface DataFile {
 }
 
 /**
- * Owns the real data that goes through brokers and clients: at least the first 10,000 lines and 1 MB of a file from a
- * small Debian package. It is the Japanese-English dictionary EDICT (4 MB to download, 19 MB, 267,381
- * lines). It is encoded in EUC-JP, so most of its lines are not UTF-8. Code that takes bytes for text damages them.
- * The file, or the reason why it is missing, in the form that `test` takes. Throws if it is missing and CI=true.
+ * Real data for round trips: at least the first 10,000 lines and 1 MB of the Japanese-English dictionary EDICT, from a small Debian package
+ * (4 MB download, 19 MB, 267,381 lines). It is encoded in EUC-JP, so most lines are not valid UTF-8, and code that treats bytes as text
+ * corrupts them. Returns the file, or the reason why it is missing in the form that `test` accepts. Throws if it is missing and CI=true.
  */
 async function dataFile(): Promise<DataFile | { readonly skip: string }> {
   const { skip } = await needs(PACKAGE)

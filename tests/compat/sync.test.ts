@@ -79,7 +79,7 @@ interface Run {
   readonly name: string
   readonly acks: -1 | 1
   readonly args?: readonly string[]
-  /** One connection sends a batch for each of so many partitions at once. Default: each of `PARTITIONS` has a connection. */
+  /** One connection sends a batch to this many partitions at once. Default: one connection for each of `PARTITIONS`. */
   readonly perRequest?: number
 }
 

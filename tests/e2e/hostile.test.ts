@@ -1,6 +1,6 @@
 /**
- * Bad input to a broker process. The broker answers each kind with Kafka's error or closes the connection, logs one
- * line, and keeps serving the connection of another client.
+ * Bad input to a broker process. For each kind, the broker returns Kafka's error or closes the connection, logs one line, and keeps serving
+ * another client's connection.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'

@@ -23,7 +23,7 @@ const ASKED_BYTES = 50 * MEBIBYTE
 /** A batch just below max.message.bytes, and the number of batches in one request of a large producer. */
 const BATCH_BYTES = 1_000_000
 const LARGE_PARTITIONS = 4
-/** Of this many producers one sends its whole request. The others stop in the middle. */
+/** One in this many producers sends its whole request. The others stall in the middle. */
 const PRODUCERS_PER_FINISHER = 4
 /**
  * The sum of the budget (frames 128 MB, tail 128 MB, replies 96 MB, a pool of 32 MB) and the memory of an idle broker

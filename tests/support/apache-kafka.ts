@@ -62,7 +62,7 @@ const METADATA_VERSION = 12
 /** The startup timeout. It only guards against hangs. */
 const READY_MS_MAX = 180_000
 const READY_RETRY_MS = 10
-/** The request is sent again if a broker accepts a connection and does not answer in this time. */
+/** The request is retried if a broker accepts a connection but does not respond within this time. */
 const ANSWER_MS_MAX = 2_000
 const STOP_MS_MAX = 60_000
 const FETCH_MS_MAX = 600_000

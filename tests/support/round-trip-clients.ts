@@ -26,10 +26,7 @@ export interface Reader {
 const CLIENTS = `${REPOSITORY}tests/support/clients`
 /** librdkafka sends a batch uncompressed if compression does not make it smaller. So the batches must be large. */
 const LINGER = 'linger.ms=20'
-/**
- * librdkafka knows that it is at the end of a partition after an empty fetch. The broker answers an empty fetch after
- * this time.
- */
+/** librdkafka detects the end of a partition from an empty fetch, which the broker returns after this time. */
 const FETCH_WAIT = 'fetch.wait.max.ms=10'
 
 export const WRITERS: readonly Writer[] = [

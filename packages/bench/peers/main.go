@@ -1,5 +1,5 @@
-// Loads one log of Ottla, NATS JetStream, Redis or RabbitMQ through the best client of each in Go, and prints the result as a
-// line of JSON. src/peers/ starts the servers and runs this program.
+// Benchmarks one log of Ottla, NATS JetStream, Redis or RabbitMQ through its best Go client, and prints the result as a line
+// of JSON. src/peers/ starts the servers and runs this program.
 //
 //	peers SYSTEM HOST:PORT write STREAM BYTES SECONDS    records as fast as it goes
 //	peers SYSTEM HOST:PORT read STREAM RECORDS 0         from the beginning
@@ -17,17 +17,17 @@ import (
 	"time"
 )
 
-// A stream of one system, which has one order of records.
+// A totally ordered stream of one system.
 type stream interface {
-	// Writes equal records until the time is over, and returns how many were acknowledged.
+	// Writes identical records until the deadline, and returns how many were acknowledged.
 	write(value []byte, until time.Time) (int, error)
 	// Returns when the record is acknowledged. Called by several goroutines.
 	send(value []byte) error
-	// Reads so many records from the beginning.
+	// Reads the given number of records from the beginning.
 	read(records int) error
 }
 
-// Records without an acknowledgement, at most: the same for all systems.
+// The maximum number of unacknowledged records, the same for all systems.
 const inFlightMax = 10_000
 const perSecond = 1000
 
@@ -71,7 +71,7 @@ func run(args []string) (map[string]float64, error) {
 	}
 }
 
-// Counts from when a record was due to be sent, so that a system that stands still is not asked less often.
+// Measures from the time at which a record was due, to avoid coordinated omission when a system stalls.
 func latency(opened stream, value []byte, seconds int) (map[string]float64, error) {
 	if err := opened.send(value); err != nil {
 		return nil, err

@@ -84,7 +84,7 @@ func (s rabbitStream) write(value []byte, until time.Time) (int, error) {
 			return acknowledged, err
 		}
 	}
-	// Full again only when nothing is under way.
+	// The channel is full again only when nothing is in flight.
 	for range inFlightMax {
 		inFlight <- struct{}{}
 	}

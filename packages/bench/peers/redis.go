@@ -9,7 +9,7 @@ import (
 	"github.com/redis/rueidis"
 )
 
-// Commands that one goroutine sends together. All goroutines together have inFlightMax of them under way.
+// The number of commands that one goroutine pipelines. All goroutines together have inFlightMax in flight.
 const pipelined = 500
 const pageRecords = 1000
 

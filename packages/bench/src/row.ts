@@ -24,7 +24,7 @@ export interface Row {
   readonly figures: readonly Figure[]
   /** Null if the row writes nothing. */
   readonly durability: Durability | null
-  /** How many times better than every other contestant Ottla has to be, in each figure. Default: 1. */
+  /** The required factor by which Ottla beats every other contestant in each metric. Default: 1. */
   readonly required?: number
   /** Partitions of the topic that is created for the row and deleted after it. Default: no topic. */
   readonly partitions?: number

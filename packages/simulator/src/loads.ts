@@ -109,9 +109,9 @@ export interface Load {
   /** The fault kinds that this workload's checker targets. Half of its runs favor them over those of the scenario. */
   readonly favored?: readonly string[]
   readonly needsThreeBrokers?: true
-  /** Its data do not survive the loss of a disk. */
+  /** Whether the workload's data cannot survive the loss of a disk. */
   readonly needsAllDisks?: true
-  /** It begins when all faults have ended. */
+  /** Whether the workload starts only after all faults have ended. */
   readonly isFinale?: true
   /** Returns nothing if it only adds producers and readers to the stage's traffic. */
   readonly start: (stage: Stage) => Workload | Promise<Workload> | void | Promise<void>

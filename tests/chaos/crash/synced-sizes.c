@@ -1,6 +1,6 @@
 /*
- * Appends "SIZE PATH" to the file SYNCED_SIZES after each successful sync of a file: so many bytes survive a loss of power.
- * A journal overwrites its zeros, so its size says nothing: there SIZE is the end of the last group that was written before the sync.
+ * Appends "SIZE PATH" to the file SYNCED_SIZES after each successful fsync: SIZE bytes survive a power failure. A journal
+ * is pre-filled with zeros, so its SIZE is instead the end of the last group written before the fsync.
  * Preloaded into a broker (LD_PRELOAD) by power.ts.
  */
 #define _GNU_SOURCE

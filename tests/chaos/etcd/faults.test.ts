@@ -48,7 +48,7 @@ test(
   },
 )
 
-test('if one of three members is paused, another one answers, and a watch continues there', options, async () => {
+test('if one of three members is paused, requests and watches fail over to another', options, async () => {
   await using cluster = await startEtcd(3)
   const [first, second] = cluster.members
   await using store = await openStore({ addresses: cluster.members.map(({ address }) => address) })

@@ -55,7 +55,7 @@ export class TcpProxy implements AsyncDisposable {
     for (const socket of this.#sockets) socket.resume()
   }
 
-  /** Requests pass, and replies are dropped, until `heal`. */
+  /** Forwards requests but drops responses, until `heal`. */
   mute(): void {
     this.#isMuted = true
   }

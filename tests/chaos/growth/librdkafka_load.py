@@ -1,4 +1,4 @@
-"""Produces to and reads all partitions of a topic with librdkafka until standard input ends; tells of every error."""
+"""Produces to and consumes all partitions of a topic with librdkafka until standard input ends. Reports every error."""
 
 import json
 import sys
@@ -17,7 +17,7 @@ padding = "." * record_bytes
 
 
 def on_error(error):
-    # What librdkafka mends by itself, as it says: a broker that has gone is not an error of the application's.
+    # librdkafka documents that it recovers from these by itself: a broker that is down is not an application error.
     if error.fatal():
         errors.append(str(error))
 

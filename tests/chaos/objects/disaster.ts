@@ -40,7 +40,7 @@ export interface DisasterOptions {
 
 const MERGE_MS = 1500
 const TASK_MS = 500
-/** What the manual promises, without open transactions. */
+/** The recovery point that the manual guarantees without open transactions. */
 const STATED_MS = MERGE_MS + 4 * TASK_MS
 const TIERED = { 'remote.storage.enable': 'true', 'segment.bytes': '1048576', 'local.retention.bytes': '1' }
 const DISKLESS = { 'remote.storage.enable': 'true', 'diskless.enable': 'true' }

@@ -1,4 +1,5 @@
-// Arguments: a file of questions (record.ts). Prints the answers of Apache Kafka's StandardAuthorizer, a line for each round.
+// Arguments: a file of authorization requests (record.ts). Prints the decisions of Apache Kafka's StandardAuthorizer, one
+// line per round.
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.File;

@@ -88,7 +88,7 @@ export class FrameTap implements AsyncDisposable {
       requests.push(bytes)
       broker.write(bytes)
     })
-    // Replies keep their order. A delayed response also delays the responses after it.
+    // Responses stay in order, so a delayed response also delays later ones.
     let last = Promise.resolve()
     const onFrame = (frame: Buffer): void => {
       last = last.then(async () => {

@@ -1,4 +1,4 @@
-/** Owns three brokers of Apache Kafka with an authorizer. Clients use TLS and SCRAM; the brokers use plaintext among themselves. */
+/** Three Apache Kafka brokers with an authorizer. Clients use TLS and SCRAM; inter-broker traffic is plaintext. */
 import { mkdirSync } from 'node:fs'
 import { ADMIN, MECHANISM } from '../../chaos/secured/cluster-files.ts'
 import { ApacheKafka } from '../../support/apache-kafka.ts'

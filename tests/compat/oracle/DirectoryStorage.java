@@ -48,7 +48,7 @@ public class DirectoryStorage implements RemoteStorageManager {
     return fetchLogSegment(metadata, start, Integer.MAX_VALUE - 1);
   }
 
-  /** The end belongs to the range. */
+  /** The end position is inclusive. */
   @Override
   public InputStream fetchLogSegment(RemoteLogSegmentMetadata metadata, int start, int end)
       throws RemoteStorageException {

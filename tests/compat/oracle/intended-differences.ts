@@ -15,7 +15,7 @@ export interface KeptDifference {
   /** The values of Kafka and of Ottla. Default: any values. */
   readonly kafka?: readonly unknown[]
   readonly ottla?: readonly unknown[]
-  /** It depends on when a background task runs, so it need not occur. */
+  /** Whether the difference depends on the timing of a background task, and so may not occur. */
   readonly isOptional?: boolean
 }
 

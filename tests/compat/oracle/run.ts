@@ -30,10 +30,7 @@ export interface Target {
 const AUXILIARY_VERSIONS: Readonly<Record<string, number>> = { Produce: 12, Fetch: 12 }
 /** After these requests the broker may need its settleMs. */
 const CHANGES = [19, 20, 30, 31, 33, 37, 38, 39, 40, 44, 51]
-/**
- * A broker that neither replies nor closes the connection in this time hangs. This is a guard. Only incomplete frames
- * wait for its end.
- */
+/** The timeout for a broker to respond or close the connection. It guards against hangs; only incomplete frames wait for it to expire. */
 const WAIT_MS_MAX = 5_000
 const RAW_WAIT_MS_MAX = 2_000
 const RETRIES_MAX = 100
@@ -247,7 +244,7 @@ class Frame {
     return correlationIdOf(this.#bytes)
   }
 
-  /** For an unknown version of ApiVersions, the broker answers in version 0 (KIP-511). */
+  /** For an unknown ApiVersions version, the broker responds with version 0 (KIP-511). */
   decode(): unknown {
     const isUnknown = this.#api === ApiVersions && this.#version > ApiVersions.versions[1]
     return decodeResponse(this.#api, isUnknown ? 0 : this.#version, this.#bytes)

@@ -8,7 +8,7 @@ export interface TestJob {
   readonly text: string
 }
 
-/** It has its own connections, as a process of an application would. */
+/** A client with its own connections, like a separate application process. */
 export interface JobClient {
   add(job: TestJob): Promise<unknown>
   addAll(jobs: readonly TestJob[]): Promise<unknown>

@@ -46,7 +46,7 @@ export class IdempotentProducer {
     }
   }
 
-  /** The broker's reply when the newest batch is sent again. */
+  /** Resends the latest batch, and returns the broker's response. */
   async resendNewest(connection: BrokerConnection): Promise<'duplicate' | Produced> {
     assert(this.#newest !== null, 'Something was sent')
     const answer = await this.#produce(connection, this.#newest.bytes)
@@ -78,7 +78,7 @@ export async function passForeignIds(connection: BrokerConnection, count: number
   for (let passed = 0; passed < count; passed++) await newProducerId(connection)
 }
 
-/** Kafka answers with a retriable error until it has its first block of ids from the controller. */
+/** Kafka returns a retriable error until it has received its first block of ids from the controller. */
 export async function newProducerId(connection: BrokerConnection): Promise<number> {
   const request = { transactionalId: null, transactionTimeoutMs: 60_000 }
   for (let tries = 0; tries < ID_TRIES_MAX; tries++) {

@@ -1,4 +1,4 @@
-// Arguments: bootstrap, prefix of names, replicas. What this program does is said in tests/README.md.
+// Arguments: bootstrap, prefix of names, replicas. tests/README.md describes this program.
 
 import java.time.Duration;
 import java.util.ArrayList;
@@ -115,7 +115,7 @@ public class Basics {
         }
     }
 
-    /** Sorted; up to the ends that readers of this isolation level have, once there are `count`. */
+    /** Returns the sorted records up to the end offsets for this isolation level, once there are `count`. */
     List<String> read(String isolation, int count) {
         List<String> found = new ArrayList<>();
         try (var consumer = consumer(Map.of("isolation.level", isolation))) {
@@ -134,7 +134,7 @@ public class Basics {
         return partitions.stream().allMatch(partition -> consumer.position(partition) >= ends.get(partition));
     }
 
-    /** The older producer has an open transaction as the newer one comes with the same transactional id. */
+    /** The older producer has an open transaction when a newer one starts with the same transactional id. */
     void fence(String name, Late late) throws Exception {
         try (var older = transactional(name)) {
             older.beginTransaction();

@@ -1,6 +1,6 @@
-// Copies a topic into another in transactions, until it is killed. Arguments: bootstrap, source, target, name of the group and
-// of the producer, protocol of the group. Prints a line for each thing that went wrong. Ends where its producer cannot be used
-// any more.
+// Copies one topic to another in transactions until it is killed. Arguments: bootstrap, source, target, the name used as
+// group id and transactional id, and the group protocol. Prints a line for each error, and exits if its producer fails
+// fatally.
 
 import java.time.Duration;
 import java.util.HashMap;
@@ -56,7 +56,7 @@ public class Copy {
             producer.sendOffsetsToTransaction(records.nextOffsets(), consumer.groupMetadata());
             producer.commitTransaction();
         } catch (ApplicationRecoverableException | TimeoutException error) {
-            // After a time-out the transaction may be committed: the next process finds that out.
+            // After a timeout, the transaction may have committed. The next process finds out.
             throw error;
         } catch (KafkaException error) {
             tell("aborted: " + error + ", " + error.getCause());

@@ -102,7 +102,7 @@ def read(isolation, count):
 
 
 def fence(name, act):
-    """The older producer has an open transaction as the newer one comes with the same transactional id."""
+    """The older producer has an open transaction when a newer one starts with the same transactional id."""
     older = transactional(f"{prefix}-{name}")
     older.begin_transaction()
     older.produce(target, "older", partition=0)

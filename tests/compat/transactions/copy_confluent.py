@@ -29,7 +29,7 @@ def tell(what):
 
 
 def repeated(call):
-    """Some calls tell that they can be made again."""
+    """Retries a call whose error is marked as retriable."""
     while True:
         try:
             return call()
@@ -40,7 +40,7 @@ def repeated(call):
 
 
 def on_revoke(_consumer, partitions):
-    """Runs inside of poll: what was taken from a partition is the next member's from here on."""
+    """Runs inside poll. From here on, records fetched from a revoked partition belong to the next owner."""
     lost = {partition.partition for partition in partitions}
     taken[:] = [message for message in taken if message.partition() not in lost]
 

@@ -1,6 +1,6 @@
-// Members of groups by Apache Kafka's Java client: one process, as many members as it is told. Arguments: bootstrap,
-// protocol (classic or consumer, which is KIP-848). Commands and what is printed: tests/compat/groups/member-process.ts.
-// Each member polls in a thread of its own.
+// Runs any number of group members with Apache Kafka's Java client in one process, each polling in its own thread.
+// Arguments: bootstrap, protocol (classic, or consumer for KIP-848). tests/compat/groups/member-process.ts describes the
+// commands and the output.
 
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
@@ -79,7 +79,7 @@ public class GroupMembers {
             tell(Map.of("member", name, "left", true));
         }
 
-        /** Whether the member goes on. */
+        /** Returns whether the member keeps running. */
         boolean obey(KafkaConsumer<String, String> consumer) {
             for (JsonNode command = commands.poll(); command != null; command = commands.poll()) {
                 if (command.get("do").asText().equals("leave")) return false;

@@ -2,7 +2,7 @@
 // consumers, number of records, and optionally settings of the consumers as name=value. The records have the values 0, 1, 2 …
 //
 // What a consumer does with a record depends on its value and on how often it was delivered: see `typeOf`. Each acknowledgement is
-// printed as a line: consumer, value, delivery, type, and the time of the delivery in ms since 1970. The program ends when every record is accepted or given up.
+// printed as a line: consumer, value, delivery, type, and the time of the delivery in ms since 1970. The program ends when every record is accepted or archived.
 
 import java.time.Duration;
 import java.util.ArrayList;

@@ -8,7 +8,7 @@ import time
 
 from confluent_kafka import KafkaException, Producer
 
-# Some 10,000 records a second for each partition: a load under which there is always something on its way.
+# About 10,000 records per second per partition, so that some are always in flight.
 ROUND_RECORDS = 20
 ROUND_SECONDS = 0.002
 QUEUE_RECORDS_MAX = 2_000
@@ -67,7 +67,7 @@ while not is_over.is_set() and not failures:
                 )
                 numbers[partition] += 1
             except BufferError:
-                # The broker is away: what waits has to go first.
+                # The broker is down, so the queued records must be sent first.
                 producer.poll(0.01)
                 break
             except KafkaException as error:

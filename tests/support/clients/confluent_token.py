@@ -1,4 +1,4 @@
-"""Arguments: bootstrap, authority (PEM), token, its end in seconds. Logs in by librdkafka with the token, and lists the topics."""
+"""Arguments: bootstrap, CA (PEM), token, its expiry in seconds. Authenticates librdkafka with the token, and lists the topics."""
 
 import sys
 

@@ -1,4 +1,4 @@
-"""Members of groups by librdkafka through confluent-kafka: one process, as many members as it is told. Arguments:
+"""Members of groups by librdkafka through confluent-kafka: one process, any number of members. Arguments:
 bootstrap, protocol (classic or consumer, which is KIP-848 and needs librdkafka 2.12). Commands and what is printed:
 tests/compat/groups/member-process.ts. Each member polls in a thread of its own."""
 
@@ -32,7 +32,8 @@ class Member(threading.Thread):
                 "topic.metadata.refresh.interval.ms": command["metadataAgeMs"],
                 "auto.commit.interval.ms": 50,
                 "auto.offset.reset": "earliest",
-                # Stored once it is told: else a record may be committed that a killed process never told of.
+                # Store the offset only after printing the record. Otherwise a killed process could commit a record that it
+                # never reported.
                 "enable.auto.offset.store": False,
                 "fetch.wait.max.ms": 100,
                 "reconnect.backoff.max.ms": 200,
@@ -69,7 +70,7 @@ class Member(threading.Thread):
             pass  # The partition was taken away meanwhile: its next owner gets the record too.
 
     def obey(self):
-        """Whether the member goes on."""
+        """Returns whether the member keeps running."""
         while not self.commands.empty():
             command = self.commands.get()
             if command["do"] == "leave":

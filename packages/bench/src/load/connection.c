@@ -74,7 +74,7 @@ static void check_answer(const struct connection *connection, const uint8_t *ans
   if (error != 0) fail("The broker answered with error %d", error);
 }
 
-/* Drops what is there of an answer that does not fit into the input. Returns the number of bytes. */
+/* Discards the received part of a response that does not fit into the input buffer. Returns the number of bytes. */
 static size_t skip_rest(struct connection *connection) {
   size_t there = connection->input_bytes < connection->rest_bytes ? connection->input_bytes : connection->rest_bytes;
   connection->rest_bytes -= there;
@@ -82,7 +82,7 @@ static size_t skip_rest(struct connection *connection) {
   return there;
 }
 
-/* Takes whole answers from the input and keeps the beginning of the next one. */
+/* Consumes complete responses from the input buffer, and keeps the start of the next one. */
 static void take_answers(struct connection *connection, size_t error_at) {
   size_t at = skip_rest(connection);
   while (connection->input_bytes - at >= PREFIX_BYTES) {
@@ -102,7 +102,7 @@ static void take_answers(struct connection *connection, size_t error_at) {
   memmove(connection->input, connection->input + at, connection->input_bytes);
 }
 
-/* Until the socket is empty, as edge-triggered epoll demands; a read that filled less than it could emptied it. */
+/* Reads until the socket is drained, as edge-triggered epoll requires. A short read means that it is drained. */
 void receive_answers(struct connection *connection, size_t error_at) {
   for (;;) {
     size_t room = CONNECTION_INPUT_BYTES - connection->input_bytes;

@@ -1,7 +1,6 @@
 /*
- * A connection on which copies of one Produce request are pipelined. One system call sends all that became possible,
- * and of an answer only its length, its correlation id and one error code are looked at, so that it costs far less than
- * the broker at its other end.
+ * A connection that pipelines copies of one Produce request. One system call sends all queued requests, and only the
+ * length, correlation id and one error code of a response are inspected, so that the client costs far less than the broker.
  */
 #ifndef OTTLA_BENCH_CONNECTION_H
 #define OTTLA_BENCH_CONNECTION_H
@@ -11,10 +10,10 @@
 
 #include "wire.h"
 
-/* More than most answers take. Of a longer one this much is kept until the rest has come. */
+/* Larger than most responses. For a longer one, this prefix is kept until the rest has arrived. */
 #define CONNECTION_INPUT_BYTES (64 * 1024)
 
-/* Requests are numbered from 0; request n lies in slot n % depth until it is answered, and n is its correlation id. */
+/* Requests are numbered from 0. Request n occupies slot n % depth until its response arrives, and n is its correlation id. */
 struct connection {
   int fd;
   size_t depth;
@@ -26,27 +25,27 @@ struct connection {
   uint64_t answered;
   uint8_t input[CONNECTION_INPUT_BYTES];
   size_t input_bytes;
-  /* What is still to come of an answer that is longer than the input. */
+  /* The remaining bytes of a response that is longer than the input buffer. */
   size_t rest_bytes;
 };
 
 /*
- * Connects `count` connections with up to `depth` requests unanswered, connection i with frame i, or from the first
- * again where there are fewer; tells `epoll`, edge-triggered, of each, with the connection as its data. Where the system
- * limits open files, the limit is raised as far as it may be.
+ * Opens `count` connections with up to `depth` requests in flight each. Connection i sends frame i, modulo the number of
+ * frames. Registers each with `epoll`, edge-triggered, with the connection as its data. Raises the open file limit as far
+ * as allowed.
  */
 struct connection *open_connections(int epoll, const char *address, const char *frames_path, size_t count, size_t depth);
 
 /* Whether another request may be queued. */
 int has_room(const struct connection *connection);
 
-/* There is room. */
+/* The caller must have checked that there is capacity. */
 void queue_request(struct connection *connection);
 
-/* Sends what is queued as far as the socket takes it; epoll tells when it takes more. */
+/* Sends as much queued data as the socket accepts. epoll signals when it accepts more. */
 void send_queued(struct connection *connection);
 
-/* Reads all answers that are there; `error_at` is where their int16 error code stands. An error ends the process. */
+/* Reads all available responses. `error_at` is the position of their int16 error code. An error exits the process. */
 void receive_answers(struct connection *connection, size_t error_at);
 
 uint64_t count_answered(const struct connection *connections, size_t count);

@@ -1,10 +1,10 @@
 /*
- * Writes the files of a topic out to the disk and lets the kernel forget what it holds of them in memory, so that who
- * reads them next reads from the disk. Needs no rights but those to the files.
+ * Flushes the files of a topic and evicts them from the page cache, so that the next read goes to the disk. Needs only
+ * access to the files.
  *
  *   drop-cache DIRECTORY TOPIC
  *
- * Its files are those in directories beneath DIRECTORY that are called TOPIC, a hyphen, and something.
+ * The topic's files are those in the directories under DIRECTORY whose names start with TOPIC and a hyphen.
  *
  * Prints one line: {"files":…,"bytes":…,"residentBytes":…}; residentBytes is what stayed in memory nevertheless, such as
  * pages that a process has mapped.
@@ -51,10 +51,10 @@ static int drop(const char *path, const struct stat *stat, int type, struct FTW 
   (void)place;
   if (type != FTW_F || !S_ISREG(stat->st_mode) || stat->st_size == 0 || strstr(path, partition_prefix) == NULL) return 0;
   int fd = open(path, O_RDONLY | O_CLOEXEC);
-  /* Brokers delete files as they go. */
+  /* Brokers may delete files concurrently. */
   if (fd < 0 && errno == ENOENT) return 0;
   if (fd < 0) fail("Cannot open \"%s\": %s", path, strerror(errno));
-  /* Only what is on the disk can be forgotten. */
+  /* Only clean pages can be evicted. */
   if (fsync(fd) != 0) fail("Cannot sync \"%s\": %s", path, strerror(errno));
   int error = posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
   if (error != 0) fail("Cannot advise on \"%s\": %s", path, strerror(error));

@@ -5,7 +5,7 @@
 #include "wire.h"
 
 #define CONSUME_BATCH 1000
-/* librdkafka waits for so long, in ms, not for the first message but for a full batch. */
+/* How long librdkafka waits for a full batch, not just for the first message, in ms. */
 #define BATCH_MS_MAX 10
 
 void set_property(rd_kafka_conf_t *conf, const char *name, const char *value) {

@@ -6,7 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* No progress for so long is a failure, in ms. */
+/* The timeout without progress, in ms. */
 #define STALL_MS_MAX 30000
 
 /* Sets one of librdkafka's properties. */
@@ -15,25 +15,24 @@ void set_property(rd_kafka_conf_t *conf, const char *name, const char *value);
 /* As `set_property`, from "name=value". */
 void set_pair(rd_kafka_conf_t *conf, char *pair);
 
-/* The configuration stays the caller's; `opaque` is what delivery reports are called with. */
+/* The caller keeps ownership of the configuration. `opaque` is passed to delivery reports. */
 rd_kafka_t *open_kafka(rd_kafka_type_t type, const rd_kafka_conf_t *conf, void *opaque);
 
 struct message {
   int32_t partition;
-  /* Stays as it is until it is reported. */
+  /* Must stay unchanged until the delivery report. */
   char *value;
   size_t bytes;
-  /* Comes back in the delivery report. */
+  /* Returned in the delivery report. */
   void *mark;
 };
 
 /*
- * Hands a message over; while librdkafka's queue is full, delivery reports are served instead, which are to add to
- * `*reported`.
+ * Enqueues a message. While librdkafka's queue is full, serves delivery reports, which must increment `*reported`.
  */
 void produce(rd_kafka_t *kafka, rd_kafka_topic_t *topic, const struct message *message, const uint64_t *reported);
 
-/* Waits until everything that was handed over is reported, for as long as reports come. */
+/* Waits for the delivery reports of all enqueued messages, as long as reports keep arriving. */
 void wait_for_delivery(rd_kafka_t *kafka, const uint64_t *reported);
 
 /* A queue of all partitions of the topic from their beginning. */
@@ -44,7 +43,7 @@ struct consumed {
   uint64_t bytes;
 };
 
-/* Waits for messages, takes those that are there, up to some, and adds them up. */
+/* Waits for messages, consumes up to one batch of them, and adds them to the totals. */
 void consume_batch(rd_kafka_queue_t *queue, struct consumed *consumed);
 
 #endif

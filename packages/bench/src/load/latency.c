@@ -1,19 +1,19 @@
 /*
- * Latency of one record at a steady rate, from the moment it was due to be sent to its receipt in a long-poll fetch on
- * another connection. The load is open: a record is due at its time whether or not earlier ones have come back, and a
- * record that is sent late counts from when it was due. So a stall of the broker, or of this program, is seen by every
- * record that it holds up.
+ * Measures the latency of single records at a steady rate, from the time at which each was due to be sent until a long-poll
+ * fetch on another connection receives it. The load is open-loop: each record is due on schedule, regardless of earlier
+ * ones, and a late record is measured from its due time. So a stall of the broker or of this program affects every record
+ * that it delays.
  *
  *   latency -b HOST:PORT -p PRODUCE -e ERROR_AT -f FETCH -o OFFSET_AT -E FETCH_ERROR_AT -R RECORDS_AT
  *           [-r RATE] [-w WARM_UP_SECONDS] [-t SECONDS] [-O SAMPLES] [-s]
  *
- * PRODUCE and FETCH are frame files (wire.h) of one request each: a batch of one record for an empty partition, and a
- * fetch of that partition. ERROR_AT and FETCH_ERROR_AT are where the responses' int16 error codes stand, OFFSET_AT where
- * the fetch's int64 offset, RECORDS_AT where the int32 length of the records in the fetch's response; all count from the
- * beginning of the frame, prefix included. Record n has offset n, so nothing has to be read from the record itself.
+ * PRODUCE and FETCH are frame files (wire.h) with one request each: a single-record batch for an empty partition, and a
+ * fetch of that partition. ERROR_AT and FETCH_ERROR_AT are the positions of the responses' int16 error codes, OFFSET_AT is
+ * that of the fetch's int64 offset, and RECORDS_AT is that of the int32 records length in the fetch response. All are
+ * relative to the start of the frame, including its prefix. Record n has offset n, so the record itself need not be parsed.
  *
- * SAMPLES is a file for the time from due to fetched of every record after the warm-up: lines of whole nanoseconds.
- * Between two records the process sleeps in ppoll; -s makes it spin instead, on a core that the broker then misses.
+ * SAMPLES is an output file with the latency of every record after the warm-up, one integer of nanoseconds per line.
+ * Between records, the process sleeps in ppoll; with -s it spins instead, which takes a core from the broker.
  *
  * Prints one line, times in ms, of the records after the warm-up:
  * {"records":…,"fetched":{"p50":…,"p99":…,"p999":…,"max":…},"acknowledged":{…},"late":{…},"cpuSeconds":…}
@@ -33,9 +33,9 @@
 #include "times.h"
 #include "wire.h"
 
-/* An answer with everything that a stall of seconds has held up fits. */
+/* Large enough for a response with all records that a stall of several seconds has delayed. */
 #define INPUT_BYTES (16 * 1024 * 1024)
-/* How long the last record may be on its way, in seconds. */
+/* The timeout for the last record, in seconds. */
 #define DRAIN_SECONDS_MAX 10
 
 /* Of a record batch: int64 base offset, int32 length of what follows, …, int32 last offset delta, … */
@@ -133,7 +133,7 @@ static void send_fetch(struct bench *bench) {
   send_request(&bench->fetch, (uint32_t)bench->fetched);
 }
 
-/* Every record up to the last batch's end has come now. A batch may be cut off: it comes again. */
+/* All records up to the end of the last batch have arrived. A truncated batch is fetched again. */
 static void take_records(struct bench *bench, const uint8_t *answer, size_t size, double now) {
   size_t at = bench->records_at + 4;
   if (size < at) fail("A fetch's answer of %zu bytes is too short", size);
@@ -149,7 +149,7 @@ static void take_records(struct bench *bench, const uint8_t *answer, size_t size
   }
 }
 
-/* Reads what there is. */
+/* Reads the available bytes. */
 static void receive(struct stream *stream) {
   ssize_t got = recv(stream->fd, stream->input + stream->input_bytes, INPUT_BYTES - stream->input_bytes, MSG_DONTWAIT);
   if (got < 0 && errno != EAGAIN && errno != EINTR) fail("Cannot receive: %s", strerror(errno));
@@ -157,7 +157,7 @@ static void receive(struct stream *stream) {
   if (got > 0) stream->input_bytes += (size_t)got;
 }
 
-/* The size of the answer that begins here, or 0 while some of it is still under way. */
+/* Returns the size of the response that starts here, or 0 while it is incomplete. */
 static size_t whole_answer(const struct stream *stream, size_t at) {
   size_t left = stream->input_bytes - at;
   if (left < PREFIX_BYTES) return 0;
@@ -171,7 +171,7 @@ static void check_error(const struct stream *stream, const uint8_t *answer, size
   if (error != 0) fail("The broker answered a %s with error %d", stream->name, error);
 }
 
-/* There is one fetch at a time, so that one answer is all that can be there. */
+/* Only one fetch is in flight, so there is at most one response. */
 static void receive_fetch(struct bench *bench) {
   struct stream *stream = &bench->fetch;
   receive(stream);
@@ -198,7 +198,7 @@ static void receive_acknowledgements(struct bench *bench) {
   memmove(stream->input, stream->input + at, stream->input_bytes);
 }
 
-/* Until the next record is due, or an answer is there. */
+/* Waits until the next record is due or a response arrives. */
 static void wait_for_next(struct bench *bench, struct pollfd polled[2]) {
   double left = bench->sent < bench->total ? due_at(bench, bench->sent) - monotonic_seconds() : 1;
   if (left < 0 || bench->spins) left = 0;
@@ -227,7 +227,7 @@ static void open_stream(struct stream *stream, const char *address) {
 int main(int argc, char **argv) {
   struct bench bench = {.produce.name = "produce", .fetch.name = "fetch", .rate = 1000, .warm_up_seconds = 1, .seconds = 5};
   parse(argc, argv, &bench);
-  /* The kernel may round a sleep up by 50 µs unless it is told otherwise. */
+  /* By default, the kernel may extend a sleep by 50 µs of timer slack. */
   prctl(PR_SET_TIMERSLACK, 1);
   open_stream(&bench.produce, bench.address);
   open_stream(&bench.fetch, bench.address);

@@ -1,15 +1,15 @@
 /*
- * Produces to, or consumes from, all partitions of an existing topic by librdkafka, as fast as it goes.
+ * Produces to, or consumes from, all partitions of an existing topic with librdkafka, as fast as possible.
  *
  *   librdkafka -b HOST:PORT -t TOPIC -p PARTITIONS -n MESSAGES [-s BYTES] [-T SECONDS] [-P PRODUCERS] [-r] [-C]
  *              [-X name=value]...
  *
- * Producing spreads the messages evenly over the partitions in turn, as keys would; -r leaves the choice to librdkafka,
- * which stays with a partition for a while ("sticky"). It ends after MESSAGES, or when SECONDS are over, whichever comes
- * first. The clock runs from the first message to the last delivery report; a message to each partition goes ahead, so
- * that connections are up. With -P so many producers share the messages, each a librdkafka of its own with its own
- * connection. -C consumes MESSAGES from the beginning of the partitions instead; its clock begins behind the first ones
- * that come. -X sets any of librdkafka's properties (acks, linger.ms, compression.codec, batch.num.messages …).
+ * Messages are produced round-robin over the partitions, as evenly as keys would spread them; -r uses librdkafka's sticky
+ * partitioner instead. The run ends after MESSAGES or SECONDS, whichever comes first. Time is measured from the first
+ * message to the last delivery report, after one warm-up message per partition has opened the connections. With -P, that
+ * many producers share the messages, each with its own librdkafka instance and connection. -C instead consumes MESSAGES
+ * from the beginning of the partitions, and starts the clock after the first batch. -X sets any librdkafka property (acks,
+ * linger.ms, compression.codec, batch.num.messages …).
  *
  * Prints one line: {"messages":…,"bytes":…,"seconds":…,"cpuSeconds":…}; bytes are those of the values.
  */
@@ -23,7 +23,7 @@
 #include "wire.h"
 
 #define PRODUCERS_MAX 100
-/* Delivery reports are polled for at every so many messages, which costs less than at each. */
+/* Delivery reports are polled once per this many messages, which is cheaper than polling for each. */
 #define POLL_EVERY 16
 
 struct settings {
@@ -42,7 +42,7 @@ struct producer {
   rd_kafka_t *kafka;
   rd_kafka_topic_t *topic;
   struct values values;
-  /* Its share of all messages. */
+  /* This producer's share of the messages. */
   uint64_t messages;
   uint64_t produced;
   uint64_t reported;
@@ -169,6 +169,6 @@ int main(int argc, char **argv) {
   printf("{\"messages\":%llu,\"bytes\":%llu,\"seconds\":%.6f,\"cpuSeconds\":%.6f}\n", (unsigned long long)outcome.messages,
          (unsigned long long)outcome.bytes, outcome.seconds, outcome.cpu_seconds);
   fflush(stdout);
-  /* Closing takes librdkafka a while and measures nothing. */
+  /* Skip closing librdkafka, which is slow and not part of the measurement. */
   _exit(0);
 }

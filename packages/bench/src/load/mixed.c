@@ -1,17 +1,16 @@
 /*
- * Produces to an existing topic at a steady rate while others consume it from its beginning, all by librdkafka.
+ * Produces to an existing topic at a steady rate while consumers read it from the beginning, all with librdkafka.
  *
  *   mixed -b HOST:PORT -t TOPIC -p PARTITIONS -n MESSAGES [-m PRODUCED] [-s BYTES] [-r RATE] [-c CONSUMERS]
  *         [-T SECONDS] [-O SAMPLES] [-X name=value]...
  *
- * Each of the consumers, a librdkafka of its own, is done once MESSAGES have come to it from all partitions together.
- * The producer sends RATE messages a second of BYTES each to the partitions in turn until it has sent PRODUCED, or,
- * without -m, until all consumers are done. So consumers stay at the tail where the topic is empty before (-m as large
- * as -n), and read history where it is not. A message to each partition goes ahead, which consumers see too; the
- * producer begins once something has come to all of them. The load is open: a message is due at its time, and its time
- * counts from when it was due. Not to be done after SECONDS is a failure. -X sets properties of the producer's
- * librdkafka; -c 0 leaves the consumers out, and -m is needed. SAMPLES is a file for the times of acknowledgements:
- * lines of whole nanoseconds.
+ * Each consumer is a separate librdkafka instance, and finishes after MESSAGES from all partitions together. The producer
+ * sends RATE messages per second of BYTES each, round-robin over the partitions, until it has sent PRODUCED, or without -m
+ * until all consumers have finished. So consumers read the tail if the topic starts empty (-m equal to -n), and history
+ * otherwise. One warm-up message is sent to each partition, which consumers also see; the producer starts once every
+ * consumer has received something. The load is open-loop: each message is due on schedule, and is measured from its due
+ * time. The run fails if it has not finished after SECONDS. -X sets properties of the producer. -c 0 runs no consumers, and
+ * requires -m. SAMPLES is an output file with the acknowledgement latencies, one integer of nanoseconds per line.
  *
  * Prints one line, times in ms: {"produced":…,"seconds":…,"consumed":…,"consumedBytes":…,"consumeSeconds":…,
  * "acknowledged":{"p50":…,"p99":…,"p999":…,"max":…},"late":{…},"cpuSeconds":…}. `produced` are all that were
@@ -31,7 +30,7 @@
 #include "wire.h"
 
 #define CONSUMERS_MAX 64
-/* How long the producer sleeps, or serves delivery reports, before it looks what is due, in ms. */
+/* How long the producer sleeps or serves delivery reports before it checks for due messages, in ms. */
 #define TICK_MS 1
 
 struct settings {
@@ -117,7 +116,7 @@ static double due_at(const struct producer *producer, uint64_t message) {
   return producer->start + (double)message / producer->settings->rate;
 }
 
-/* Messages are marked with their number from 1 on; those that went ahead of the clock with 0. */
+/* Messages are tagged with their number, starting at 1. Warm-up messages are tagged with 0. */
 static void on_delivery(rd_kafka_t *kafka, const rd_kafka_message_t *message, void *opaque) {
   (void)kafka;
   struct producer *producer = opaque;
@@ -156,7 +155,7 @@ static void send_due(struct producer *producer) {
   }
 }
 
-/* Ends when there is nothing to produce any more. */
+/* Returns when there is nothing left to produce. */
 static void run_producer(struct producer *producer, const atomic_size_t *running) {
   const struct settings *settings = producer->settings;
   producer->start = monotonic_seconds();
@@ -181,11 +180,11 @@ static void start_consumers(struct consumer *consumers, const struct settings *s
     consumers[i] = (struct consumer){.settings = settings, .waiting = &waiting, .running = running};
     if (pthread_create(&consumers[i].thread, NULL, run_consumer, &consumers[i]) != 0) fail("Cannot start a thread");
   }
-  /* A consumer to which nothing comes ends the process by itself. */
+  /* A consumer that receives nothing exits the process by itself. */
   while (atomic_load(&waiting) > 0) usleep(TICK_MS * 1000);
 }
 
-/* Adds up what they consumed, and answers how long the slowest one took for it. */
+/* Sums what the consumers read, and returns the duration of the slowest one. */
 static double join_consumers(struct consumer *consumers, size_t count, double producer_start, struct consumed *all) {
   double slowest = 0;
   for (size_t i = 0; i < count; i++) {
@@ -220,6 +219,6 @@ int main(int argc, char **argv) {
   print_times("late", &producer.late_ms);
   printf(",\"cpuSeconds\":%.6f}\n", cpu_seconds() - cpu);
   fflush(stdout);
-  /* Closing takes librdkafka a while and measures nothing. */
+  /* Skip closing librdkafka, which is slow and not part of the measurement. */
   _exit(0);
 }

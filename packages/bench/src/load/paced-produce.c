@@ -1,15 +1,15 @@
 /*
- * Sends prebuilt Produce requests at a steady rate, over each of many connections in turn, and times the answers. The
- * load is open: a request is due at its time whether or not earlier ones were answered, and its time counts from when it
- * was due. So a stall of the broker, or of this program, is seen by every request that it holds up.
+ * Sends prebuilt Produce requests at a steady rate, round-robin over many connections, and measures their latency. The load
+ * is open-loop: each request is due on schedule, regardless of earlier responses, and is measured from its due time. So a
+ * stall of the broker or of this program affects every request that it delays.
  *
  *   paced-produce -b HOST:PORT -f FRAMES -e ERROR_AT [-c CONNECTIONS] [-r RATE] [-w WARM_UP_SECONDS] [-t SECONDS]
  *                 [-O SAMPLES]
  *
- * FRAMES is a frame file (wire.h): connection i sends frame i, or begins again at the first where there are fewer.
- * ERROR_AT is where the int16 error code stands in a response frame, prefix included. RATE is that of all connections
- * together, a second. Between two requests the process sleeps. SAMPLES is a file for the times of
- * acknowledgements after the warm-up: lines of whole nanoseconds.
+ * FRAMES is a frame file (wire.h): connection i sends frame i, modulo the number of frames. ERROR_AT is the position of the
+ * int16 error code in a response frame, including its prefix. RATE is the total per second for all connections. The process
+ * sleeps between requests. SAMPLES is an output file with the acknowledgement latencies after the warm-up, one integer of
+ * nanoseconds per line.
  *
  * Prints one line, times in ms, of the requests after the warm-up (allRequests: with it):
  * {"requests":…,"allRequests":…,"acknowledged":{"p50":…,"p99":…,"p999":…,"max":…},"late":{…},"cpuSeconds":…}
@@ -30,10 +30,10 @@
 #include "times.h"
 
 #define CONNECTIONS_MAX 10000
-/* What a connection may have unanswered: a stall of many seconds at the rates that this is for. */
+/* The maximum number of in-flight requests per connection. It covers a stall of many seconds at the intended rates. */
 #define DEPTH 64
 #define EVENTS_MAX 256
-/* How long the last answers may take, in seconds. */
+/* The timeout for the last responses, in seconds. */
 #define DRAIN_SECONDS_MAX 30
 
 struct bench {
@@ -106,7 +106,7 @@ static void take_answers(struct bench *bench, struct connection *connection) {
   }
 }
 
-/* Until the next request is due, or an answer is there. An epoll can itself be polled, by nanoseconds. */
+/* Waits until the next request is due or a response arrives. Polling the epoll descriptor gives nanosecond resolution. */
 static void wait_for_next(const struct bench *bench) {
   double left = bench->sent < bench->total ? due_at(bench, bench->sent) - monotonic_seconds() : 1;
   if (left < 0) left = 0;
@@ -133,7 +133,7 @@ static void run(struct bench *bench) {
 int main(int argc, char **argv) {
   struct bench bench = {.connection_count = 1, .rate = 1000, .warm_up_seconds = 1, .seconds = 5};
   parse(argc, argv, &bench);
-  /* The kernel may round a sleep up by 50 µs unless it is told otherwise. */
+  /* By default, the kernel may extend a sleep by 50 µs of timer slack. */
   prctl(PR_SET_TIMERSLACK, 1);
   bench.warm_up = (size_t)(bench.warm_up_seconds * bench.rate);
   bench.total = bench.warm_up + (size_t)(bench.seconds * bench.rate);

@@ -1,12 +1,12 @@
 /*
- * Sends prebuilt Produce requests over several connections, each with up to DEPTH of them unanswered, and counts the
- * answers. Meant to cost far less than the broker it drives (connection.h).
+ * Sends prebuilt Produce requests over several connections, each with up to DEPTH in flight, and counts the responses.
+ * Designed to cost far less than the broker that it drives (connection.h).
  *
  *   raw-produce -b HOST:PORT -f FRAMES -e ERROR_AT [-c CONNECTIONS] [-d DEPTH] [-w WARM_UP_SECONDS] [-t SECONDS]
  *
- * FRAMES is a frame file (wire.h): connection i sends frame i, or begins again at the first where there are fewer.
- * ERROR_AT is where the int16 error code stands in a response frame, prefix included. With acks=0 there are no answers:
- * not for this program. Prints one line, of the time after the warm-up (allRequests: with it, and what was on its way):
+ * FRAMES is a frame file (wire.h): connection i sends frame i, modulo the number of frames. ERROR_AT is the position of the
+ * int16 error code in a response frame, including its prefix. acks=0 is not supported, because it has no responses. Prints
+ * one line for the time after the warm-up (allRequests includes the warm-up and the final in-flight requests):
  * {"requests":…,"seconds":…,"cpuSeconds":…,"allRequests":…}
  */
 #include <stdio.h>
@@ -17,7 +17,7 @@
 #include "connection.h"
 
 #define CONNECTIONS_MAX 1024
-/* How long the last answers may take, in seconds. */
+/* The timeout for the last responses, in seconds. */
 #define DRAIN_SECONDS_MAX 30
 
 struct settings {
@@ -48,7 +48,7 @@ static struct settings parse(int argc, char **argv) {
   return settings;
 }
 
-/* Serves whatever is ready until the time has come, or, once nothing more is queued, until all is answered. */
+/* Serves ready connections until the deadline, or, once nothing more is queued, until all responses have arrived. */
 static void run_until(int epoll, struct connection *connections, const struct settings *settings, double end, int queueing) {
   struct epoll_event events[CONNECTIONS_MAX];
   double now;

@@ -33,7 +33,7 @@ static void make_word(char *word, size_t rank, uint32_t *state) {
   *word = '\0';
 }
 
-/* The word of rank r comes about as often as 1 / r. */
+/* The word of rank r has a frequency of about 1 / r. */
 static size_t choose_rank(uint32_t *state) {
   double share = (double)next_random(state) / 4294967296.0;
   return (size_t)exp(share * log(WORDS)) - 1;

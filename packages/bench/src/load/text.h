@@ -7,10 +7,10 @@
 
 #include <stddef.h>
 
-/* More than the largest batches of a few partitions together, so that none holds a passage twice. */
+/* Larger than the largest batches of a few partitions together, so that no batch repeats a passage. */
 #define TEXT_BYTES (8 * 1024 * 1024)
 
-/* Values of one size, taken from a text one behind the other; at its end they begin again, a little further on. */
+/* Consecutive values of one size from a text. At its end they wrap around, with a small shift. */
 struct values {
   char *text;
   size_t bytes;

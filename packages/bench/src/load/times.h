@@ -12,7 +12,7 @@ struct times {
 
 struct times make_times(size_t count_max);
 
-/* More than there is room for ends the process. */
+/* Exits the process if the capacity is exceeded. */
 void add_time(struct times *times, double ms);
 
 /* Writes the times to a file, each as a line of whole nanoseconds. */

@@ -1,13 +1,13 @@
 /*
- * Produces in transactions by librdkafka, as fast as it goes.
+ * Produces transactions with librdkafka, as fast as possible.
  *
  *   transactions -b HOST:PORT -t TOPIC -p PARTITIONS -n RECORDS -s BYTES -T SECONDS [-P PRODUCERS] -O SAMPLES
  *                [-F] [-X name=value]...
  *
- * Each producer writes transactions of RECORDS, spread evenly over the partitions, one behind the other until SECONDS are
- * over. The first one of each producer is not counted. SAMPLES gets the time of each transaction, from its beginning until
- * its commit is acknowledged, as lines of nanoseconds. With -F there are no transactions: each producer waits at the same
- * places until its records are acknowledged.
+ * Each producer writes back-to-back transactions of RECORDS, spread evenly over the partitions, for SECONDS. Each
+ * producer's first transaction is not counted. SAMPLES receives the latency of each transaction, from its start until its
+ * commit is acknowledged, in nanoseconds per line. -F disables transactions: each producer instead waits for
+ * acknowledgements at the same points.
  *
  * Prints one line: {"transactions":…,"messages":…,"bytes":…,"seconds":…,"cpuSeconds":…,"committed":{"p50":…,…}}, times in ms.
  */
@@ -145,6 +145,6 @@ int main(int argc, char **argv) {
   print_times("committed", &times);
   printf("}\n");
   fflush(stdout);
-  /* Closing takes librdkafka a while and measures nothing. */
+  /* Skip closing librdkafka, which is slow and not part of the measurement. */
   _exit(0);
 }

@@ -1,9 +1,9 @@
 /*
  * What the load generators share: a connection, frames that were built beforehand, the clock, the process's CPU time.
  *
- * A frame file holds requests one after another, each with its length prefix, as they go over the wire. The generators
- * change only the correlation id of a request and look only at the places of a response that they are told, so that
- * they know nothing else of the protocol and cost next to nothing.
+ * A frame file contains consecutive length-prefixed requests in wire format. The generators change only the correlation id
+ * of a request, and read only the response positions given on their command line, so they need no other protocol knowledge
+ * and cost almost nothing.
  */
 #ifndef OTTLA_BENCH_WIRE_H
 #define OTTLA_BENCH_WIRE_H
@@ -25,13 +25,13 @@ struct frame {
 /* Prints to standard error and ends the process with status 1. */
 void fail(const char *format, ...) __attribute__((format(printf, 1, 2), noreturn));
 
-/* A connected TCP socket without Nagle's delay; `address` is HOST:PORT, the host as digits. */
+/* Returns a connected TCP socket with Nagle's algorithm disabled. `address` is HOST:PORT with a numeric host. */
 int connect_to(const char *address);
 
-/* Reads a frame file whole; answers how many frames there are and allocates them. */
+/* Reads a whole frame file, allocates the frames, and returns their number. */
 size_t read_frames(const char *path, struct frame **frames);
 
-/* Sends everything, waiting as long as the peer makes us wait. */
+/* Sends all bytes, blocking as long as necessary. */
 void send_all(int fd, const void *bytes, size_t size);
 
 uint16_t read_uint16(const uint8_t *at);
@@ -45,7 +45,7 @@ double monotonic_seconds(void);
 /* User and system time of all threads of this process. */
 double cpu_seconds(void);
 
-/* A whole or broken number from the command line, at least `least`. */
+/* Parses an integer or decimal command-line argument, which must be at least `least`. */
 double number_argument(char option, const char *text, double least);
 
 #endif

@@ -1,10 +1,10 @@
 /**
- * Rows of latencies: a record of 1 KB each millisecond. The time counts from when the record was due to be sent to its
- * receipt in a long-poll fetch.
+ * Latency rows: one 1 KB record per millisecond. Latency is measured from when the record was due to be sent until a long-poll fetch
+ * receives it.
  *
- * Between two records the generator sleeps. A generator with busy waiting would take a core from the broker, which would
- * cost brokers with many threads more than Ottla. But a sleeping generator wakes up late, by about as much time as Ottla's
- * answer takes. So the project's targets are measured with busy waiting, and only for Ottla.
+ * The generator sleeps between records. Busy waiting would take a core from the broker, which would hurt multithreaded brokers more than
+ * Ottla. But a sleeping generator wakes up late, by about as much as Ottla's response time. So the project's targets are measured with busy
+ * waiting, and only for Ottla.
  */
 import { numberOf, runGenerator } from '../child.ts'
 import type { Durability } from '../contestants/contestant.ts'

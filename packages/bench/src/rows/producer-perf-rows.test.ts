@@ -11,7 +11,7 @@ test('the last line of kafka-producer-perf-test has the result', () => {
   assert.deepEqual(parsePerfOutput(`${PROGRESS}\n${SUMMARY}\n`), expected)
 })
 
-test('an incomplete run has no figures', () => {
+test('an incomplete run has no result', () => {
   assert.equal(parsePerfOutput(`${PROGRESS}\n`), null)
   assert.equal(parsePerfOutput(''), null)
 })

@@ -11,7 +11,7 @@ interface Entry {
   readonly key: string | null
   /** `maybe`: a transaction with the record has an unknown outcome. */
   state: 'new' | 'maybe' | 'processed'
-  /** It was filtered out or became a dead letter at least once. */
+  /** Whether the record was filtered out or dead-lettered at least once. */
   mayLackOutput: boolean
 }
 

@@ -16,7 +16,7 @@ const GRACE_MS = 6_000
 const WORK_STEP_MS = 400
 
 export class Worker {
-  /** Its host. */
+  /** Also the name of the worker's host. */
   readonly name: string
   readonly topics: readonly string[]
   /** The time from which the worker holds no records. */

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { REPOSITORY_ROOT } from '@ottla/base/testing/seeds.ts'
 
 const IMPORTS_SEEDS = /from '(@ottla\/base|\.\.?)\/testing\/(seeds|fast-check)\.ts'/
-/** They test the seeds themselves, or run scenarios that the search runs directly. */
+/** These files test the seeds themselves, or run scenarios that the search runs directly. */
 const EXCLUDED = ['packages/base/src/testing/seeds.test.ts', 'packages/simulator/**']
 
 /** Paths in the repository. */

@@ -9,7 +9,7 @@ import { modelFiles } from './model-files.ts'
 import { SCENARIOS } from './scenarios.ts'
 import { Worker } from './worker.ts'
 
-/** Of each scenario. */
+/** The number of fixed seeds per scenario. */
 const SEEDS = 12
 const WORKERS_MAX = 4
 

@@ -222,7 +222,7 @@ export function checkReplica({ records, open, ...place }: CommittedLog, brokerId
   return [...wrong, ...hanging].map((told) => `${told} in ${nameOf(place)} on ${brokerId}`)
 }
 
-/** Keys that are there although they were deleted below `endOffset`, or never committed. */
+/** Returns the keys that are present although they were deleted below `endOffset`, or never committed. */
 function undead(
   { records, endOffset }: Pick<NewestReading, 'records'> & { endOffset: number },
   { writes, abortedKeys }: Written,

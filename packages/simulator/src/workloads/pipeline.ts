@@ -20,7 +20,7 @@ export interface PipelineOptions {
   readonly leaderOf: (place: Place) => number
 }
 
-/** Its connections carry nothing else. */
+/** The connections of this lane carry no other requests. */
 const LANE = 'producer 1000'
 const PAUSE_MS_MAX = 60
 const BURST = 10

@@ -1,4 +1,4 @@
-// Arguments: bootstrap, topic prefix, records. What this program does is said in tests/README.md.
+// Arguments: bootstrap, topic prefix, records. tests/README.md describes this program.
 package main
 
 import (
@@ -156,7 +156,7 @@ func (t trip) member(ctx context.Context, protocol string, read *reading, wanted
 	if err != nil {
 		return err
 	}
-	// Which leaves the group.
+	// Closing the client leaves the group.
 	defer client.Close()
 	if err := t.read(ctx, client, read, wanted); err != nil {
 		return err
@@ -181,13 +181,13 @@ func (t trip) member(ctx context.Context, protocol string, read *reading, wanted
 	return refused
 }
 
-// By partition the number of the next record, and how many came.
+// The next record number of each partition, and the total received.
 type reading struct {
 	next  []int
 	count int
 }
 
-// Reads until there are as many as wanted; what comes beyond is left alone.
+// Reads the wanted number of records, and ignores any further ones.
 func (t trip) read(ctx context.Context, client *kgo.Client, read *reading, wanted int) error {
 	for read.count < wanted {
 		fetches := client.PollFetches(ctx)
@@ -208,7 +208,7 @@ func (t trip) read(ctx context.Context, client *kgo.Client, read *reading, wante
 	return nil
 }
 
-// Every tenth is a tombstone.
+// Every tenth record is a tombstone.
 func (t trip) record(number int) *kgo.Record {
 	var value []byte
 	if number%10 != 7 {

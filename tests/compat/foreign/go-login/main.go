@@ -1,5 +1,5 @@
-// Arguments: topic, text, and the login as JSON (tests/compat/logins/sasl-fixture.ts). Writes the text, and prints what the topic has. If the
-// broker refuses the login, prints the error and ends.
+// Arguments: topic, text, and the credentials as JSON (tests/compat/logins/sasl-fixture.ts). Produces the text, and prints
+// the topic's contents. If authentication fails, prints the error and exits.
 package main
 
 import (

@@ -38,7 +38,7 @@ func (t trip) member(read *reading, wanted int) error {
 	if err != nil {
 		return err
 	}
-	// Which leaves the group.
+	// Closing the consumer leaves the group.
 	defer group.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()

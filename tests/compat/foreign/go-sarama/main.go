@@ -1,4 +1,4 @@
-// Arguments: bootstrap, topic prefix, records. What this program does is said in tests/README.md.
+// Arguments: bootstrap, topic prefix, records. tests/README.md describes this program.
 package main
 
 import (
@@ -85,7 +85,7 @@ func (t trip) config() *sarama.Config {
 	config.Producer.Return.Successes = true
 	config.Producer.Flush.Frequency = 20 * time.Millisecond
 	config.Producer.Partitioner = sarama.NewManualPartitioner
-	// What sarama asks of an idempotent producer.
+	// sarama requires these settings for an idempotent producer.
 	config.Net.MaxOpenRequests = 1
 	return config
 }
@@ -196,7 +196,7 @@ func key(number int) []byte {
 	return []byte(fmt.Sprintf("key %d", number%7))
 }
 
-// Every tenth is a tombstone.
+// Every tenth record is a tombstone.
 func value(number int) []byte {
 	if number%10 == 7 {
 		return nil

@@ -1,4 +1,4 @@
-// Arguments: bootstrap, topic prefix, records. What this program does is said in tests/README.md.
+// Arguments: bootstrap, topic prefix, records. tests/README.md describes this program.
 
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -122,7 +122,7 @@ public class RoundTrip {
         }
     }
 
-    /** Reads until there are as many as wanted; what comes beyond is left alone. */
+    /** Reads the wanted number of records, and ignores any further ones. */
     int read(KafkaConsumer<byte[], byte[]> consumer, int[] next, int wanted) {
         int consumed = 0;
         long end = System.nanoTime() + WAIT.toNanos();
@@ -152,7 +152,7 @@ public class RoundTrip {
         return bytes("key " + number % 7);
     }
 
-    /** Every tenth is a tombstone. */
+    /** Every tenth record is a tombstone. */
     static byte[] value(int number) {
         return number % 10 == 7 ? null : bytes("value " + number + " λόγος " + ".".repeat(number % 300));
     }

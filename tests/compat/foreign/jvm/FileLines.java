@@ -1,4 +1,4 @@
-// A source of Kafka Connect that writes each line of a file once: Kafka's own comes in no jar that Maven has.
+// A Kafka Connect source that writes each line of a file once. Kafka's own file source is not published on Maven.
 // Settings: file, topic, lines.max, the most lines that a poll returns.
 
 import java.io.IOException;

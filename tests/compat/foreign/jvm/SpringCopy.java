@@ -21,7 +21,8 @@ public class SpringCopy {
 
     public static void main(String[] args) throws Exception {
         String bootstrap = args[0], source = args[1], target = args[2], name = args[3];
-        // After a crash the listener waits this long for its offsets: Spring makes its producer with the first transaction.
+        // After a crash, the listener waits this long for its offsets, because Spring creates its producer with the first
+        // transaction.
         var producers = new DefaultKafkaProducerFactory<byte[], byte[]>(Map.of("bootstrap.servers", bootstrap,
                 "transaction.timeout.ms", 5_000, "reconnect.backoff.max.ms", 200,
                 "key.serializer", ByteArraySerializer.class, "value.serializer", ByteArraySerializer.class));
@@ -42,7 +43,7 @@ public class SpringCopy {
         });
         var container = new KafkaMessageListenerContainer<>(
                 new DefaultKafkaConsumerFactory<byte[], byte[]>(consuming), properties);
-        // It would otherwise leave a record out that has failed ten times.
+        // By default, Spring skips a record that has failed ten times.
         container.setAfterRollbackProcessor(new DefaultAfterRollbackProcessor<>(new FixedBackOff(0, Long.MAX_VALUE)));
         container.start();
         System.out.println("ready");

@@ -19,7 +19,7 @@ public class Words {
         settings.put("processing.guarantee", "exactly_once_v2");
         settings.put("default.key.serde", Serdes.StringSerde.class);
         settings.put("default.value.serde", Serdes.StringSerde.class);
-        // So that each count is written, and a wrong one seen.
+        // Emits every count, so that a wrong one is visible.
         settings.put("statestore.cache.max.bytes", 0);
         settings.put("commit.interval.ms", 100);
         settings.put("num.stream.threads", 2);

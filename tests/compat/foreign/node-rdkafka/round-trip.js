@@ -1,4 +1,4 @@
-// Arguments: bootstrap, topic prefix, records. What this program does is said in tests/README.md. It runs on the
+// Arguments: bootstrap, topic prefix, records. tests/README.md describes this program. It runs on the
 // machine's own Node, for which npm has built the package, and so shares nothing with the TypeScript programs.
 import { deepStrictEqual } from 'node:assert'
 import { createRequire } from 'node:module'
@@ -110,7 +110,7 @@ async function read(consumer, codec, next, wanted) {
   return consumed
 }
 
-/** Every tenth is a tombstone. */
+/** Every tenth record is a tombstone. */
 function recordOf(number, codec) {
   return {
     partition: number % PARTITIONS,

@@ -18,7 +18,7 @@ def key_of(number):
 
 
 def value_of(number):
-    """Every tenth is a tombstone."""
+    """Every tenth record is a tombstone."""
     return None if number % 10 == 7 else f"value {number} λόγος {'.' * (number % 300)}".encode()
 
 
@@ -37,7 +37,7 @@ class Check:
         self.count = 0
 
     def offsets(self):
-        """By partition, the one behind what was taken."""
+        """The next offset to consume, by partition."""
         return {partition: number // PARTITIONS for partition, number in enumerate(self.next)}
 
     def take(self, *, partition, offset, key, value, timestamp, headers):
@@ -59,7 +59,7 @@ class Check:
 
 
 def in_group(member, protocol, *, bootstrap, topic, codec, records):
-    """Two members, one after the other, read half of a topic each; answers how many records both had together."""
+    """Two successive members each read half of a topic. Returns the total number of records."""
     check = Check(codec, records // 2)
     settings = {"bootstrap": bootstrap, "topic": topic, "group": f"{topic}-{protocol}", "protocol": protocol}
     member(check, **settings)

@@ -1,4 +1,4 @@
-"""Arguments: bootstrap, topic prefix, records. What this program does is said in tests/README.md."""
+"""Arguments: bootstrap, topic prefix, records. tests/README.md describes this program."""
 
 import time
 

@@ -1,4 +1,4 @@
-//! Arguments: bootstrap, topic prefix, records. What this program does is said in tests/README.md.
+//! Arguments: bootstrap, topic prefix, records. tests/README.md describes this program.
 
 use std::time::{Duration, Instant};
 
@@ -145,7 +145,7 @@ fn member(
     Ok(consumed)
 }
 
-/// Reads as many as wanted; what comes beyond is left alone.
+/// Reads the wanted number of records, and ignores any further ones.
 fn read(consumer: &BaseConsumer, codec: &str, next: &mut [usize], wanted: usize) -> Result<usize, Failure> {
     let mut consumed = 0;
     let end = Instant::now() + WAIT;
@@ -183,7 +183,7 @@ fn key(number: usize) -> String {
     format!("key {}", number % 7)
 }
 
-/// Every tenth is a tombstone.
+/// Every tenth record is a tombstone.
 fn value(number: usize) -> Option<String> {
     (number % 10 != 7).then(|| format!("value {number} λόγος {}", ".".repeat(number % 300)))
 }
