@@ -55,7 +55,7 @@ try {
     losesPower: values.power,
     report: progress,
   })
-  process.stdout.write(`\nall promises kept: ${described(summary)}\n`)
+  process.stdout.write(`\nall guarantees held: ${described(summary)}\n`)
 } finally {
   if (!values.keep) directory[Symbol.dispose]()
 }

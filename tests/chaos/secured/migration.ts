@@ -55,7 +55,7 @@ try {
     const told = Object.entries(gaps).map(([kind, ms]) => `${kind} ${ms} ms`)
     say(`${name}: without an acknowledgement for ${told.join(', ')} at most`)
   }
-  say(`all of ${await load.finish(client)} acknowledged records are there, once and in order`)
+  say(`all ${await load.finish(client)} acknowledged records are stored once and in order`)
 } catch (error) {
   throw new Error(`The brokers' logs are\n${cluster.brokers.logs}`, { cause: error })
 }

@@ -62,9 +62,9 @@ async function certifyEverything(): Promise<void> {
 const STEPS: readonly (readonly [string, () => Promise<void>])[] = [
   ['each broker is killed by kill -9', killAll],
   ['each broker is restarted', restartAll],
-  ['a second authority is trusted', () => trustEverywhere(both)],
-  ['all certificates are exchanged for those of the second authority', certifyEverything],
-  ['the first authority is not trusted any more', () => trustEverywhere([next])],
+  ['a second CA is trusted', () => trustEverywhere(both)],
+  ['all certificates are rotated to the second CA', certifyEverything],
+  ['the first CA is no longer trusted', () => trustEverywhere([next])],
 ]
 
 await using client = await cluster.openClient(both)
@@ -78,7 +78,7 @@ try {
   }
   await using later = await cluster.openClient([next])
   await assert.rejects(cluster.openClient([old]), /not trusted/)
-  say(`all of ${await load.finish(later)} acknowledged records are there, once and in order`)
+  say(`all ${await load.finish(later)} acknowledged records are stored once and in order`)
 } catch (error) {
   throw new Error(`The brokers' logs are\n${brokers.logs}`, { cause: error })
 }

@@ -67,4 +67,4 @@ for await (const { partition, value } of consumer.records({ signal: AbortSignal.
 for (const values of found) assert.deepEqual(values, expected)
 isOver.resolve()
 await assert.rejects(vanished)
-console.log(`All ${found.flat().length} committed records are there, and the abandoned transaction was aborted`)
+console.log(`All ${found.flat().length} committed records survived, and the abandoned transaction was aborted`)

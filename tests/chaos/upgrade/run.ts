@@ -25,7 +25,7 @@ async function upgrade(mixed: UpgradeFixture): Promise<void> {
   for (const id of await mixed.inOrder()) {
     const refusal = await mixed.raise(HIGHEST)
     assert.equal(refusal?.error, 'INVALID_UPDATE_VERSION')
-    say(`level ${HIGHEST} is refused: ${refusal.message}`)
+    say(`level ${HIGHEST} is rejected: ${refusal.message}`)
     await mixed.become(id, OTTLA)
     say(`broker ${id} is of this version; no acknowledgement for ${mixed.load.takeLongestGapMs()} ms at most`)
   }
@@ -42,7 +42,7 @@ async function isRefused(mixed: UpgradeFixture, ottla: string): Promise<void> {
     () => assert.fail(`broker ${id} of the other revision starts at level ${HIGHEST}`),
     (error: { errors?: string }) => error.errors ?? String(error),
   )
-  say(`broker ${id} of the other revision is refused: ${refused.trim().split('\n').at(0)}`)
+  say(`broker ${id} of the other revision fails to start: ${refused.trim().split('\n').at(0)}`)
   await mixed.cluster.restart(id!, { ottla: OTTLA })
 }
 
@@ -60,7 +60,7 @@ async function main(revision: string | undefined): Promise<void> {
       await upgrade(mixed)
       await isRefused(mixed, other.ottla)
     }
-    say(`all of ${await mixed.finish()} acknowledged records are there, once and in order`)
+    say(`all ${await mixed.finish()} acknowledged records are stored once and in order`)
   } catch (error) {
     throw new Error(`The brokers' logs are\n${mixed.cluster.logs}`, { cause: error })
   }

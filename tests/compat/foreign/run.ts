@@ -64,7 +64,7 @@ async function roundTrip(client: ForeignClient, steps: Step[]): Promise<string> 
   const prefix = client.name.replace(/[^a-z]+/g, '-')
   const { output, errors, exitCode } = await run(program, [...args, broker.bootstrap, prefix, String(RECORDS)])
   steps.push({ command: `${client.name} BOOTSTRAP ${prefix} ${RECORDS}`, code: exitCode, output: output + errors })
-  assert.equal(exitCode, 0, `The program ends well, it said:\n${output}${errors}`)
+  assert.equal(exitCode, 0, `The program failed:\n${output}${errors}`)
   const said = saidIn(output.toString())
   assert(said.ok, said.error)
   assert.equal(said.produced, ALL, 'All records were produced')

@@ -70,7 +70,7 @@ async function newerIfAny(): Promise<GroupClient[]> {
   try {
     return await fetchNewerClients()
   } catch (error) {
-    console.error(`Left out, the Java client and librdkafka 2.12: ${error instanceof Error ? error.message : error}`)
+    console.error(`Skipping the Java client and librdkafka 2.12: ${error instanceof Error ? error.message : error}`)
     return []
   }
 }

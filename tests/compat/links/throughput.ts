@@ -139,12 +139,12 @@ async function main(): Promise<void> {
 
   const own = stack.use(await BrokerProcess.start({ dataDir: directory.of('own') }))
   const here = stack.use(await openClient({ bootstrap: own.bootstrap }))
-  console.log(`CPU at rest without a link: ${await costOfRest(costsOf(own, source))}`)
+  console.log(`Idle CPU without a link: ${await costOfRest(costsOf(own, source))}`)
   await ottlaAt(own.bootstrap)(['link', 'create', 'copy', '--from', source.bootstrap, '--topics', TOPIC])
   await untilBegun(here, () => true)
   await measure('link', costsOf(own, source), async () => await untilCopied(here))
   await sleep(5_000)
-  console.log(`CPU at rest with a link: ${await costOfRest(costsOf(own, source))}`)
+  console.log(`Idle CPU with a link: ${await costOfRest(costsOf(own, source))}`)
 }
 
 await main()

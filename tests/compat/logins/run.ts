@@ -17,7 +17,7 @@ async function main(wanted: readonly string[]): Promise<number> {
     wanted,
   )
   await using broker = await SaslFixture.start()
-  console.log('| client | mechanism | TLS | writes and reads | is refused | after the broker’s refusal | says |')
+  console.log('| client | mechanism | TLS | writes and reads | fails after | after the broker’s rejection | error |')
   console.log('| --- | --- | --- | --- | --- | --- | --- |')
   let failed = 0
   for (const { trial } of trials) failed += (await runOne(trial, broker)) ? 0 : 1

@@ -43,7 +43,7 @@ async function halves(session: ToolSession, protocol: GroupProtocol): Promise<vo
     return linesOf(await session.succeed('kafka-console-consumer', [...args, ...bounds]))
   }
   const first = await member(FIRST_RECORDS)
-  assert.equal(first.length, FIRST_RECORDS, 'The first member reads as many as it was told')
+  assert.equal(first.length, FIRST_RECORDS, 'The first member reads the requested number of records')
   assert.equal(await committed(session, topic), FIRST_RECORDS, 'What it has read is committed, and no more')
   const second = await member(ALL - FIRST_RECORDS)
   assert.deepEqual([...first, ...second].toSorted(), values, 'Both together read each record once')

@@ -44,7 +44,7 @@ async function withMember(session: ToolSession, protocol: GroupProtocol): Promis
     await member
   }
   const [row] = rowsIn(await describe(session, group))
-  assert.equal(row!['CONSUMER-ID'], '-', 'Nobody has the partition any more')
+  assert.equal(row!['CONSUMER-ID'], '-', 'No member owns the partition anymore')
   assert.equal(ofGroup(await groups(session, ['--list', '--state', 'empty']), group)['STATE'], 'Empty')
 }
 

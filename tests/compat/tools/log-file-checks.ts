@@ -62,7 +62,7 @@ async function logsAreValid(session: ToolSession, logs: readonly string[]): Prom
   }
   assert.deepEqual([...codecs].toSorted(), [...CODECS].toSorted())
   const deep = await session.succeed('kafka-dump-log', ['--files', logs.join(','), '--deep-iteration'])
-  assert.equal(recordLines(deep).length, next, 'Every record is found behind its batch')
+  assert.equal(recordLines(deep).length, next, 'Every record is listed after its batch')
   const printed = await session.succeed('kafka-dump-log', ['--files', logs.join(','), '--print-data-log'])
   const payloads = recordLines(printed).filter((line) => / payload: [A-Z]{1500}$/.test(line))
   assert.equal(payloads.length, next, 'Every record is shown with its value')

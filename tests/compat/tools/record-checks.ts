@@ -135,5 +135,5 @@ async function untilWritten(session: ToolSession, topic: string, count: number):
   await using connection = await connect(session.address)
   const isWritten = async () => (await endOffset(connection, topic)) >= count
   await waitUntil(`${count} records in "${topic}"`, isWritten, { timeoutMs: WRITTEN_MS_MAX })
-  assert.equal(await endOffset(connection, topic), count, `All records of "${topic}" are there, once each`)
+  assert.equal(await endOffset(connection, topic), count, `All records of "${topic}" are stored exactly once`)
 }

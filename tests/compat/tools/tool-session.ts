@@ -54,7 +54,7 @@ export class ToolSession {
   /** Returns the output of both streams. The tool must exit with the code for a rejected request. */
   async refused(tool: KafkaTool, args: readonly string[], exitCode = REFUSED): Promise<string> {
     const { code, stdout, stderr } = await this.#run(tool, args)
-    assert.equal(code, exitCode, `${tool} ${args.join(' ')} is refused, it said:\n${stdout}${stderr}`)
+    assert.equal(code, exitCode, `${tool} ${args.join(' ')} must fail. Its output:\n${stdout}${stderr}`)
     return stdout + stderr
   }
 

@@ -66,7 +66,7 @@ class ClientFaults {
     events.count('client pause')
     clients.pause(host)
     const endMs = later(() => clients.goOn(host), PAUSE_MS_MAX)
-    log(`${host} stands still until ${endMs}`)
+    log(`${host} is paused until ${endMs}`)
   }
 }
 

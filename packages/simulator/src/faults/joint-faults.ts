@@ -75,7 +75,7 @@ export class JointFaults {
       .map((other) => [`broker-${id}`, `broker-${other}`] as const)
     for (const link of links) cluster.network.cut(...link)
     events.count('isolated crash')
-    log(`broker ${id} is cut off from the other brokers, and will die`)
+    log(`broker ${id} is partitioned from the other brokers, and will crash`)
     after(random.below(BEHIND_MS_MAX), () => {
       if (cluster.isRunning(id)) this.#processes.end(id, { power: random.below(2) === 0 })
       for (const link of links) {
@@ -176,7 +176,7 @@ export class JointFaults {
       later(() => this.#host.start(id))
     }
     events.count('leaders die in turn')
-    log(`${leader} dies while ${behind} is behind, which then dies before ${ahead} has fetched from it`)
+    log(`${leader} crashes while ${behind} is lagging, which then crashes before ${ahead} has fetched from it`)
     network.cut(leader, behind)
     const deathMs = random.below(BEHIND_MS_MAX)
     after(deathMs, () => {
@@ -199,7 +199,7 @@ export class JointFaults {
     const second = this.#host.pick(cluster.ids.filter((id) => id !== first))
     const third = cluster.ids.find((id) => id !== first && id !== second)!
     events.count('brokers die one by one')
-    log(`brokers ${first}, ${second} and ${third} die one by one, and broker ${second} comes back first`)
+    log(`brokers ${first}, ${second} and ${third} crash one by one, and broker ${second} restarts first`)
     let atMs = 0
     const next = (act: () => void): void => {
       atMs += MISSED_MS_MIN + random.below(MISSED_MS_MAX - MISSED_MS_MIN)

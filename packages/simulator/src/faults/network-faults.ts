@@ -45,7 +45,7 @@ export class NetworkFaults {
       cluster.network.cut(broker(id), broker(other))
       endsMs.push(later(() => cluster.network.heal(broker(id), broker(other))))
     }
-    log(`${broker(id)} is cut off from the store and from each other broker until ${endsMs.join(', ')}`)
+    log(`${broker(id)} is partitioned from the store and from each other broker until ${endsMs.join(', ')}`)
   }
 
   #slow(from: string, to: string): void {

@@ -67,7 +67,7 @@ export class OldDataFaults {
       this.#processes.end(id, { power: false })
       cluster.takeDirectory(id, { isNamed })
       events.count('log directory away')
-      log(`a log directory of broker ${id} is away${isNamed ? ', and an empty one is in its place' : ''}`)
+      log(`a log directory of broker ${id} is unmounted${isNamed ? ', and an empty one is in its place' : ''}`)
       this.#host.start(id)
     }
     const isThere = (): boolean => ['none', 'there'].includes(cluster.secondDirectory(id))

@@ -108,7 +108,7 @@ export class ProcessFaults {
     const isWithout = losesLease && cluster.loseLease(id)
     if (isWithout) events.count('pause without lease')
     const endMs = later(() => cluster.continueBroker(id))
-    log(`broker ${id} stands still until ${endMs}${isWithout ? ', and has lost its lease' : ''}`)
+    log(`broker ${id} is paused until ${endMs}${isWithout ? ', and has lost its lease' : ''}`)
   }
 
   #takeMemory(id: number): void {

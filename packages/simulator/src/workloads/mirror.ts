@@ -149,7 +149,7 @@ export class Mirror implements Workload {
   /** Isolates the source for a while. */
   async #cut(): Promise<void> {
     const { network, log } = this.#options
-    log('the source of the mirror is cut off')
+    log('the source of the mirror is unreachable')
     network.cut(SOURCE)
     await this.#pause(this.#random.below(CUT_MS_MAX))
     network.heal(SOURCE)

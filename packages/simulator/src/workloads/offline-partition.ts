@@ -43,7 +43,7 @@ export class AwayPartition implements Workload {
   readonly #random: Random
   readonly #anomalies: string[] = []
   readonly #stop = new AbortController()
-  #left = 'no partition has been away'
+  #left = 'no partition has been offline'
   #running: Promise<void> = Promise.resolve()
 
   constructor(options: AwayPartitionOptions) {
@@ -53,7 +53,7 @@ export class AwayPartition implements Workload {
 
   calmDown(): void {
     this.#running = this.#run().catch((error: Error) => {
-      this.#left = `a partition is away: ${error.message}`
+      this.#left = `a partition is offline: ${error.message}`
     })
   }
 
@@ -145,7 +145,7 @@ export class AwayPartition implements Workload {
     const late = places.filter((place) => !isStable(place)).map(({ partition }) => partition)
     if (late.length === 0) return
     this.#anomalies.push(
-      `held up: readers of partitions ${late.join(', ')} of "${NEAR}" wait for another one that is away`,
+      `held up: readers of partitions ${late.join(', ')} of "${NEAR}" wait for another partition that is offline`,
     )
   }
 

@@ -98,7 +98,7 @@ export class RecreatedTopic implements Workload {
     this.#made++
     this.#partitions = 1
     if (this.#made > 1) events.count('topic made anew')
-    log(`${RECREATED} is made, number ${this.#made}`)
+    log(`${RECREATED} is created, number ${this.#made}`)
   }
 
   /** Returns whether the topic is known to be deleted. */

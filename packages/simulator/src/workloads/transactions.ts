@@ -80,7 +80,7 @@ export class Transactions implements Workload {
 
   unrest(): string | null {
     if (this.#livingCount > 0) return `${this.#livingCount} transactional producers have not ended`
-    if (this.#open === null) return 'nobody knows which transactions are open'
+    if (this.#open === null) return 'the open transactions have not been listed yet'
     return this.#open.length === 0 ? null : `transactions are open: ${this.#open.join(', ')}`
   }
 
