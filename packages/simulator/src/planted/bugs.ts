@@ -83,7 +83,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'truncation-to-high-watermark',
     focus: 'replication',
-    what: 'KIP-101: a new follower cuts its log at its own high watermark, which lags, and compares no leader epochs',
+    what: 'KIP-101: a new follower truncates to its own lagging high watermark instead of comparing leader epochs',
     edits: [
       {
         file: FOLLOWER_ROLE,
@@ -117,7 +117,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'epoch-unknown-to-the-leader',
     focus: 'replication',
-    what: 'KIP-279: a follower whose last epoch its leader does not have keeps what it wrote in it',
+    what: 'KIP-279: a follower keeps the records of its last epoch although the leader does not have that epoch',
     edits: [
       {
         file: PARTITION_READ,
@@ -129,7 +129,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'stale-replica-joins',
     focus: 'replication',
-    what: 'KIP-903: the controller takes a replica into the in-sync set that has been started anew since it was in sync',
+    what: 'KIP-903: the controller adds a replica to the ISR although it has restarted since it caught up',
     edits: [
       {
         file: ISR_PLANS,
@@ -141,13 +141,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'high-watermark-below-min-isr',
     focus: 'replication',
-    what: 'KIP-966: what the last replica in sync has alone counts as committed',
+    what: 'KIP-966: records that only the last in-sync replica has are treated as committed',
     edits: [{ file: REPLICAS, from: 'if (this.isUnderMinIsr(minInSyncReplicas)) return -1', to: '' }],
   },
   {
     name: 'last-replica-without-its-data',
     focus: 'replication',
-    what: 'KIP-966: the last replica in sync comes back with an empty disk and is elected all the same',
+    what: 'KIP-966: the last in-sync replica returns with an empty disk and is still elected',
     edits: [
       {
         file: LIVENESS,
@@ -164,7 +164,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'acknowledged-before-sync',
     focus: 'replication',
-    what: 'The leader counts what it has written as safe before it is synced',
+    what: 'The leader treats its writes as durable before they are synced',
     edits: [
       {
         file: REPLICAS,
@@ -181,7 +181,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'follower-claims-before-sync',
     focus: 'replication',
-    what: 'A follower tells its leader that it has what it has not synced',
+    what: 'A follower reports unsynced records to its leader as replicated',
     edits: [
       {
         file: FOLLOWER_ROLE,
@@ -198,7 +198,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'high-watermark-ahead',
     focus: 'replication',
-    what: 'A new leader takes the silence of a follower that has not fetched from it yet for having everything',
+    what: 'A new leader assumes that a follower that has not fetched yet is fully caught up',
     edits: [
       {
         file: REPLICAS,
@@ -210,7 +210,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'smaller-set-counts-at-once',
     focus: 'replication',
-    what: 'A leader that has proposed to drop followers does not wait for the controller: it commits without them',
+    what: 'A leader that has proposed an ISR shrink commits without those followers before the controller confirms it',
     edits: [
       {
         file: REPLICAS,
@@ -222,7 +222,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'joins-before-it-has-caught-up',
     focus: 'replication',
-    what: 'A follower enters the in-sync set with less than what is committed',
+    what: 'A follower joins the ISR without all committed records',
     edits: [
       {
         file: REPLICAS,
@@ -234,7 +234,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'deposed-leader-acknowledges',
     focus: 'replication',
-    what: 'A deposed leader acknowledges what it alone has had',
+    what: 'A deposed leader acknowledges records that only it has',
     edits: [
       {
         file: LEADER_ROLE,
@@ -246,7 +246,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'stale-partition-epoch',
     focus: 'replication',
-    what: 'The controller takes a change of an in-sync set that was proposed on an older state of it',
+    what: 'The controller accepts an ISR change that is based on stale partition state',
     edits: [
       {
         file: ISR_PLANS,
@@ -258,7 +258,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'fetch-skips-in-mid-batch',
     focus: 'replication',
-    what: 'A fetch from the middle of a batch begins with the batch behind it',
+    what: 'A fetch from the middle of a batch starts at the next batch',
     edits: [
       {
         file: 'storage/src/tail/tail.ts',
@@ -271,7 +271,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'sequences-lost-at-fail-over',
     focus: 'replication',
-    what: 'Followers take no note of idempotent producers: a new leader writes their retries once more',
+    what: 'Followers do not track idempotent producers, so a new leader appends their retries again',
     edits: [
       {
         file: LOG,
@@ -288,7 +288,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'retry-answered-with-another-offset',
     focus: 'replication',
-    what: 'A producer’s retry is answered with the end of the log instead of where the first copy is',
+    what: 'A producer’s retry is acknowledged with the log end offset instead of the original offset',
     edits: [
       { file: LEADER_APPENDS, from: 'baseOffset: batch.baseOffset,', to: 'baseOffset: this.#log.logEndOffset - 1,' },
     ],
@@ -320,7 +320,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'committed-offset-lost-at-fail-over',
     focus: 'groups',
-    what: 'A new coordinator reads its log up to the high watermark that it knows, which lags, not to the end',
+    what: 'A new coordinator loads its log only up to its lagging high watermark, not to the end',
     edits: [
       {
         file: 'broker/src/coordinator/runtime/replay.ts',
@@ -332,7 +332,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'offset-commit-answered-early',
     focus: 'groups',
-    what: 'A commit of offsets is answered before its record is committed',
+    what: 'An offset commit is acknowledged before its record is committed',
     edits: [
       {
         file: 'broker/src/coordinator/runtime/machine-runner.ts',
@@ -361,7 +361,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'no-follower-joins-under-load',
     focus: 'replication',
-    what: 'The high watermark waits for no follower that catches up: under a steady load it never has all that is committed',
+    what: 'The high watermark never waits for a catching-up follower, so under steady load it never has all committed records',
     edits: [
       { file: REPLICAS, from: 'if (syncedOffset < end && this.isJoining(id, rules)) end = syncedOffset', to: '' },
     ],
@@ -369,13 +369,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'compacted-records-stay-in-memory',
     focus: 'retention',
-    what: 'What compaction has removed is served from memory still: a reader gets a key there, and misses its deletion',
+    what: 'Compacted records are still served from memory, so a reader receives a key and misses its tombstone',
     edits: [{ file: LOG_CHANGES, from: 'tail.compactedBelow(endOffset)', to: '' }],
   },
   {
     name: 'caches-outlive-power',
     focus: 'replication',
-    what: 'KIP-966: with write.caching a replica that has lost its power may lead without what it had acknowledged',
+    what: 'KIP-966: with write.caching, a replica that lost power may lead without records that it acknowledged',
     edits: [
       {
         file: 'broker/src/cluster/controller/broker-plans.ts',
@@ -393,7 +393,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'dead-brokers-count-as-enough',
     focus: 'packages/broker/src/cluster/controller/acknowledged.test.ts',
-    what: 'The first broker to return after a crash of all is no candidate, because the others are not fenced yet',
+    what: 'The first broker to return after a full crash is not a candidate, because the others are not fenced yet',
     edits: [
       {
         file: 'broker/src/cluster/controller/partition-change.ts',
@@ -446,7 +446,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'one-directory-loses-all-logs',
     focus: 'journal',
-    what: 'A broker that starts without an unused log directory is no candidate for any of its partitions',
+    what: 'A broker that starts without an unused log directory is not a candidate for any of its partitions',
     edits: [{ file: LIVENESS, from: 'intactLogs?.get(topic.id)?.has(partition.index) !== true', to: 'true' }],
   },
   {
@@ -464,7 +464,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'late-heartbeat-gives-up',
     focus: 'groups',
-    what: 'KIP-848: a late copy of a heartbeat names less than its member has by now, and takes the rest from it',
+    what: 'KIP-848: a delayed duplicate heartbeat lists fewer partitions than its member now owns, and the rest are reassigned',
     edits: [
       {
         file: 'broker/src/coordinator/group/consumer/member-update.ts',
@@ -481,7 +481,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'late-commit',
     focus: 'groups',
-    what: 'A late copy of a commit moves the offset of its group back',
+    what: 'A delayed duplicate commit moves the group’s offset back',
     edits: [
       {
         file: 'broker/src/coordinator/group/stale-requests.ts',
@@ -493,7 +493,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'task-counts-as-given-up-at-once',
     focus: 'groups',
-    what: 'KIP-1071: a task goes to another member of a streams group before the first one has said that it gave the task up',
+    what: 'KIP-1071: a task is assigned to another member of a streams group before its owner has confirmed the revocation',
     edits: [
       {
         file: 'broker/src/coordinator/group/streams/reconcile-tasks.ts',
@@ -505,7 +505,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'late-end-of-transaction',
     focus: 'transactions',
-    what: 'KAFKA-17754: a late copy of EndTxn ends the transaction after the one that it was sent for',
+    what: 'KAFKA-17754: a delayed duplicate EndTxn ends the next transaction',
     edits: [
       {
         file: 'broker/src/coordinator/transaction/decisions.ts',
@@ -517,7 +517,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'late-batch-begins-transaction',
     focus: 'transactions',
-    what: 'KIP-890: a batch whose transaction was aborted while its leader asked the coordinator opens it again, for ever',
+    what: 'KIP-890: a batch whose transaction was aborted during verification reopens it, and the transaction hangs',
     edits: [
       {
         file: 'broker/src/partition/leader/transaction-guards.ts',
@@ -529,7 +529,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'markers-lost-at-fail-over',
     focus: 'transactions',
-    what: 'A new coordinator does not have the partitions marked whose transaction the one before had ended',
+    what: 'A new coordinator does not write the markers of transactions that its predecessor had ended',
     edits: [
       {
         file: 'broker/src/coordinator/transaction/transaction-machine.ts',
@@ -541,7 +541,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'records-before-coordinator-commits',
     focus: 'transactions',
-    what: 'A partition accepts the records of a transaction before the coordinator has committed that it takes part',
+    what: 'A partition accepts transactional records before the coordinator has committed its addition to the transaction',
     edits: [
       {
         file: 'broker/src/coordinator/transaction/transaction-machine.ts',
@@ -555,7 +555,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'coordinator-drops-own-event',
     focus: 'transactions',
-    what: 'A coordinator that rejects requests also drops its own event that markers are due, and nothing repeats it',
+    what: 'A coordinator that rejects requests also drops its own event to write markers, and never retries it',
     edits: [
       {
         file: 'broker/src/coordinator/transaction/transaction-coordinator.ts',
@@ -603,7 +603,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'marker-counts-before-its-sync',
     focus: 'transactions',
-    what: 'Markers of transactions are never synced for themselves',
+    what: 'Transaction markers never trigger their own fsync',
     edits: [
       {
         file: 'broker/src/coordinator/transaction/write-markers.ts',
@@ -615,7 +615,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'stable-offset-ahead',
     focus: 'transactions',
-    what: 'Readers of committed records get those of open transactions',
+    what: 'read_committed consumers receive records of open transactions',
     edits: [
       {
         file: 'storage/src/producers/producer-state.ts',
@@ -639,7 +639,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'absent-replica-misses-deletions',
     focus: 'retention',
-    what: 'Deletions and ends of transactions are compacted away while a replica is away, which never hears of them',
+    what: 'Tombstones and transaction markers are compacted away while a replica is offline, so it never receives them',
     edits: [
       {
         file: 'broker/src/partition/maintenance/log-cleaner.ts',
@@ -662,7 +662,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'upper-bound-taken-for-lower',
     focus: 'interrupted-copy',
-    what: 'A copy takes the offset below which its leader may lack tombstones for one below which it has no deleted records: keys return',
+    what: 'A new replica mistakes the offset below which its leader may lack tombstones for one below which it has no deleted records, so keys reappear',
     edits: [
       {
         file: FOLLOWER_ROLE,
@@ -687,13 +687,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'delayed-fetch-confirms-leader',
     focus: 'groups',
-    what: 'A coordinator without a session takes the arrival of a fetch for proof that it still leads: it returns stale offsets',
+    what: 'A coordinator without a session treats an arriving fetch as proof of its leadership, and returns stale offsets',
     edits: [{ file: REPLICAS, from: 'sentAfterMsOf(this.#followers.get(id)) > ms', to: 'this.#hasAskedSince(id, ms)' }],
   },
   {
     name: 'copied-log-keeps-later-epochs',
     focus: 'operations',
-    what: 'A log that was copied from another cluster has later leader epochs than its partition gets: replicas stay different',
+    what: 'An imported log has higher leader epochs than its partition gets, so replicas stay divergent',
     edits: [
       {
         file: 'broker/src/partition/storage/leading-epochs.ts',
@@ -706,7 +706,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'old-copy-keeps-its-places',
     focus: 'replication',
-    what: 'A broker that was restored from a copy counts as in sync with everything that it had before',
+    what: 'A broker restored from a backup is treated as in sync for all its former partitions',
     edits: [
       {
         file: 'broker/src/cluster/controller/broker-plans.ts',
@@ -723,7 +723,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'index-keeps-cut-batch',
     focus: 'replication',
-    what: 'When a log is cut, its index keeps the offset and position of a batch that is gone',
+    what: 'After a truncation, the index keeps the offset and position of a removed batch',
     edits: [
       {
         file: 'storage/src/segment/offset-index.ts',
@@ -735,7 +735,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'leader-epoch-goes-back',
     focus: 'replication',
-    what: 'A partition that was without a leader begins again with leader epoch 0',
+    what: 'A partition that was leaderless restarts at leader epoch 0',
     edits: [
       {
         file: 'broker/src/cluster/controller/partition-change.ts',
@@ -747,7 +747,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'member-stays-pending',
     focus: 'groups',
-    what: 'A member that has joined its classic group also counts as one that has only got its id',
+    what: 'A member that has joined its classic group is also still counted as pending',
     edits: [
       {
         file: 'broker/src/coordinator/group/classic/classic-members.ts',
@@ -759,7 +759,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'segment-counted-twice',
     focus: 'retention',
-    what: 'The size of a log has each sealed segment twice, so retention by size deletes too early',
+    what: 'The log size counts each sealed segment twice, so size-based retention deletes too early',
     edits: [
       {
         file: 'storage/src/log-segments.ts',
@@ -771,7 +771,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'removed-replica-stays-in-sync',
     focus: 'operations',
-    what: 'A replica that a reassignment has removed stays in the in-sync set',
+    what: 'A replica removed by a reassignment stays in the ISR',
     edits: [
       {
         file: 'broker/src/cluster/controller/partition-change.ts',
@@ -783,7 +783,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'retention-needs-room',
     focus: 'retention',
-    what: 'Retention deletes nothing while the disk has no room for new files',
+    what: 'Retention deletes nothing while the disk is too full for new files',
     edits: [
       {
         file: 'broker/src/partition/maintenance/log-retention.ts',
@@ -795,7 +795,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'new-replicas-count-at-once',
     focus: 'operations',
-    what: 'A topic that gets more replicas takes no records before they have copied everything',
+    what: 'A topic that gets more replicas rejects writes until they have caught up',
     edits: [
       {
         file: 'metadata/src/image/metadata-image.ts',
@@ -807,7 +807,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'absent-replica-has-deleted-records',
     focus: 'retention',
-    what: 'DeleteRecords is confirmed while a replica that can lead when it is back still has the records',
+    what: 'DeleteRecords is acknowledged while an offline eligible leader replica still has the records',
     edits: [
       {
         file: REPLICAS,
@@ -820,7 +820,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'first-live-replica-leads',
     focus: 'operations',
-    what: 'KIP-966: an unclean election takes the first live replica, whatever it has',
+    what: 'KIP-966: an unclean election picks the first live replica, regardless of its log',
     edits: [
       {
         file: 'broker/src/cluster/controller/replica-logs.ts',
@@ -844,7 +844,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'stopped-reader-keeps-newest-records',
     focus: 'retention',
-    what: 'A reader that stops in the middle of a reply keeps everything in memory that is produced from then on',
+    what: 'A consumer that stalls in the middle of a response pins all later records in memory',
     edits: [
       {
         file: 'storage/src/tail/tail.ts',
@@ -856,13 +856,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'commit-without-answer-copied-again',
     focus: 'transactions',
-    what: 'A consumer takes a transaction whose commit had no answer for one that failed, and delivers its records again',
+    what: 'A consumer treats a transaction whose commit got no response as failed, and redelivers its records',
     edits: [{ file: 'client/src/producer/transactions.ts', from: '      transaction.doubted()\n', to: '' }],
   },
   {
     name: 'locks-end-early',
     focus: 'share-groups',
-    what: 'When a lock of a share group ends, others end with it: two consumers work on a record',
+    what: 'When one share group lock expires, others expire with it, so two consumers process the same record',
     edits: [
       {
         file: 'broker/src/share-partition/in-flight-records.ts',
@@ -874,7 +874,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'finished-before-it-is-stored',
     focus: 'share-groups',
-    what: 'The consumer of a share group is told that a record is finished before that is stored, and the next leader delivers it again',
+    what: 'A share acknowledgement is confirmed before it is stored, and the next leader redelivers the record',
     edits: [
       {
         file: 'broker/src/share-partition/share-partition.ts',
@@ -911,7 +911,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'objects-settled-too-late',
     focus: 'diskless',
-    what: 'Before shared objects are deleted, leaders are asked first, and only then it is noted which objects count',
+    what: 'Before shared objects are deleted, the leaders are queried before the candidate objects are determined',
     edits: [
       {
         file: OBJECT_SWEEP,
@@ -931,7 +931,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'merge-leaves-out-a-batch',
     focus: 'diskless',
-    what: 'The copy of a diskless segment begins behind its first batch',
+    what: 'The upload of a diskless segment starts after its first batch',
     edits: [
       {
         file: 'storage/src/diskless/merged-segment.ts',
@@ -943,7 +943,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'deleted-before-it-is-copied',
     focus: 'tiered',
-    what: 'A replica deletes what local.retention.bytes does not keep, and does not ask whether the object store has it',
+    what: 'A replica applies local.retention.bytes without checking that the object store has the data',
     edits: [
       {
         file: 'broker/src/partition/maintenance/log-retention.ts',
@@ -955,13 +955,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'manifest-written-without-condition',
     focus: 'tiered',
-    what: 'A leader that was replaced, or a late copy of its request, replaces the manifest of the next one',
+    what: 'A replaced leader, or a delayed duplicate of its request, overwrites its successor’s manifest',
     edits: [{ file: REMOTE_LOG, from: '{ ifMatch: view.version }', to: '{ onlyIfAbsent: false }' }],
   },
   {
     name: 'earlier-copies-are-leftovers',
     focus: 'tiered',
-    what: 'A new leader deletes the objects that earlier ones have made, although the manifest names them',
+    what: 'A new leader deletes the objects of earlier leaders, although the manifest lists them',
     edits: [
       {
         file: 'broker/src/partition/remote/remote-writer.ts',

@@ -28,7 +28,7 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
   {
     name: 'batch-outlives-seek',
     focus,
-    what: 'A batch that was taken before a seek still counts as processed',
+    what: 'A batch that was fetched before a seek is still treated as processed',
     edits: [
       {
         file: `${GROUP}/partition-progress.ts`,

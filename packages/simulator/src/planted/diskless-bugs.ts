@@ -23,7 +23,7 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
   {
     name: 'old-process-sweeps-successor',
     focus: 'tiered',
-    what: 'A replaced process sweeps without a session and without the lease, and takes its successor for an earlier writer',
+    what: 'A replaced process sweeps without a session or lease, and mistakes its successor for an earlier writer',
     edits: [
       NO_QUARANTINE,
       {

@@ -10,7 +10,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
   {
     name: 'unreadable-journal-is-empty',
     focus: MODEL,
-    what: 'A journal file that cannot be read is taken for empty, and removed',
+    what: 'An unreadable journal file is treated as empty, and removed',
     edits: [
       {
         file: 'storage/src/journal/journal-reading.ts',
@@ -72,7 +72,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
   {
     name: 'journal-stays-off',
     focus: LOAD,
-    what: 'After one error the journal takes no batches until the next start',
+    what: 'After one error, the journal accepts no batches until the next restart',
     edits: [{ file: JOURNAL, from: 'this.failures.add()', to: 'this.#retryMs = Infinity' }],
   },
   {

@@ -7,7 +7,7 @@ export const LINK_BUGS: readonly PlantedBug[] = [
   {
     name: 'hidden-topic-is-absent',
     focus: PROMOTION,
-    what: 'A topic that the user of a link may not describe is taken not to exist',
+    what: 'A topic that the link’s user may not describe is treated as nonexistent',
     edits: [{ file: 'client/src/admin/link-access.ts', from: '[...hidden, ...probes(', to: '[...probes(' }],
   },
   {

@@ -5,7 +5,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'unprocessed-record-counts',
     focus: 'queues',
-    what: 'A record that no handler has seen uses up a delivery when it goes back',
+    what: 'A record that no handler has seen uses up a delivery when it is released',
     edits: [
       {
         file: 'client/src/consumer/share/ready-records.ts',

@@ -14,7 +14,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   {
     name: 'restore-truncates-bucket',
     focus: 'tiered',
-    what: 'A leader that was restored from a backup cuts the manifest to its log',
+    what: 'A leader restored from a backup truncates the manifest to its log',
     edits: [
       { file: 'broker/src/partition/remote/log-comparison.ts', from: 'if (elected === null) return', to: 'return' },
     ],
@@ -40,7 +40,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   {
     name: 'compacted-epoch-truncates-bucket',
     focus: 'tiered',
-    what: 'A new leader cuts the manifest at the first epoch that compaction has hidden from it',
+    what: 'A new leader truncates the manifest at the first epoch that compaction has hidden from it',
     edits: [
       {
         file: 'storage/src/remote/remote-segments.ts',
