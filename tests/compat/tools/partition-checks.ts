@@ -26,7 +26,7 @@ const OFFSETS_AT: readonly (readonly [time: string, ...offsets: number[]])[] = [
   ['max-timestamp', 1],
   ['-4', 0, 0],
   ['earliest-local', 0, 0],
-  // Ottla has no tiered storage, so these times find nothing.
+  // The topic is not tiered, so these timestamps find no offset.
   ['-5'],
   ['latest-tiered'],
   ['-6'],
