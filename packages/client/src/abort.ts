@@ -1,7 +1,7 @@
-/** Owns what functions with an optional AbortSignal share: passing it on, and not waiting any longer once it aborts. */
+/** Helpers for functions that take an optional AbortSignal. */
 import { deferred } from '@ottla/base'
 
-/** The signal alone, for the options of another call. */
+/** Extracts the signal, to pass it in the options of another call. */
 export function abortOf(options: { readonly signal?: AbortSignal }): { signal?: AbortSignal } {
   return options.signal === undefined ? {} : { signal: options.signal }
 }

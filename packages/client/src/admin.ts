@@ -1,7 +1,4 @@
-/**
- * Owns the list of admin operations, so that programs import them from one place. Each operation is a function that
- * takes a client.
- */
+/** Exports all admin operations. Each operation is a function that takes a client. */
 export type { Acl, AclFilter, QuotaEntity, QuotaName } from '@ottla/protocol'
 export { type AclOutcome, type AclQuery, createAcls, deleteAcls, listAcls } from './admin/acls.ts'
 export type { AdminOptions, Outcome } from './admin/call.ts'

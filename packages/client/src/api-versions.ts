@@ -1,7 +1,4 @@
-/**
- * Owns the agreement on API versions (KIP-35, KIP-511): the first exchange on a connection, and the choice of a version
- * for each later request.
- */
+/** API version negotiation (KIP-35, KIP-511): the first exchange on a connection, and the choice of a version for each later request. */
 
 import { VERSION } from '@ottla/base'
 import { type AnyApi, errorCode, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
@@ -14,16 +11,14 @@ export const CLIENT_SOFTWARE_VERSION = VERSION
 /** Version 5 adds only the ids of the cluster and the broker that the client expects, which this client does not send. */
 const VERSION_ASKED_FIRST = 4
 const UNSUPPORTED_VERSION = errorCode('UNSUPPORTED_VERSION')
-/**
- * The second attempt uses the version that the broker has named. If the broker refuses that one too, there is no third.
- */
+/** The second attempt uses the version that the broker returned. There is no third attempt. */
 const ATTEMPTS_MAX = 2
 
 /** The caller on whose behalf a service of a broker connects. */
 export interface Caller {
   /** Signed by the broker that hosts the service (handlers/request/forwarded-principal.ts). */
   readonly told: Buffer
-  /** Whether a broker that does not understand it must not be used: it would give the caller the rights of this client. */
+  /** Whether the broker must support forwarded principals. A broker that does not would give the caller this client's permissions. */
   readonly isRequired: boolean
 }
 
@@ -44,7 +39,7 @@ export class ApiVersionTable {
   choose(api: AnyApi, bounds: { versionMin?: number; versionMax?: number; address: string }): number {
     const range = this.#ranges.get(api.key)
     if (range === undefined)
-      throw new UnsupportedVersionError(`The broker at ${bounds.address} does not know ${api.name}`)
+      throw new UnsupportedVersionError(`The broker at ${bounds.address} does not support ${api.name}`)
     const ourMax = api.unstableLast ? api.versions[1] - 1 : api.versions[1]
     const min = Math.max(range[0], api.versions[0], bounds.versionMin ?? 0)
     const max = Math.min(range[1], ourMax, bounds.versionMax ?? ourMax)
@@ -57,15 +52,15 @@ export class ApiVersionTable {
   }
 }
 
-/** Sends ApiVersions in this version, before any version is agreed on. */
+/** Sends ApiVersions in the given version, before versions are negotiated. */
 export type AskVersions = (
   version: number,
   value: RequestInputOf<typeof ApiVersions>,
 ) => Promise<ResponseOf<typeof ApiVersions>>
 
 /**
- * Asks with the newest version that this client needs. A broker that does not know that version answers in version 0 and
- * names the newest one that it knows; then it is asked again in that one. Rejects with BrokenProtocolError.
+ * Sends ApiVersions in the newest version that this client needs. A broker that does not support it responds in version 0 with its own
+ * newest version, and the request is retried in that version. Rejects with BrokenProtocolError.
  */
 export async function negotiateVersions(
   address: string,
@@ -76,11 +71,11 @@ export async function negotiateVersions(
   for (let attempt = 1; ; attempt++) {
     const answer = await ask(version, { ...softwareAt(version), ...(caller && { toldCaller: caller.told }) })
     if (answer.errorCode === 0 && caller?.isRequired === true && !answer.knowsCaller) {
-      throw new AuthenticationError(`The broker at ${address} does not know for whom this client asks`)
+      throw new AuthenticationError(`The broker at ${address} does not support forwarded principals`)
     }
     if (answer.errorCode === 0) return tableOf(answer)
     if (answer.errorCode !== UNSUPPORTED_VERSION || attempt === ATTEMPTS_MAX) {
-      throw new BrokenProtocolError(`Cannot agree on versions with ${address}: ${errorName(answer.errorCode)}`)
+      throw new BrokenProtocolError(`Cannot negotiate API versions with ${address}: ${errorName(answer.errorCode)}`)
     }
     const named = answer.apiKeys.find((range) => range.apiKey === ApiVersions.key)
     version = Math.min(VERSION_ASKED_FIRST, Math.max(0, named?.maxVersion ?? 0))
@@ -88,8 +83,8 @@ export async function negotiateVersions(
 }
 
 /**
- * The version in which to decode a response. A broker that does not support the version of an ApiVersions request
- * answers in version 0 (KIP-511). The error code is then behind the correlation id.
+ * Returns the version in which to decode a response. A broker that does not support the version of an ApiVersions request responds in
+ * version 0 (KIP-511). The error code then follows the correlation id.
  */
 export function answerVersion(asked: { readonly api: AnyApi; readonly version: number }, frame: Buffer): number {
   const isRefusal =

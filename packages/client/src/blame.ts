@@ -1,4 +1,4 @@
-/** Owns the answer to the question whether a record is to blame for the error that its handler has thrown. */
+/** Classifies handler errors: caused by the record, transient, caused by the environment, or fatal. */
 
 import { MissingModuleError } from '@ottla/base'
 import { NetworkError } from '@ottla/base/network'
@@ -10,14 +10,14 @@ const CAUSES_MAX = 16
 
 const BLAMES: readonly unknown[] = ['record', 'transient', 'environment', 'fatal'] satisfies Blame[]
 
-/** Kafka's other errors are transient if they are retriable. Otherwise the environment is to blame. */
+/** Other Kafka errors are `transient` if they are retriable, and `environment` otherwise. */
 const OF_PROTOCOL: Partial<Record<ErrorName, Blame>> = {
   MESSAGE_TOO_LARGE: 'record',
   RECORD_LIST_TOO_LARGE: 'record',
   INVALID_RECORD: 'record',
   INVALID_TIMESTAMP: 'record',
   INVALID_TOPIC_EXCEPTION: 'record',
-  // The broker rejects the arguments of an admin call. As errors of the environment, a queue would repeat them forever.
+  // The broker rejects the arguments of an admin call. If these were `environment` errors, a queue would retry them indefinitely.
   TOPIC_ALREADY_EXISTS: 'record',
   INVALID_PARTITIONS: 'record',
   INVALID_REPLICA_ASSIGNMENT: 'record',
@@ -41,8 +41,8 @@ const OF_PROTOCOL: Partial<Record<ErrorName, Blame>> = {
 }
 
 /**
- * What is to blame for an error: its property `blame`, or for a ProtocolError what Kafka's error code means. An error without either takes
- * the blame of its `cause`, or of the first of its `errors`. For all others it is `record`.
+ * Classifies an error by its `blame` property or, for a ProtocolError, by its error code. An error with neither inherits the class of its
+ * `cause`, or of the first of its `errors`. All other errors are `record`.
  */
 export function blameOf(error: unknown): Blame {
   let next = error

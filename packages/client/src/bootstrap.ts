@@ -1,6 +1,6 @@
 /** Owns the text form of broker addresses: `host:port`, comma-separated, IPv6 in brackets. */
 
-/** The text is not a list of broker addresses. */
+/** The string is not a valid list of broker addresses. */
 export class AddressError extends Error {
   override name = 'AddressError'
 }
@@ -11,16 +11,16 @@ export interface Address {
 }
 
 export const DEFAULT_PORT = 9092
-/** More bootstrap addresses than this are a mistake. */
+/** A longer bootstrap list is assumed to be a mistake. */
 export const BOOTSTRAP_ADDRESSES_MAX = 1000
 
 /**
- * `a:9092,[::1]:9093,b` → the addresses in this order. The default port is 9092. An address may begin with `kafka://`,
- * as brokers print it, or with `PLAINTEXT://`, as in a broker's settings. Throws AddressError on anything else.
+ * Parses a list such as `a:9092,[::1]:9093,b`, preserving its order. The default port is 9092. An address may start with `kafka://`, as
+ * brokers print it, or with `PLAINTEXT://`, as in broker settings. Throws AddressError for anything else.
  */
 export function parseBootstrap(list: string): Address[] {
   // Other libraries take an array.
-  if (typeof list !== 'string') throw new AddressError("The brokers are one text, 'HOST:PORT,HOST:PORT'")
+  if (typeof list !== 'string') throw new AddressError("The bootstrap list must be a string: 'HOST:PORT,HOST:PORT'")
   const texts = list.split(',').map((text) => text.trim())
   const addresses = texts.filter((text) => text.length > 0).map(parseAddress)
   if (addresses.length === 0) throw new AddressError(`"${list}" names no broker: give HOST:PORT[,HOST:PORT…]`)
@@ -38,7 +38,7 @@ function parseAddress(text: string): Address {
   const host = match?.[1] ?? match?.[2]
   const port = match?.[3] === undefined ? DEFAULT_PORT : Number(match[3])
   if (host === undefined || port < 1 || port > 65535) {
-    throw new AddressError(`"${text}" is no broker address: give HOST:PORT, an IPv6 host in brackets as in [::1]:9092`)
+    throw new AddressError(`"${text}" is not a broker address: give HOST:PORT, an IPv6 host in brackets as in [::1]:9092`)
   }
   return { host, port }
 }

@@ -5,24 +5,24 @@ import { ConnectionClosedError } from './errors.ts'
 import type { FrameMemory } from './frame-reader.ts'
 
 /**
- * A broker that has not answered for this long counts as silent. The client then prefers other brokers, and asks them
- * about it. In ms.
+ * A broker that has not responded for this long, in ms, is considered unresponsive. The client then prefers other brokers, and refreshes
+ * its metadata from them.
  */
 export const SILENT_MS = 2_000
 
 /** There is at most one connection. `failures` counts the attempts to connect since the last success. */
 export class BrokerEndpoint {
   readonly address: Address
-  /** For the responses on its connection; fresh memory if undefined. */
+  /** Allocates the response buffers of this connection. If undefined, each response gets a new buffer. */
   readonly frameMemory: FrameMemory | undefined
   connection: BrokerConnection | null = null
   opening: Promise<BrokerConnection> | null = null
-  /** When the current attempt to connect began, and how to end it. */
+  /** When the current connection attempt started, and how to abort it. */
   openingSinceMs = 0
   openingAbort = new AbortController()
   failures = 0
   notBeforeMs = 0
-  /** Its lane was closed, so that the end of its connection is nothing to tell. */
+  /** Whether the lane was closed, in which case the disconnect is not reported. */
   isUnneeded = false
 
   constructor(address: Address, frameMemory?: FrameMemory) {
@@ -40,7 +40,7 @@ export class BrokerEndpoint {
     return this.isOpen && this.connection!.silentMs >= SILENT_MS
   }
 
-  /** Ends the connection and the attempt to connect. Requests that wait fail, and may be sent to another broker. */
+  /** Closes the connection and aborts any connection attempt. Pending requests fail, and may be retried on another broker. */
   giveUp(reason: string): void {
     this.openingAbort.abort(new ConnectionClosedError(`Cannot connect to ${addressText(this.address)}: ${reason}`))
     this.connection?.giveUp(reason)

@@ -1,9 +1,9 @@
 /**
- * Owns what a client tells about its work: events for logs and alerts, and counters for metrics. Nothing here happens for
- * each record: events are rare, and the counters change with each batch.
+ * The client's events (for logs and alerts) and counters (for metrics). Nothing here runs per record: events are rare, and counters are
+ * updated per batch.
  *
- * Listeners are called after the code that has told them, so they may use the client, and an error of theirs is an
- * unhandled rejection, not an error of the client.
+ * Listeners run after the code that emitted the event, so they may use the client. A listener that throws causes an unhandled rejection,
+ * not a client error.
  */
 import { channel } from 'node:diagnostics_channel'
 import type { FetchedBatch } from './consumer/fetched-batch.ts'
@@ -11,7 +11,7 @@ import type { FetchedBatch } from './consumer/fetched-batch.ts'
 /** Subscribers of this channel of `node:diagnostics_channel` get the events of all clients, each with its clientId. */
 const CHANNEL = channel('ottla:client')
 
-/** As in consumer/group/membership.ts, which depends on the client and so on this file. */
+/** Duplicated from consumer/group/membership.ts, which depends on the client and therefore on this file. */
 interface GroupPartition {
   readonly topic: string
   readonly partition: number
@@ -21,9 +21,9 @@ interface GroupPartition {
 export type ClientEventData =
   | { readonly type: 'connected'; readonly broker: string }
   | { readonly type: 'connection-failed'; readonly broker: string; readonly error: Error }
-  /** `requestCount`: how many requests have failed with it. A broker closes idle connections, too. */
+  /** `requestCount` is the number of requests that failed with the connection. Brokers also close idle connections. */
   | { readonly type: 'connection-lost'; readonly broker: string; readonly error: Error; readonly requestCount: number }
-  /** The client has exceeded its quota. The broker reads nothing from it for this long. */
+  /** The client has exceeded its quota, and the broker throttles it for this long. */
   | { readonly type: 'throttled'; readonly broker: string; readonly throttleMs: number }
   /** A batch was not stored and is retried. Emitted once for each batch. */
   | {
@@ -41,7 +41,7 @@ export type ClientEventData =
       readonly recordCount: number
       readonly error: Error
     }
-  /** The log does not have the next offset of a reader, which continues elsewhere. Records may be skipped or read again. */
+  /** A consumer's position is out of range and was reset. Records may be skipped or read again. */
   | {
       readonly type: 'offset-reset'
       readonly topic: string
@@ -51,13 +51,13 @@ export type ClientEventData =
     }
   | { readonly type: 'assigned'; readonly group: string; readonly partitions: readonly GroupPartition[] }
   | { readonly type: 'revoked'; readonly group: string; readonly partitions: readonly GroupPartition[] }
-  /** Other members may read these partitions already. */
+  /** Other members may already be consuming these partitions. */
   | { readonly type: 'lost'; readonly group: string; readonly partitions: readonly GroupPartition[] }
   | {
       readonly type: 'commit-failed'
       readonly group: string
       readonly error: Error
-      /** Of a share consumer: the records that the group may deliver again. */
+      /** For a share consumer, the records that the group may redeliver. */
       readonly records?: readonly (GroupPartition & { readonly offset: number })[]
     }
   /** The handler of a share consumer has thrown, and its record is released after the backoff. */
@@ -77,7 +77,7 @@ export type ClientEventData =
       readonly offset: number
       readonly error: Error
     }
-  /** A share consumer lacks the Read ACL on a topic. It reads its other topics, and this one when it may. */
+  /** A share consumer lacks the Read ACL on a topic. It keeps consuming its other topics, and resumes this one once authorized. */
   | { readonly type: 'topic-denied'; readonly group: string; readonly topic: string }
   /** The consumer has left its group because of an error. */
   | { readonly type: 'consumer-failed'; readonly group: string; readonly error: Error }
@@ -85,26 +85,26 @@ export type ClientEventData =
 /** @deprecated Use ClientEventData. */
 export type ClientFacts = ClientEventData
 
-/** `level` and `message` are for a log; `console[level](message)` is one. */
+/** `level` and `message` are meant for logging, for example with `console[level](message)`. */
 export type ClientEvent = ClientEventData & { readonly level: 'info' | 'warn' | 'error'; readonly message: string }
 
 /** The `type` of an event. */
 export type EventName = ClientEventData['type']
 
-/** Totals since the client was opened, but for the first two. */
+/** Totals since the client was opened, except for the first two fields, which are current values. */
 export interface ClientMetrics {
   /** Connections that are open now. */
   readonly connectionCount: number
-  /** Of records that programs have sent and that have no outcome yet, before compression. */
+  /** Uncompressed bytes of records that the application has sent and that are not yet acknowledged or failed. */
   readonly bufferedBytes: number
   /** Records that brokers have stored. */
   readonly recordsSent: number
-  /** Of these records, before compression. */
+  /** Uncompressed bytes of the records that brokers have stored. */
   readonly bytesSent: number
-  /** Records that were given up. Their sends have rejected. */
+  /** Records that could not be delivered. Their sends were rejected. */
   readonly recordsFailed: number
   readonly recordsFetched: number
-  /** Of these records, as they were sent. */
+  /** Bytes of the fetched records, as transferred. */
   readonly bytesFetched: number
   readonly eventCounts: Readonly<Record<EventName, number>>
 }
@@ -164,7 +164,7 @@ export class ClientEvents {
     }
   }
 
-  /** `now`: what only others know. */
+  /** `now` supplies the current values, which are tracked elsewhere. */
   metrics(now: Pick<ClientMetrics, 'connectionCount' | 'bufferedBytes'>): ClientMetrics {
     const { recordsSent, bytesSent, recordsFailed, recordsFetched, bytesFetched } = this
     return {
@@ -203,20 +203,20 @@ function messageOf(data: ClientEventData): string {
     case 'connection-lost':
       return data.error.message
     case 'throttled':
-      return `${data.broker} reads nothing from this client for ${data.throttleMs} ms: it has exceeded its quota`
+      return `${data.broker} throttles this client for ${data.throttleMs} ms: it has exceeded its quota`
     case 'send-retried':
     case 'send-repeated': {
       const { recordCount, topic, partition, error } = data
-      return `${recordCount} records for "${topic}-${partition}" are sent again: ${error.message}`
+      return `Retrying ${recordCount} records for "${topic}-${partition}": ${error.message}`
     }
     case 'offset-reset': {
       const { topic, partition, offset, newOffset } = data
-      return `The log of "${topic}-${partition}" does not have offset ${offset}: reading continues at ${newOffset}`
+      return `Offset ${offset} of "${topic}-${partition}" is out of range: resetting to ${newOffset}`
     }
     case 'assigned':
-      return `Group "${data.group}": this member reads ${listOf(data.partitions)}`
+      return `Group "${data.group}": this member was assigned ${listOf(data.partitions)}`
     case 'revoked':
-      return `Group "${data.group}": this member gives up ${listOf(data.partitions)}`
+      return `Group "${data.group}": revoking ${listOf(data.partitions)} from this member`
     case 'lost':
       return `Group "${data.group}": this member has lost ${listOf(data.partitions)}; others may read the same records`
     case 'commit-failed': {

@@ -1,6 +1,6 @@
 /**
- * Owns what the producers, consumers and admin operations of a program share for one cluster: connections and metadata.
- * Dispose the client last.
+ * The connections and metadata that an application's producers, consumers and admin operations share for one cluster. Dispose the client
+ * last.
  */
 
 import { type Random, systemRandom } from '@ottla/base'
@@ -24,32 +24,29 @@ export interface ClientOptions {
   /** The name of this client in the broker's logs and quotas. `ottla-client` when left out. */
   readonly clientId?: string
   /**
-   * How long to try again if no broker answers at first, in ms: brokers that start together with this program may need a
-   * while. 0 when left out.
+   * How long to retry if no broker responds initially, in ms. Useful if the brokers start at the same time as the application. Default: 0.
    */
   readonly waitForBrokersMs?: number
-  /** For opening a connection, with the exchange of API versions, in ms. 10,000 when left out. */
+  /** The timeout for opening a connection, including API version negotiation, in ms. Default: 10,000. */
   readonly connectTimeoutMs?: number
   /** Connects with TLS. */
   readonly ssl?: boolean | SslOptions
-  /** Logs in to brokers that listen with SASL. */
+  /** Authenticates with SASL. */
   readonly sasl?: SaslOptions | SaslTokenOptions
   /** The caller on whose behalf a service of a broker connects. @internal */
   readonly caller?: Caller
-  /** From sending a request to its response, in ms. 30,000 when left out. */
+  /** The timeout for a response, in ms. Default: 30,000. */
   readonly requestTimeoutMs?: number
   /**
-   * Called for lost connections, repeated sends, rebalances and the like, never for single records. For a log:
-   * `({ level, message }) => console[level](message)`.
+   * Called for lost connections, retried sends, rebalances and similar events, never per record. To log them: `({ level, message }) =>
+   * console[level](message)`.
    */
   readonly onEvent?: (event: ClientEvent) => void
   /** Metadata older than this is refreshed, in ms. 300,000 when left out. */
   readonly metadataAgeMsMax?: number
-  /** The wait between attempts: 100 ms when left out, doubled each time up to 1,000 ms. */
+  /** The retry backoff. Default: 100 ms, doubling up to 1,000 ms. */
   readonly backoff?: Backoff
-  /**
-   * The real network, clock, timers and random numbers when left out. Tests and the simulator replace them. @internal
-   */
+  /** Default: the real network, clock, timers and random numbers. Tests and the simulator replace them. @internal */
   readonly ports?: Partial<ClientPorts>
 }
 
@@ -65,7 +62,7 @@ export interface ClientPorts {
 export const DEFAULT_BOOTSTRAP = '127.0.0.1:9092'
 
 /**
- * Connects to the first broker that answers, and asks it for the others. Rejects with BrokersUnreachableError or
+ * Connects to the first broker that responds, and discovers the others from it. Rejects with BrokersUnreachableError or
  * AuthenticationError.
  */
 export async function openClient(options: ClientOptions = {}, abort: { signal?: AbortSignal } = {}): Promise<Client> {
@@ -91,7 +88,7 @@ export interface ClientPart extends AsyncDisposable {
   readonly bufferedBytes?: number
 }
 
-/** The connections to a cluster, and what is known of its brokers and topics. `openClient` and `kafka.client()` return it. */
+/** Holds the connections to a cluster and its cached metadata. Returned by `openClient` and `kafka.client()`. */
 export class Client {
   /** @internal */
   readonly ports: ClientPorts
@@ -102,7 +99,7 @@ export class Client {
   readonly metadata: Metadata
   /** @internal */
   readonly events: ClientEvents
-  /** Producers and members of groups that have not ended, for `Kafka.close`. @internal */
+  /** The open producers and group members, for `Kafka.close`. @internal */
   readonly parts = new Set<ClientPart>()
 
   /** @internal */
@@ -129,13 +126,13 @@ export class Client {
     this.metadata = new Metadata({ connections: this.connections, clock, timers, ...age })
   }
 
-  /** Counters for monitoring. Reading them costs little. */
+  /** Returns counters for monitoring. Cheap to call. */
   metrics(): ClientMetrics {
     const bufferedBytes = this.parts.values().reduce((sum, part) => sum + (part.bufferedBytes ?? 0), 0)
     return this.events.metrics({ connectionCount: this.connections.openCount, bufferedBytes })
   }
 
-  /** Closes every connection. Requests without a response fail. Idempotent. */
+  /** Closes all connections. Pending requests fail. Idempotent. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.metadata[Symbol.asyncDispose]()
     await this.connections[Symbol.asyncDispose]()

@@ -1,4 +1,4 @@
-/** What callers can choose about a connection to a broker, and about a request on it. */
+/** Options for a broker connection and for its requests. */
 import type { Network } from '@ottla/base/network'
 import type { Clock, Timers } from '@ottla/base/time'
 import type { Caller } from './api-versions.ts'
@@ -12,38 +12,33 @@ export interface BrokerConnectionOptions extends Address {
   readonly timers: Timers
   /** The name of this client in the broker's logs and quotas. */
   readonly clientId: string
-  /** For opening the TCP connection and agreeing on versions together, in ms. 10,000 when left out. */
+  /** The timeout for the TCP connection and version negotiation together, in ms. Default: 10,000. */
   readonly connectTimeoutMs?: number
-  /**
-   * From sending a request to its response, in ms, unless the request has its own `timeoutMs`. 30,000 when left out.
-   */
+  /** The timeout for a response, in ms, unless the request has its own `timeoutMs`. Default: 30,000. */
   readonly requestTimeoutMs?: number
   /**
-   * Requests without a response, and requests without acknowledgement whose bytes the system has not taken yet. Further
-   * requests wait. 100 when left out.
+   * The maximum number of requests that await a response or, if they have none, await being written to the socket. Further requests are
+   * queued. Default: 100.
    */
   readonly inFlightMax?: number
-  /** Requests that wait to be sent. Further ones fail with OverloadError. 10,000 when left out. */
+  /** The maximum number of queued requests. Further requests fail with OverloadError. Default: 10,000. */
   readonly waitingMax?: number
-  /** Of a response, in bytes. 256 MiB when left out. */
+  /** The maximum size of a response, in bytes. Default: 256 MiB. */
   readonly frameBytesMax?: number
   /**
-   * Gives the memory for each response; decoded values are views of it. For a caller that has finished with one
-   * response before the next comes. Fresh memory when left out.
+   * Allocates the buffer of each response; decoded values are views of it. For callers that finish with one response before the next
+   * arrives. Default: a new buffer per response.
    */
   readonly frameMemory?: FrameMemory
-  /** Logs in before the first request. */
+  /** Authenticates before the first request. */
   readonly sasl?: SaslOptions | SaslTokenOptions
   /** @internal */
   readonly caller?: Caller
-  /** The broker reads nothing from this client for so long, in ms (KIP-219). */
+  /** Called with the throttle time, in ms, when the broker throttles this client (KIP-219). */
   readonly onThrottled?: (throttleMs: number) => void
   /** 0 when left out. */
   readonly firstCorrelationId?: number
-  /**
-   * Whether a request that has failed must not reach the broker later: the connection is closed with a reset. False when left
-   * out.
-   */
+  /** Whether to close the connection with a TCP reset, so that a failed request cannot reach the broker later. Default: false. */
   readonly resetsOnClose?: boolean
   readonly signal?: AbortSignal
 }
@@ -51,8 +46,8 @@ export interface BrokerConnectionOptions extends Address {
 export interface RequestOptions {
   readonly timeoutMs?: number
   /**
-   * How long the broker was asked to wait before it answers, in ms. It does not count as silent for that time. 0 when
-   * left out.
+   * How long the request asks the broker to wait before responding, in ms. The broker is not considered unresponsive during that time.
+   * Default: 0.
    */
   readonly waitMs?: number
   /**
@@ -62,7 +57,7 @@ export interface RequestOptions {
   readonly versionMin?: number
   /** The highest version to use. */
   readonly versionMax?: number
-  /** Whether the request is a part of a login, for which all others wait. @internal */
+  /** Whether the request is part of authentication, which blocks all other requests. @internal */
   readonly isLogin?: boolean
   readonly signal?: AbortSignal
 }

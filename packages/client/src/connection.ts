@@ -1,10 +1,10 @@
 /**
- * Owns one TCP connection to a broker: it agrees on API versions, sends requests, and gives each response to its
- * request. It knows nothing of clusters, retries or partitions, so brokers use it among themselves too.
+ * One TCP connection to a broker: negotiates API versions, sends requests, and matches responses to them. It knows nothing of clusters,
+ * retries or partitions, so brokers also use it among themselves.
  *
- * A broker answers in the order of the requests. A response that does not match the oldest request closes the
- * connection. A request that times out also closes it, because all later requests would wait as well. When a caller
- * aborts a request, only the response is dropped: the broker may still carry the request out.
+ * A broker responds in request order. A response that does not match the oldest request closes the connection. So does a request timeout,
+ * because all later requests would be blocked as well. When a caller aborts a request, only the response is discarded: the broker may still
+ * execute the request.
  */
 import { deferred } from '@ottla/base'
 import { HandshakeError, type Connection as Stream } from '@ottla/base/network'
@@ -57,21 +57,18 @@ export class BrokerConnection {
   readonly #resetsOnClose: boolean
   readonly #onThrottled: ((throttleMs: number) => void) | undefined
   readonly #sasl: SaslOptions | SaslTokenOptions | undefined
-  /** From this time on, the next request waits until this client has logged in again. */
+  /** From this time on, the next request waits for re-authentication. */
   #loginDueMs = Number.POSITIVE_INFINITY
   #isLoggingIn = false
   readonly #closed = deferred<Error>()
   readonly #writer = new Writer()
   #versions = ApiVersionTable.unknown
   #correlationId: number
-  /** Of the first request after versions and login are agreed. */
+  /** The correlation id of the first request after version negotiation and authentication. */
   #firstRequestId = -1
   #closeReason: Error | null = null
 
-  /**
-   * Connects and agrees on versions. Rejects with AuthenticationError, NetworkError, RequestTimeoutError or the signal's
-   * reason.
-   */
+  /** Connects and negotiates versions. Rejects with AuthenticationError, NetworkError, RequestTimeoutError or the signal's reason. */
   static async open(options: BrokerConnectionOptions): Promise<BrokerConnection> {
     const { network, host, port, signal, clock, connectTimeoutMs: timeoutMs = CONNECT_TIMEOUT_MS } = options
     const startMs = clock.monotonicMs()
@@ -91,7 +88,7 @@ export class BrokerConnection {
       if (!(error instanceof ConnectionClosedError) || connection.receivedBytes > 0) throw error
       if (error.cause instanceof HandshakeError) refusal(error.cause)
       const hint = 'Do both sides agree on TLS and certificates?'
-      throw new ConnectionClosedError(`${error.message}, before its first answer. ${hint}`, { cause: error })
+      throw new ConnectionClosedError(`${error.message}, before its first response. ${hint}`, { cause: error })
     }
   }
 
@@ -169,29 +166,26 @@ export class BrokerConnection {
   }
 
   /**
-   * Sends a request that has no response (Produce with acks 0). Resolves when the system has taken its bytes. Rejects
-   * as `request` does, also if the system does not take them in time.
+   * Sends a request that has no response (Produce with acks 0). Resolves when it is written to the socket. Rejects like `request`, and also
+   * if the write times out.
    */
   async send<A extends AnyApi>(api: A, value: RequestInputOf<A>, options: RequestOptions = {}): Promise<void> {
     const version = this.versionOf(api, options)
     await this.#enqueue({ api, version, value, options, expectsAnswer: false })
   }
 
-  /**
-   * As `request`, in a version that was not negotiated: for the negotiation itself, and if the caller knows the
-   * version.
-   */
+  /** Like `request`, with an explicit version: for the negotiation itself, and for callers that know the version. */
   async requestAt<A extends AnyApi>(api: A, version: number, call: RequestOptions & { value: RequestInputOf<A> }) {
     const { value } = call
     return (await this.#enqueue({ api, version, value, options: call, expectsAnswer: true })) as ResponseOf<A>
   }
 
-  /** Closes the connection at once. Requests without a response fail with this reason. Idempotent. */
+  /** Closes the connection immediately. Pending requests fail with this reason. Idempotent. */
   giveUp(reason: string): void {
-    this.#close(new ConnectionClosedError(`Connection to ${this.address} was given up: ${reason}`))
+    this.#close(new ConnectionClosedError(`Connection to ${this.address} was aborted: ${reason}`))
   }
 
-  /** As `giveUp`, for a connection that is not needed any more. */
+  /** Like `giveUp`, for a connection that is no longer needed. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#close(new ConnectionClosedError(`Connection to ${this.address} was closed by this client`))
   }
@@ -247,14 +241,17 @@ export class BrokerConnection {
   async #logIn(options: RequestOptions): Promise<void> {
     if (this.#sasl === undefined) return
     const { logIn } = await import('./sasl.ts')
-    // The session begins at the broker before the answer is here.
+    // The session starts on the broker before the response arrives.
     const beganMs = this.#clock.monotonicMs()
     const request: BrokerConnection['request'] = (api, value, own) =>
       this.request(api, value, { ...options, ...own, isLogin: true })
     this.#loginDueMs = beganMs + (await logIn({ address: this.address, request }, this.#sasl))
   }
 
-  /** As Java's client: a connection without requests does not log in again. The broker also accepts it after the end. */
+  /**
+   * As in the Java client, an idle connection does not re-authenticate. The broker also accepts re-authentication after the session has
+   * expired.
+   */
   #logInIfDue(): void {
     const mayBeDue = this.#loginDueMs !== Number.POSITIVE_INFINITY && !this.#isLoggingIn
     if (!mayBeDue || this.#clock.monotonicMs() < this.#loginDueMs) return
@@ -270,7 +267,7 @@ export class BrokerConnection {
     this.#logInIfDue()
     if (pending.isLogin || (!this.#isFull && this.#pending.waitingCount === 0)) this.#transmit(pending)
     else if (!this.#pending.wait(pending)) {
-      const reason = `${this.#pending.waitingCount} requests wait already: await some of them first`
+      const reason = `${this.#pending.waitingCount} requests are already queued: await some of them first`
       pending.answer.reject(new OverloadError(`Cannot send ${pending.api.name} to ${this.address}: ${reason}`))
     }
     if (this.#closeReason === null) this.#pending.watch(pending.deadlineMs)
@@ -300,7 +297,7 @@ export class BrokerConnection {
     else this.#stream.write(parts, () => this.#taken(pending))
   }
 
-  /** This is also called after the connection was closed. The request has failed then. */
+  /** This is also called after the connection was closed, when the request has already failed. */
   #taken(pending: Pending): void {
     if (!this.#pending.taken(pending)) return
     pending.answer.resolve(undefined)
@@ -325,7 +322,7 @@ export class BrokerConnection {
     } catch (error) {
       const cause = error instanceof Error ? error : new Error(String(error))
       this.#close(
-        new BrokenProtocolError(`Cannot understand the broker at ${this.address}: ${cause.message}`, { cause }),
+        new BrokenProtocolError(`Invalid response from the broker at ${this.address}: ${cause.message}`, { cause }),
       )
     }
     this.#transmitWaiting()
@@ -354,20 +351,20 @@ export class BrokerConnection {
   }
 
   #onLate({ api, expectsAnswer, timeoutMs }: Pending): void {
-    const what = expectsAnswer ? `No answer to ${api.name} from` : `Cannot send ${api.name} to`
+    const what = expectsAnswer ? `No response to ${api.name} from` : `Cannot send ${api.name} to`
     this.#close(new RequestTimeoutError(`${what} ${this.address} in ${Math.round(timeoutMs)} ms`))
   }
 
   #onStreamClosed(error: Error | null): void {
-    // A broker that wants a login answers nothing but the question for its versions.
+    // A broker that requires authentication serves only ApiVersions before it.
     const isFirst = this.#pending.next?.correlationId === this.#firstRequestId
-    const hint = isFirst ? ' at the first request: does it want a login?' : ''
+    const hint = isFirst ? ' at the first request: does it require SASL authentication?' : ''
     const reason = error === null ? `the broker closed it${hint}` : error.message
     const options = error === null ? {} : { cause: error }
     this.#close(new ConnectionClosedError(`Connection to ${this.address} was lost: ${reason}`, options))
   }
 
-  /** Only the first reason counts. All requests without a response fail with it. */
+  /** Only the first reason is recorded. All pending requests fail with it. */
   #close(reason: Error): void {
     if (this.#closeReason !== null) return
     this.#closeReason = reason
@@ -384,7 +381,7 @@ export class BrokerConnection {
   }
 }
 
-/** Throws the error, as AuthenticationError if TLS has failed because of who the two sides are. */
+/** Throws the error, as an AuthenticationError if the TLS handshake failed because of a certificate. */
 function refusal(error: unknown): never {
   if (error instanceof HandshakeError) throw new AuthenticationError(error.message, { cause: error })
   throw error

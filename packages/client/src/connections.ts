@@ -1,10 +1,9 @@
 /**
- * Owns the connections to the brokers of one cluster: at most one for each broker and lane. A connection is opened when
- * it is first needed, and opened again after a loss, with growing waits. Which broker leads which partition is in
- * metadata.ts.
+ * The connection pool for one cluster: at most one connection per broker and lane. A connection is opened on first use, and reopened with
+ * exponential backoff after a loss. Partition leadership is tracked in metadata.ts.
  *
- * A broker handles the requests of one connection in order. So a Fetch that waits for records, or a Produce that waits
- * for replicas, would delay everything behind it. That is why there are lanes.
+ * A broker processes the requests of one connection in order, so a Fetch that waits for records, or a Produce that waits for replicas,
+ * would block all later requests. Lanes avoid this head-of-line blocking.
  */
 
 import type { Random } from '@ottla/base'
@@ -22,10 +21,10 @@ import { type Backoff, backoffMs, DEFAULT_BACKOFF } from './retry.ts'
 import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 
 /**
- * `main` is for requests that are answered at once, `change` for changes of the cluster, which take longer, and `produce`
- * for the Produce requests of all producers without transactions. Each reader has its own lane for its fetches. Each
- * member of a group has its own lane as well: a join waits for the other members, which may belong to the same program.
- * So has each producer with transactions: the first records of a transaction wait for its coordinator.
+ * `main` is for requests that return immediately, `change` for cluster changes, which take longer, and `produce` for the Produce requests
+ * of all non-transactional producers. Each reader has its own lane for its fetches. So does each group member, because a join waits for the
+ * other members, which may belong to the same application. So does each transactional producer, because the first records of a transaction
+ * wait for its coordinator.
  */
 export type Lane = 'main' | 'change' | 'produce' | `reader ${number}` | `producer ${number}` | `member ${string}`
 
@@ -41,7 +40,7 @@ export interface ConnectionsOptions {
   readonly random: Random
   readonly bootstrap: readonly Address[]
   readonly clientId: string
-  /** 10,000 ms when left out. If there are several brokers to choose from, an attempt gets a third of it. */
+  /** Default: 10,000 ms. If there are several brokers to choose from, each attempt gets a third of this time. */
   readonly connectTimeoutMs?: number
   /** 30,000 ms when left out. */
   readonly requestTimeoutMs?: number
@@ -49,12 +48,12 @@ export interface ConnectionsOptions {
   readonly sasl?: SaslOptions | SaslTokenOptions
   readonly caller?: Caller
   readonly events: ClientEvents
-  /** Called when a broker has not answered for a while, so that the client asks another broker about it. */
+  /** Called when a broker is unresponsive, so that the client refreshes its metadata from another broker. */
   readonly onSilent?: () => void
 }
 
 const CONNECT_TIMEOUT_MS = 10_000
-/** Between two checks for silent brokers, in ms. */
+/** The interval between checks for unresponsive brokers, in ms. */
 const CHECK_INTERVAL_MS = 1_000
 
 export class Connections {
@@ -65,7 +64,7 @@ export class Connections {
   #brokers: ReadonlyMap<number, Broker> = new Map()
   #checkTimer: Timer | null = null
   #laneCount = 0
-  /** Of the lanes whose readers have given some. */
+  /** The buffer allocators of the lanes whose readers supplied one. */
   readonly #frameMemory = new Map<Lane, FrameMemory>()
 
   constructor(options: ConnectionsOptions) {
@@ -91,11 +90,11 @@ export class Connections {
   }
 
   /**
-   * Takes the newest list of brokers, and closes the connections to addresses that are not in it.
+   * Updates the broker list, and closes the connections to addresses that are not in it.
    *
-   * A bootstrap address may be another name of a broker in the list, so its connection is closed only if it is silent.
-   * A broker that hangs, or that packets do not reach, leaves the list when its session ends. That is long before its
-   * requests time out. Changes of the cluster may take as long as they need, so silence on their lane does not count.
+   * A bootstrap address may be an alias of a listed broker, so its connection is closed only if it is unresponsive. A hung or unreachable
+   * broker leaves the list when its session expires, long before its requests time out. Cluster changes may take arbitrarily long, so their
+   * lane is never considered unresponsive.
    */
   setBrokers(brokers: ReadonlyMap<number, Broker>): void {
     this.#brokers = brokers
@@ -107,7 +106,7 @@ export class Connections {
       const isPatient = endpoint.isOpen && key.startsWith('change ')
       if (listed.has(address) || (kept.has(address) && (isPatient || !endpoint.isSilent(nowMs)))) continue
       if (!kept.has(address)) this.#endpoints.delete(key)
-      endpoint.giveUp('it does not answer, and the cluster no longer lists it')
+      endpoint.giveUp('it does not respond, and the cluster no longer lists it')
     }
   }
 
@@ -127,9 +126,9 @@ export class Connections {
   }
 
   /**
-   * Connects to any broker. In this order: an open connection of the lane, brokers with an open connection on the main
-   * lane, the other known brokers from a random one on, the bootstrap addresses, and silent brokers last. Each is tried
-   * once, without backoff. Rejects with BrokersUnreachableError, or with AuthenticationError if a broker was reached.
+   * Connects to any broker, trying in this order: an open connection of the lane, brokers with an open connection on the main lane, the
+   * other known brokers from a random start, the bootstrap addresses, and unresponsive brokers. Each is tried once, without backoff.
+   * Rejects with BrokersUnreachableError, or with AuthenticationError if a broker was reached.
    */
   async any(options: { signal?: AbortSignal; lane?: Lane } = {}): Promise<BrokerConnection> {
     const { lane = 'main' } = options
@@ -164,14 +163,14 @@ export class Connections {
         failures.push(message.includes(address) ? message : `${address}: ${message}`)
       }
     }
-    // The others may be unreachable only because the user has named them for another reason.
+    // An authentication error takes precedence: the other addresses may be unreachable for unrelated reasons.
     if (refused !== null) throw refused
     throw new BrokersUnreachableError(`Cannot reach any broker (${failures.join('; ')})`, { cause })
   }
 
   /**
-   * A lane for one reader or producer, which closes the lane at its end. `frameMemory` gives the memory for the responses on its
-   * connections, which come at the same time.
+   * Creates a lane for one reader or producer, which must close it. `frameMemory` allocates the response buffers of its connections, whose
+   * responses arrive concurrently.
    */
   newLane(of: 'reader' | 'producer', frameMemory?: FrameMemory): Lane {
     const lane: Lane = `${of} ${++this.#laneCount}`
@@ -179,7 +178,7 @@ export class Connections {
     return lane
   }
 
-  /** Closes the lane's connections, and ends attempts to open one. */
+  /** Closes the lane's connections, and aborts its connection attempts. */
   closeLane(lane: Lane): void {
     for (const [key, endpoint] of this.#endpoints) {
       if (!key.startsWith(`${lane} `)) continue
@@ -233,7 +232,7 @@ export class Connections {
     return await unlessAborted(endpoint.opening, signal)
   }
 
-  /** Several callers may wait for this attempt, so the signal of one caller does not end it. */
+  /** Several callers may wait for this attempt, so one caller's signal does not abort it. */
   async #connect(endpoint: BrokerEndpoint, connectTimeoutMs: number): Promise<BrokerConnection> {
     const { network, clock, timers, random, clientId, requestTimeoutMs, backoff = DEFAULT_BACKOFF } = this.#options
     endpoint.openingAbort = new AbortController()
@@ -298,25 +297,22 @@ export class Connections {
       const endpoints = [...this.#endpoints.values()]
       const nowMs = clock.monotonicMs()
       const isHeard = (address: Address): boolean => !this.#isSilent(address, nowMs)
-      // If all brokers are silent, there is none to ask.
+      // If all brokers are unresponsive, none can serve a metadata refresh.
       if (endpoints.some((endpoint) => endpoint.isSilent(nowMs)) && this.#candidates().some(isHeard)) onSilent()
       if (endpoints.some((endpoint) => endpoint.isOpen || endpoint.opening !== null)) this.#checkLater()
     })
   }
 }
 
-/** Whether the host name does not exist, as far as the system can tell. */
+/** Whether the resolver reported that the host name does not exist. */
 export function isUnknownHost(error: unknown): boolean {
   return error instanceof NetworkError && error.code === 'ENOTFOUND'
 }
 
-/**
- * The user has not typed this host name. The message says where it comes from, so that the user looks in the right
- * place.
- */
+/** The user did not configure this host name, so the message explains where it comes from. */
 function withOrigin(error: unknown): unknown {
   if (!(error instanceof NetworkError) || !(isUnknownHost(error) || error.code === 'EAI_AGAIN')) return error
-  const trouble = isUnknownHost(error) ? 'does not know it' : 'cannot look it up'
+  const trouble = isUnknownHost(error) ? 'cannot resolve it' : 'cannot look it up'
   const text = `${error.message}. The broker has this name in advertised.listeners, and this machine ${trouble}`
   return new NetworkError(text, error.code, { cause: error })
 }

@@ -1,7 +1,6 @@
 /**
- * Owns the way to the coordinator of a group or of a transactional id (FindCoordinator). It looks the coordinator up,
- * remembers it, and forgets it when another broker coordinates or the connection is lost. What to ask the coordinator
- * is up to the callers.
+ * Locates the coordinator of a group or transactional id (FindCoordinator). Caches the result, and invalidates it when the coordinator
+ * moves or the connection is lost. Callers supply the requests.
  */
 
 import {
@@ -21,9 +20,9 @@ import { isLostConnection, isRetriable, retryRequest } from './retry.ts'
 
 export interface CoordinatorCall<A extends AnyApi> {
   readonly api: A
-  /** The request, or a function that makes it for the version that the coordinator supports. */
+  /** The request, or a function that builds it for the version that the coordinator supports. */
   readonly request: RequestInputOf<A> | ((version: number) => RequestInputOf<A>)
-  /** Returns the error codes of the response, so that a wrong coordinator is found out. */
+  /** Returns the error codes of the response, to detect a coordinator that has moved. */
   readonly codes: (answer: ResponseOf<A>) => readonly number[]
   readonly lane?: Lane
   readonly versionMin?: number
@@ -33,7 +32,7 @@ export interface CoordinatorCall<A extends AnyApi> {
 }
 
 interface LastingCall<A extends AnyApi> extends CoordinatorCall<A> {
-  /** For all attempts together, in ms. */
+  /** The timeout for all attempts together, in ms. */
   readonly retryForMs: number
 }
 
@@ -43,7 +42,7 @@ const KEY_TYPES = { group: 0, transaction: 1 } as const
 /** Version 0 only finds the coordinators of groups. */
 const KEY_TYPE_VERSION_MIN = 1
 
-/** The request may succeed after another look-up. */
+/** After these errors, the request may succeed once the coordinator is rediscovered. */
 const MOVED: readonly ErrorName[] = ['NOT_COORDINATOR', 'COORDINATOR_NOT_AVAILABLE', 'COORDINATOR_LOAD_IN_PROGRESS']
 
 export class Coordinator {
@@ -59,7 +58,7 @@ export class Coordinator {
     this.#of = options.of ?? 'group'
   }
 
-  /** The broker that was found last; null if it has to be looked up. */
+  /** The cached coordinator, or null if it must be looked up. */
   get nodeId(): number | null {
     return this.#nodeId
   }
@@ -81,7 +80,7 @@ export class Coordinator {
         .codes(answer)
         .map(errorName)
         .find((name) => MOVED.includes(name))
-      if (moved !== undefined) throw new ProtocolError(moved, `${this.#name} cannot answer at the moment: ${moved}`)
+      if (moved !== undefined) throw new ProtocolError(moved, `${this.#name} is currently unavailable: ${moved}`)
       return answer
     } catch (error) {
       if (isRetriable(error) || isLostConnection(error)) this.#nodeId = null
@@ -95,11 +94,11 @@ export class Coordinator {
   }
 
   /**
-   * As `ask`, for a change that can be made only once, such as a deletion.
+   * Like `ask`, for a non-idempotent change such as a deletion.
    *
-   * `mayBeDone` is true if an earlier attempt may have succeeded: its response was lost, or the coordinator was
-   * replaced before the change was committed. If the last response then says that there is nothing to change, the
-   * change counts as made. This is also the result if there never was anything to change.
+   * `mayBeDone` is true if an earlier attempt may have succeeded: its response was lost, or the coordinator was replaced before the change
+   * was committed. If the last response then reports that there is nothing to change, the change is treated as successful, even if there
+   * never was anything to change.
    */
   async change<A extends AnyApi>(call: LastingCall<A>): Promise<{ answer: ResponseOf<A>; mayBeDone: boolean }> {
     let mayBeDone = false
@@ -112,7 +111,7 @@ export class Coordinator {
       try {
         return await this.once({ ...call, request })
       } catch (error) {
-        // A coordinator that is still loading has not looked at the request.
+        // A coordinator that is still loading has not processed the request.
         const isUntouched = error instanceof ProtocolError && error.error === 'COORDINATOR_LOAD_IN_PROGRESS'
         if (wasSent && !isUntouched) mayBeDone = true
         throw error
@@ -144,7 +143,7 @@ export class Coordinator {
     const request = { keyType: KEY_TYPES[this.#of], ...key }
     const answer = await connection.request(FindCoordinator, request, { ...bounds, ...abort })
     const row = isList ? answer.coordinators[0] : answer
-    if (row === undefined) throw new ProtocolError('UNKNOWN_SERVER_ERROR', `${this.#name} was not named by the broker`)
+    if (row === undefined) throw new ProtocolError('UNKNOWN_SERVER_ERROR', `${this.#name} is missing from the broker's response`)
     const error = errorName(row.errorCode)
     if (error === 'NONE') return row.nodeId
     throw new ProtocolError(error, `${this.#name} was not found: ${row.errorMessage ?? error} (${error})`)

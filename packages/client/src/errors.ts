@@ -1,42 +1,39 @@
 /**
- * Owns the errors that arise between a client and its brokers. An error that a broker has answered is a ProtocolError
- * of the protocol package. Each message says what was tried, why it failed and, if known, what to do.
+ * Client-side errors. An error code returned by a broker is a ProtocolError of the protocol package. Each message says what was attempted,
+ * why it failed and, if known, what to do.
  */
 import { ProtocolError } from '@ottla/protocol'
 
 /**
- * What is to blame for an error, and so what `forEach` does with `attempts` or `deadLetters` when a handler throws it:
+ * The class of an error. It determines what `forEach` with `attempts` or `deadLetters` does when a handler throws the error:
  *
- * - `record`: it uses up an attempt. After the last one the record goes to `deadLetters`.
- * - `transient`, such as a rebalance or an unreachable broker: the record is retried until the error has passed.
- * - `environment`, such as a missing topic or ACL: after as many of these as `attempts`, `forEach` rejects.
- * - `fatal`, such as a fenced producer: `forEach` rejects at once.
+ * - `record`: the error uses up an attempt. After the last attempt, the record goes to `deadLetters`.
+ * - `transient`, such as a rebalance or an unreachable broker: the record is retried until the error clears.
+ * - `environment`, such as a missing topic or ACL: `forEach` rejects after `attempts` such errors.
+ * - `fatal`, such as a fenced producer: `forEach` rejects immediately.
  */
 export type Blame = 'record' | 'transient' | 'environment' | 'fatal'
 
-/** The application uses the client in a way that cannot work, whatever the record. To the application it is a RangeError. */
+/** The application misuses the client, regardless of the record. Applications see this error as a RangeError. */
 export class UsageError extends RangeError {
   readonly blame: Blame = 'fatal'
 }
 
-/** The connection was lost or closed before the response came. The broker may have carried out the request. */
+/** The connection was lost or closed before the response arrived. The broker may have executed the request. */
 export class ConnectionClosedError extends Error {
   override name = 'ConnectionClosedError'
   /** Always `transient`. */
   readonly blame?: Blame = 'transient'
 }
 
-/**
- * The broker does not accept who this client is, or this client does not accept the broker's certificate. Another attempt
- * fails in the same way.
- */
+/** The broker rejected the client's credentials, or the client rejected the broker's certificate. Not retriable. */
 export class AuthenticationError extends Error {
   override name = 'AuthenticationError'
   /** Always `environment`. */
   readonly blame?: Blame = 'environment'
 }
 
-/** No response came in time. The broker may have carried out the request. */
+/** The request timed out. The broker may have executed it. */
 export class RequestTimeoutError extends Error {
   override name = 'RequestTimeoutError'
   /** Always `transient`. */
@@ -50,28 +47,28 @@ export class UnsupportedVersionError extends Error {
   readonly blame?: Blame = 'environment'
 }
 
-/** The other side does not speak the Kafka protocol, or has answered without a request. The connection was closed. */
+/** The peer does not speak the Kafka protocol, or sent an unsolicited response. The connection was closed. */
 export class BrokenProtocolError extends Error {
   override name = 'BrokenProtocolError'
   /** Always `environment`. */
   readonly blame?: Blame = 'environment'
 }
 
-/** None of the known addresses answered. `cause` is the last error. */
+/** None of the known addresses responded. `cause` is the last error. */
 export class BrokersUnreachableError extends Error {
   override name = 'BrokersUnreachableError'
   /** Always `transient`. */
   readonly blame?: Blame = 'transient'
 }
 
-/** Too many requests or sends wait already. The message names the maximum. Await some of them first. */
+/** Too many requests or sends are queued. The message states the limit. Await some of them first. */
 export class OverloadError extends Error {
   override name = 'OverloadError'
   /** Always `transient`. */
   readonly blame?: Blame = 'transient'
 }
 
-/** The record fits into no batch of the configured size. */
+/** The record exceeds the configured maximum size. */
 export class RecordTooLargeError extends Error {
   override name = 'RecordTooLargeError'
   /** Always `record`. */
@@ -79,8 +76,7 @@ export class RecordTooLargeError extends Error {
 }
 
 /**
- * A record, or the commit of a transaction, was not acknowledged within deliveryTimeoutMs. It may be stored. `cause` is
- * the last error.
+ * A record or a transaction commit was not acknowledged within deliveryTimeoutMs. It may still have been stored. `cause` is the last error.
  */
 export class DeliveryTimeoutError extends Error {
   override name = 'DeliveryTimeoutError'
@@ -89,10 +85,9 @@ export class DeliveryTimeoutError extends Error {
 }
 
 /**
- * The transaction coordinator refuses this producer. A newer producer with the same transactional id has taken over. On
- * brokers with transaction.version below 2, a transaction that took longer than transactionTimeoutMs has the same
- * effect. The transaction is not committed, unless an earlier attempt to commit it has succeeded and had no answer. The
- * producer cannot be used any more: another attempt fails in the same way.
+ * The transaction coordinator has fenced this producer, because a newer producer with the same transactional id has taken over. On brokers
+ * with transaction.version below 2, a transaction that exceeds transactionTimeoutMs has the same effect. The transaction is not committed,
+ * unless an earlier commit attempt succeeded and its response was lost. The producer can no longer be used.
  */
 export class ProducerFencedError extends Error {
   override name = 'ProducerFencedError'
@@ -100,7 +95,7 @@ export class ProducerFencedError extends Error {
   readonly blame?: Blame = 'fatal'
 }
 
-/** A member took longer than processingTimeoutMs before it asked for more records, and has left its group. */
+/** A member did not request more records within processingTimeoutMs, and has left its group. */
 export class ProcessingTimeoutError extends Error {
   override name = 'ProcessingTimeoutError'
   /** Always `transient`. */
@@ -114,18 +109,18 @@ export class DisposedError extends Error {
   readonly blame?: Blame = 'fatal'
 
   constructor(what: string) {
-    super(`Cannot go on: the ${what} was disposed`)
+    super(`Cannot continue: the ${what} was disposed`)
   }
 }
 
 /**
- * The schema registry has not done what was asked. A record that it has no schema for is no such error. `code` says why:
+ * A schema registry request failed. This error is not used for a record whose schema the registry does not have. `code` gives the reason:
  *
- * - `away`, `failing`: it does not answer, or answers that it cannot work now. `isTemporary` is true for both.
- * - `refused`: it wants another login, or the address is that of something else.
- * - `unknown`: it has no such subject, version or schema.
- * - `incompatible`: readers of earlier schemas, or of this one, could not read the records.
- * - `invalid`: the schema cannot be compiled: that of the application, or the one that a record names.
+ * - `away`, `failing`: the registry is unreachable, or reports that it is unavailable. `isTemporary` is true for both.
+ * - `refused`: the registry rejected the credentials, or the address is not that of a registry.
+ * - `unknown`: the subject, version or schema does not exist.
+ * - `incompatible`: the schema is incompatible with earlier schemas of the subject.
+ * - `invalid`: the application's schema, or the schema that a record refers to, cannot be compiled.
  */
 export class SchemaRegistryError extends Error {
   override name = 'SchemaRegistryError'

@@ -1,37 +1,37 @@
-/**
- * Owns the way between values of a program and the bytes of keys and values: text, JSON, or any other format, checked by
- * a schema if there is one.
- */
+/** Serialization of record keys and values: text, JSON or a custom format, optionally validated by a schema. */
 import type { NewRecordHeader, RecordBytes, RecordHeader } from '@ottla/protocol/records'
 
-/** `In` is what a program gives to be sent, `Out` what it gets. They differ if a schema converts values. */
+/**
+ * A serializer and deserializer. `In` is the type that the application sends, and `Out` the type that it receives. They differ if a schema
+ * transforms values.
+ */
 export interface Format<In, Out = In> {
-  /** Throws if the value has another form. */
+  /** Throws if the value is invalid. */
   encode(value: In): RecordBytes
-  /** Throws if the bytes have another form. */
+  /** Throws if the bytes are invalid. */
   decode(bytes: Buffer): Out
 }
 
-/** Where the bytes belong. */
+/** Identifies the record key or value that is being decoded. */
 export interface RecordPart<Header = RecordHeader> {
   readonly topic: string
   readonly part: 'key' | 'value'
   readonly headers: readonly Header[]
 }
 
-/** The same of a record that is not sent yet: the format may add headers. */
+/** Identifies the key or value of an outgoing record. The format may add headers. */
 export interface NewRecordPart extends RecordPart<NewRecordHeader> {
   readonly headers: NewRecordHeader[]
 }
 
-/** A format that may have to wait, as for a schema registry. A topic with such a format encodes and decodes with promises. */
+/** An asynchronous format, such as one backed by a schema registry. A topic with such a format encodes and decodes with promises. */
 export interface AsyncFormat<In, Out = In> {
   readonly isAsync: true
-  /** Answers at once if it can. Throws or rejects if the value has another form. */
+  /** Returns synchronously if possible. Throws or rejects if the value is invalid. */
   encode(value: In, part: NewRecordPart): RecordBytes | Promise<RecordBytes>
   /**
-   * Rejects with SchemaRegistryError if nobody knows whether the bytes have the right form: the record is not skipped then. All other
-   * errors say that they do not have it.
+   * Rejects with SchemaRegistryError if the bytes cannot be checked, in which case the record is not skipped. Any other error means that
+   * the bytes are invalid.
    */
   decode(bytes: Buffer, part: RecordPart): Promise<Out>
 }
@@ -60,15 +60,15 @@ interface SchemaIssue {
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** Bytes as they are. */
+/** Raw bytes. */
 const bytes: Format<RecordBytes, Buffer> = { encode: (value) => value, decode: (value) => value }
 
 /** UTF-8. */
 const text: Format<string> = { encode: (value) => value, decode: (value) => UTF8.decode(value) }
 
 /**
- * JSON. Without a schema nothing checks that a value has the type. With one, values are checked when they are sent and when
- * they are read. The schema must answer at once, not with a promise.
+ * JSON. With a schema, values are validated when they are sent and when they are read. Without one, the type is not checked. The schema
+ * must validate synchronously.
  */
 function json<T = unknown>(): Format<T>
 function json<In, Out>(schema: StandardSchema<In, Out>): Format<In, Out>
@@ -77,7 +77,7 @@ function json(schema?: StandardSchema): Format<unknown> {
     encode: (value) => {
       if (schema !== undefined) validated(schema, value)
       const encoded = JSON.stringify(value)
-      if (encoded === undefined) throw new TypeError(`JSON has no form for a value of the type ${typeof value}`)
+      if (encoded === undefined) throw new TypeError(`Cannot encode a value of type ${typeof value} as JSON`)
       return encoded
     },
     decode: (encoded) => {
@@ -96,7 +96,7 @@ export const formats = { bytes, text, json } as const
 
 function validated<Out>(schema: StandardSchema<unknown, Out>, value: unknown): Out {
   const result = schema['~standard'].validate(value)
-  if ('then' in result) throw new TypeError('The schema answers with a promise: use one that answers at once')
+  if ('then' in result) throw new TypeError('The schema validates asynchronously: use a synchronous schema')
   if (result.issues === undefined) return result.value
   throw new TypeError(result.issues.map(issueText).join('; '))
 }

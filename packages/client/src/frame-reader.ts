@@ -1,14 +1,14 @@
 /**
- * Owns cutting a byte stream into frames: int32 size, then that many bytes. Each frame gets its own memory, and decoded values are
- * views of it. The system reads most of a large frame into this memory directly. What it has read elsewhere is copied, because the
- * socket reuses its buffer at once. The memory grows as the bytes come, so a wrong size costs nothing.
+ * Splits a byte stream into frames: an int32 size, then that many bytes. Each frame gets its own buffer, and decoded values are views of
+ * it. The socket reads most of a large frame directly into this buffer. Bytes read elsewhere are copied, because the socket reuses its
+ * buffer immediately. The buffer grows as bytes arrive, so a bogus size wastes no memory.
  */
 
 /** Returns memory for a frame, of at least this many bytes. The reader uses it until the next call. */
 export type FrameMemory = (bytes: number) => Buffer
 
 const SIZE_BYTES = 4
-/** The memory of a larger frame grows while its bytes come. A fetch response of the default size, 16 MiB, does not. */
+/** The buffer of a larger frame grows as its bytes arrive. A fetch response of the default size, 16 MiB, fits without growing. */
 const RESERVE_BYTES_MAX = 17 * 1024 * 1024
 
 /** The size of a frame is negative or above the maximum. The other side is probably not a Kafka broker. */
@@ -25,7 +25,7 @@ export class FrameReader {
   readonly #memory: FrameMemory
   readonly #head = Buffer.alloc(SIZE_BYTES)
   #headBytes = 0
-  /** Of the current frame; −1 between frames. */
+  /** The size of the current frame, or −1 between frames. */
   #size = -1
   #frame: Buffer = this.#head
   #have = 0
@@ -37,12 +37,12 @@ export class FrameReader {
     this.#memory = options.memory ?? Buffer.allocUnsafe
   }
 
-  /** Whether only a part of a frame has come so far. */
+  /** Whether a frame is partially received. */
   get isWithinFrame(): boolean {
     return this.#size >= 0 || this.#headBytes > 0
   }
 
-  /** Where the next bytes belong, if they are the rest of a frame. If they are read there, `push` does not copy them. */
+  /** The buffer for the rest of the current frame, if any. `push` does not copy bytes that were read into it. */
   get room(): Buffer | null {
     if (this.#size < 0) return null
     if (this.#have === this.#frame.length) this.#grow(this.#have + 1)

@@ -1,7 +1,4 @@
-/**
- * Owns the class `Kafka`: one client for a whole program, and the order in which everything on it ends. What it returns are
- * the classes and functions that also take a client.
- */
+/** The `Kafka` class: one client for a whole application, and its shutdown order. It wraps the classes and functions that take a client. */
 import * as operations from './admin.ts'
 import { type Client, type ClientOptions, openClient } from './client.ts'
 import { AssignedConsumer, type AssignedConsumerOptions } from './consumer/assigned-consumer.ts'
@@ -15,24 +12,24 @@ import type { ProducerOptions } from './producer/producer-options.ts'
 import { Queue, type QueueOptions, type QueueParts } from './queue/queue.ts'
 
 export interface KafkaOptions extends Omit<ClientOptions, 'bootstrap'> {
-  /** Some brokers of the cluster, which name the others: `['host:port', …]`, or one text with commas. */
+  /** The bootstrap brokers: `['host:port', …]`, or a comma-separated string. */
   readonly brokers: string | readonly string[]
 }
 
 type Operations = typeof operations
 type OnClient<F> = F extends (client: Client, ...rest: infer R) => infer T ? (...rest: R) => T : never
 
-/** What `kafka.admin()` returns: all functions of the page Administration, without their first argument. */
+/** The result of `kafka.admin()`: all admin functions, without their client argument. */
 export type Admin = { readonly [Name in keyof Operations]: OnClient<Operations[Name]> }
 
-/** The way into a cluster for a whole program. All that comes from one `Kafka` shares its connections, and ends with `close`. */
+/** An application's entry point to a cluster. Everything created from one `Kafka` shares its connections, and is closed by `close`. */
 export class Kafka {
   readonly #options: ClientOptions
   readonly #closing = new AbortController()
   #opening: Promise<Client> | null = null
   #queueParts: QueueParts | null = null
 
-  /** Connects with the first call of a method. Throws TypeError for options that do not exist. */
+  /** Connects lazily, on the first method call. Throws TypeError for unknown options. */
   constructor(options: KafkaOptions) {
     checkOptions('Kafka', options)
     const { brokers, ...others } = options
@@ -42,8 +39,8 @@ export class Kafka {
   }
 
   /**
-   * The client that producers, consumers and functions for administration share. Rejects with BrokersUnreachableError or
-   * AuthenticationError; the next call tries again. All other methods reject likewise.
+   * Returns the client that producers, consumers and admin functions share. Rejects with BrokersUnreachableError or AuthenticationError, as
+   * do all other methods. The next call retries.
    */
   async client(): Promise<Client> {
     const { signal } = this.#closing
@@ -55,7 +52,7 @@ export class Kafka {
     return await this.#opening
   }
 
-  /** A new producer. Throws MissingModuleError if the module for its `compression` is not installed. */
+  /** Creates a producer. Throws MissingModuleError if the module for its `compression` is not installed. */
   async producer(options: ProducerOptions = {}): Promise<Producer> {
     return new Producer(await this.client(), options)
   }
@@ -66,8 +63,8 @@ export class Kafka {
   }
 
   /**
-   * Joins a share group, from which each record goes to one member: see ShareConsumer.join. Resolves when the group has its start offsets,
-   * so that it misses no record that is sent from then on. It waits 15 seconds at most, and not for a partition without a leader.
+   * Joins a share group, which delivers each record to one member: see ShareConsumer.join. Resolves when the group's start offsets are
+   * initialized, so that no record sent afterwards is missed. Waits at most 15 seconds, and does not wait for partitions without a leader.
    */
   async shareConsumer(options: ShareConsumerOptions): Promise<ShareConsumer> {
     const consumer = ShareConsumer.join(await this.client(), options)
@@ -75,7 +72,7 @@ export class Kafka {
     return consumer
   }
 
-  /** A job queue: see Queue. It connects with its first call. Throws for an invalid name, or without a format. */
+  /** Returns a job queue, which connects on first use: see Queue. Throws if the name is invalid or the format is missing. */
   queue<In, Out = In>(name: string, options: QueueOptions<In, Out>): Queue<In, Out> {
     return new Queue({ parts: () => this.#openQueueParts(), closing: this.#closing.signal }, name, options)
   }
@@ -85,7 +82,7 @@ export class Kafka {
     return await AssignedConsumer.open(await this.client(), options, abort)
   }
 
-  /** The functions for administration, without their first argument: `admin.createTopics([…])`. */
+  /** Returns the admin functions, bound to this client: `admin.createTopics([…])`. */
   async admin(): Promise<Admin> {
     const client = await this.client()
     const bound = Object.entries(operations).map(([name, operation]) => {
@@ -95,8 +92,8 @@ export class Kafka {
   }
 
   /**
-   * Ends everything on this client: consumers leave their groups, then producers deliver what was sent, then the connections
-   * are closed. Takes at most as long as `leave` and `close` of one of them. Idempotent.
+   * Shuts down gracefully: consumers leave their groups, then producers flush, then the connections are closed. Takes at most as long as
+   * one consumer's `leave` and one producer's `close`. Idempotent.
    */
   async close(): Promise<void> {
     this.#closing.abort(new DisposedError('client'))
@@ -114,7 +111,7 @@ export class Kafka {
     await this.close()
   }
 
-  /** Once they are open, also during `close`: the handlers that it waits for may add jobs to any queue. */
+  /** Once open, the parts stay available during `close`: the handlers that it waits for may add jobs to any queue. */
   async #openQueueParts(): Promise<QueueParts> {
     const client = this.#queueParts?.client ?? (await this.client())
     this.#queueParts ??= { client, producer: new Producer(client, { autoCreateTopics: false }) }

@@ -1,11 +1,10 @@
 /**
- * Owns what a client knows of a cluster: the brokers, and the partition leaders of the topics that this client uses.
- * Metadata is requested again after errors, when it is old, and for new topics. Calls at the same time share one
- * request.
+ * The client's metadata cache: the brokers, and the partition leaders of the topics in use. Metadata is refreshed after errors, when it is
+ * stale, and for new topics. Concurrent calls share one request.
  *
- * An older leader epoch never replaces a newer one, because the broker that answers may lag (KIP-320). The exception is
- * a topic that was deleted and created again under the same name: it has another topic id (KIP-516). Before the client
- * accepts another topic id, it asks several brokers, because a broker that is cut off may still name the deleted topic.
+ * An older leader epoch never replaces a newer one, because the responding broker may be lagging (KIP-320). The exception is a topic that
+ * was deleted and recreated, which has a new topic id (KIP-516). Before the client accepts a new topic id, it queries several brokers,
+ * because a partitioned broker may still report the deleted topic.
  */
 import { assert } from '@ottla/base'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -20,7 +19,7 @@ export interface PartitionMetadata {
   readonly partition: number
   /** −1 if the partition has no leader at the moment. */
   readonly leaderId: number
-  /** −1 if the broker does not tell. */
+  /** −1 if the broker does not report it. */
   readonly leaderEpoch: number
   readonly replicas: readonly number[]
   readonly isr: readonly number[]
@@ -33,19 +32,19 @@ export interface TopicMetadata {
   readonly isInternal: boolean
   /** NONE, or why the topic cannot be used. */
   readonly error: ErrorName
-  /** By number, without gaps. */
+  /** Indexed by partition number, without gaps. */
   readonly partitions: readonly PartitionMetadata[]
 }
 
 export interface PartitionPlace {
   readonly topic: string
-  /** The topic id in the request; the zero uuid if the topic was named. */
+  /** The topic id in the request, or the zero uuid if the request used the topic name. */
   readonly topicId: string
   readonly partition: number
 }
 
 export interface ToldLeader {
-  /** The broker that named the leader. */
+  /** The broker that reported the leader. */
   readonly by: number
   readonly leader: { readonly leaderId: number; readonly leaderEpoch: number }
   readonly endpoints: readonly Broker[]
@@ -60,25 +59,22 @@ export interface MetadataOptions {
 }
 
 const AGE_MS_MAX = 300_000
-/** Between two refreshes, in ms, so that many errors at once cause one refresh. */
+/** The minimum interval between refreshes, in ms, so that a burst of errors causes one refresh. */
 const REFRESH_INTERVAL_MS = 100
-/** Between two requests for a topic that is being created, in ms. */
+/** The polling interval for a topic that is being created, in ms. */
 const TOPIC_POLL_MS = 100
-/** How many brokers are asked whether a topic has another id now. */
+/** How many brokers are queried to confirm a new topic id. */
 const WITNESSES_MAX = 5
-/** If some brokers do not answer, another topic id is accepted when the others have named it for this long, in ms. */
+/** If some brokers do not respond, a new topic id is accepted once the others have reported it for this long, in ms. */
 const DOUBT_MS_MAX = 60_000
 /**
- * How long to wait for a broker if another one can be asked, in ms. The broker must count as silent by then, or the
- * next request would go to it again. The margin covers the time to connect, and timers that fire early.
+ * How long to wait for a broker if another is available, in ms. The broker must be considered unresponsive by then, or the next request
+ * would go to it again. The margin covers the time to connect, and timers that fire early.
  */
 const PATIENCE_MS = SILENT_MS + 500
 /** How many topics one client can use. */
 const TOPICS_MAX = 100_000
-/**
- * A topic that does not exist is forgotten if nothing has asked for it for this long, in ms. Like Kafka's
- * metadata.max.idle.ms.
- */
+/** A nonexistent topic is evicted if it has not been used for this long, in ms. Like Kafka's metadata.max.idle.ms. */
 const GONE_MS_MAX = 300_000
 
 const GONE: ErrorName = 'UNKNOWN_TOPIC_OR_PARTITION'
@@ -87,7 +83,7 @@ type MetadataResponse = ResponseOf<typeof MetadataApi>
 
 interface Question {
   readonly autoCreate: boolean
-  /** The broker to ask; any broker when left out. */
+  /** The broker to query. Default: any broker. */
   readonly nodeId?: number
   readonly signal?: AbortSignal
 }
@@ -97,10 +93,10 @@ export class Metadata {
   readonly #clock: Clock
   readonly #timers: Timers
   readonly #ageMsMax: number
-  /** Other topic ids that some brokers have named, and since when. */
+  /** Unconfirmed new topic ids, and when they were first reported. */
   readonly #doubts = new Map<string, { readonly topicId: string; readonly sinceMs: number }>()
   readonly #topics = new Map<string, TopicMetadata>()
-  /** For topics that do not exist: when they were last asked for. */
+  /** When each nonexistent topic was last used. */
   readonly #goneMs = new Map<string, number>()
   readonly #disposing = new AbortController()
   #refreshing: Promise<void> | null = null
@@ -130,10 +126,7 @@ export class Metadata {
     return this.#controllerId
   }
 
-  /**
-   * What is known of a topic, without a request. Undefined also for a missing topic that was forgotten: use `find` to
-   * ask again.
-   */
+  /** Returns the cached metadata of a topic. Also returns undefined for an evicted nonexistent topic: use `find` to request it again. */
   topic(name: string): TopicMetadata | undefined {
     const known = this.#topics.get(name)
     if (known?.error === GONE) this.#goneMs.set(name, this.#clock.monotonicMs())
@@ -149,8 +142,8 @@ export class Metadata {
   }
 
   /**
-   * Requests the brokers and all topics in use again. Calls at the same time share one request, and requests keep a
-   * minimum distance. Rejects if no broker answers.
+   * Refreshes the brokers and all topics in use. Concurrent calls share one request, and requests are rate-limited. Rejects if no broker
+   * responds.
    */
   async refresh(options: { signal?: AbortSignal } = {}): Promise<void> {
     this.#refreshing ??= this.#refresh().finally(() => {
@@ -160,8 +153,8 @@ export class Metadata {
   }
 
   /**
-   * Takes the new leader that a broker has named in an error response (KIP-951). Returns true if another broker than
-   * the one that refused is now known to lead. The request can then be sent there at once.
+   * Applies the leader hint of an error response (KIP-951). Returns true if the leader is now known to differ from the broker that rejected
+   * the request, which can then be retried immediately.
    */
   learnLeader(place: PartitionPlace, told: ToldLeader): boolean {
     const { leaderId, leaderEpoch } = told.leader
@@ -211,7 +204,7 @@ export class Metadata {
     }
   }
 
-  /** Requests those of the topics that are not known, all at once. That one does not exist is no error here: `find` reports it. */
+  /** Fetches the metadata of all unknown topics in one request. A nonexistent topic is not an error here: `find` reports it. */
   async findAll(names: readonly string[], options: { signal?: AbortSignal } = {}): Promise<void> {
     const unknown = names.filter((name) => !this.#topics.has(name))
     if (unknown.length > 0) await this.#learn(await this.#ask(unknown, { autoCreate: false, ...options }), options)
@@ -244,8 +237,8 @@ export class Metadata {
   }
 
   /**
-   * If a broker is silent or closes the connection, the next broker is asked. The last one has the whole request
-   * timeout. A closed connection may also mean that the broker has restarted, so it may answer on a new connection.
+   * If a broker is unresponsive or closes the connection, the next broker is tried. The last one gets the full request timeout. A closed
+   * connection may also mean that the broker has restarted, so it may respond on a new connection.
    */
   async #ask(names: readonly string[], options: Question): Promise<MetadataResponse> {
     for (let left = this.#connections.brokers.size; ; left--) {
@@ -258,7 +251,7 @@ export class Metadata {
     }
   }
 
-  /** Null if the broker is silent. */
+  /** Returns null if the broker is unresponsive. */
   async #askBriefly(names: readonly string[], options: Question): Promise<MetadataResponse | null> {
     const patience = new AbortController()
     const timer = this.#timers.after(PATIENCE_MS, () => patience.abort())
@@ -310,7 +303,7 @@ export class Metadata {
     const names = topics.map(({ name }) => name)
     const abort = signal === undefined ? {} : { signal }
     const asking = witnesses.map(async (nodeId) => {
-      // A broker that cannot be asked confirms nothing.
+      // An unreachable broker confirms nothing.
       const answer = await this.#askBriefly(names, { autoCreate: false, nodeId, ...abort }).catch(() => null)
       return answer?.topics.map(({ topicId }) => topicId) ?? []
     })
@@ -334,7 +327,7 @@ export class Metadata {
   #learnTopic(name: string, next: TopicMetadata): void {
     const known = this.#topics.get(name)
     if (known === undefined && this.#topics.size >= TOPICS_MAX) {
-      throw new OverloadError(`Cannot use topic "${name}": this client uses ${TOPICS_MAX} topics already`)
+      throw new OverloadError(`Cannot use topic "${name}": this client already uses ${TOPICS_MAX} topics`)
     }
     this.#doubts.delete(name)
     if (next.error !== GONE) this.#goneMs.delete(name)

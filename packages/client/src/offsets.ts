@@ -12,9 +12,9 @@ import type { Client } from './client.ts'
 import { backoffMs, isRetriable } from './retry.ts'
 
 /**
- * `end` is the high watermark, or the last stable offset for read_committed. `max-timestamp` is the offset of the
- * newest record. With tiered storage, the leader's disk has the records from `local-beginning` on, and the object store has those up to
- * `last-copied`; −1 if it has none.
+ * `end` is the high watermark, or the last stable offset for read_committed. `max-timestamp` is the offset of the record with the largest
+ * timestamp. With tiered storage, `local-beginning` is the first offset on the leader's disk, and `last-copied` is the last offset in the
+ * object store, or −1 if there is none.
  */
 export type OffsetSpec =
   | 'beginning'
@@ -24,7 +24,7 @@ export type OffsetSpec =
   | 'last-copied'
   | { readonly timestampMs: number }
 
-/** Whether records of transactions are read before these have committed. */
+/** The isolation level: whether records of uncommitted transactions are read. */
 export type Isolation = 'read_uncommitted' | 'read_committed'
 
 export interface OffsetQuery {
@@ -40,19 +40,19 @@ export interface OffsetAnswer {
   readonly offset: number
   /** The timestamp of a record that was found by time, in ms since 1970, else −1. */
   readonly timestampMs: number
-  /** −1 if the broker does not tell. */
+  /** −1 if the broker does not report it. */
   readonly leaderEpoch: number
 }
 
 export interface OffsetOptions {
   readonly isolation?: Isolation
-  /** For all attempts together, in ms. 30,000 when left out. */
+  /** The timeout for all attempts together, in ms. Default: 30,000. */
   readonly timeoutMs?: number
   readonly signal?: AbortSignal
 }
 
 const TIMEOUT_MS = 30_000
-/** What a request has in place of a time, and the first version that knows it. */
+/** The special timestamp for each named position, and the first API version that supports it. */
 const NAMED: Readonly<Record<Extract<OffsetSpec, string>, { readonly timestamp: number; readonly version: number }>> = {
   end: { timestamp: -1, version: 1 },
   beginning: { timestamp: -2, version: 1 },
@@ -62,8 +62,8 @@ const NAMED: Readonly<Record<Extract<OffsetSpec, string>, { readonly timestamp: 
 }
 
 /**
- * Finds the first or last offset of partitions, or the first record that is at least as new as a time. Resolves with the answers in
- * the order of the queries. Rejects with ProtocolError, or if a leader cannot be reached.
+ * Looks up the first or last offset of partitions, or the first record at or after a timestamp. Resolves with the results in the order of
+ * the queries. Rejects with ProtocolError, or if a leader cannot be reached.
  */
 export async function listOffsets(
   client: Client,
@@ -115,10 +115,7 @@ async function askUntil(
   }
 }
 
-/**
- * Returns where to begin to read each partition. If all of its records are older than the time, this is its end: the first record
- * that is written from now on.
- */
+/** Returns the start position of each partition. If all its records are older than the timestamp, this is its end offset. */
 export async function startOffsets(
   client: Client,
   places: readonly { readonly topic: string; readonly partition: number }[],
@@ -129,13 +126,13 @@ export async function startOffsets(
     return (await listOffsets(client, queries, options)).map(({ offset }) => offset)
   }
   if (typeof at === 'string') return await ask(at)
-  // The end is asked first: records that arrive between the two questions are read, not skipped.
+  // The end offset is requested first, so that records that arrive between the two requests are not skipped.
   const ends = await ask('end')
   const found = await ask(at)
   return found.map((offset, index) => (offset < 0 ? ends[index]! : offset))
 }
 
-/** If no broker can tell the current leaders, the next round asks the known ones. */
+/** If the metadata refresh fails, the next round uses the cached leaders. */
 async function refreshed(client: Client, options: OffsetOptions): Promise<void> {
   try {
     await client.metadata.refresh(abortOf(options))
@@ -144,7 +141,7 @@ async function refreshed(client: Client, options: OffsetOptions): Promise<void> 
   }
 }
 
-/** Asks each leader once. Stores the answers, and returns the first error or null. */
+/** Sends one request to each leader. Stores the results, and returns the first error or null. */
 async function askLeaders(client: Client, queries: readonly OffsetQuery[], context: Asking): Promise<unknown> {
   const byLeader = new Map<number, OffsetQuery[]>()
   let error: unknown = null
@@ -175,7 +172,7 @@ async function missingLeader(client: Client, query: OffsetQuery, options: Offset
   } catch (error) {
     return error
   }
-  // Now that the topic is known, the next round asks its leader.
+  // Now that the topic is known, the next round queries its leader.
   if (client.metadata.leader(name, partition) !== undefined) return null
   return new ProtocolError('LEADER_NOT_AVAILABLE', `Partition "${name}-${partition}" has no leader`)
 }
@@ -248,7 +245,7 @@ function requestOf(client: Client, queries: readonly OffsetQuery[], options: Off
   return { replicaId: -1, isolationLevel, topics: [...topics.values()] }
 }
 
-/** No record is older than 1970, and negative numbers have other meanings: −1 would be the end. */
+/** No record is older than the Unix epoch, and negative timestamps are special: −1 would mean the end offset. */
 function timestampOf(at: OffsetSpec): number {
   return typeof at === 'string' ? NAMED[at].timestamp : Math.max(0, at.timestampMs)
 }

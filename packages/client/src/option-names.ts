@@ -1,6 +1,6 @@
 /**
- * Owns the names of all options, and refuses others. TypeScript refuses most of them, but a program without types that
- * has `linger` for `lingerMs`, or kafkajs's `fromBeginning`, would run with the default and learn nothing.
+ * Lists the valid option names, and rejects others. TypeScript catches most mistakes, but a JavaScript application that passes `linger` for
+ * `lingerMs`, or kafkajs's `fromBeginning`, would otherwise silently get the default.
  */
 import { nearest } from '@ottla/base'
 
@@ -130,22 +130,22 @@ export const OPTION_NAMES = {
   'Queue.retryDead': QUEUE_RETRY_DEAD,
 } as const
 
-/** Of Ottla's own programs and tests. */
+/** Options that only Ottla's own tools and tests use. */
 const INTERNAL: readonly string[] = ['caller', 'ports']
 
-/** What users of other libraries, or of the other way to open a client, call the addresses of brokers. */
+/** Names for the broker list in other libraries, and in `Kafka` and `openClient`. */
 const BROKERS = ['brokers', 'bootstrap', 'bootstrapservers']
 const FROM_BEGINNING = "write from: 'beginning'"
 const IDEMPOTENT = "a producer is idempotent with acks 'all', the default"
 
-/** What other libraries call something that has another name or form here, in lower case without dots. */
+/** Advice for option names of other libraries. The keys are in lower case, without dots. */
 const HABITS: ReadonlyMap<string, string> = new Map([
   ['frombeginning', FROM_BEGINNING],
   ['autooffsetreset', FROM_BEGINNING],
   ['groupid', 'write group'],
   ['enableautocommit', 'write autoCommit: false, or leave it out'],
   ['autocommitinterval', 'write autoCommit: { everyMs }'],
-  ['rejectunauthorized', 'give the authority that signed the certificates of the brokers with ca'],
+  ['rejectunauthorized', 'set ca to the CA certificate that signed the certificates of the brokers'],
   ['idempotent', IDEMPOTENT],
   ['enableidempotence', IDEMPOTENT],
   ['oauthbearerprovider', 'write token: () => TOKEN'],
@@ -153,14 +153,14 @@ const HABITS: ReadonlyMap<string, string> = new Map([
   ['partitionsconsumedconcurrently', 'write concurrency'],
 ])
 
-/** Shorter names could be the beginning of too many. */
+/** A shorter prefix would match too many options. */
 const BEGINNING_LENGTH_MIN = 3
 
 /**
- * Throws TypeError if the program gives an option that does not exist, also if its value is undefined.
+ * Throws TypeError for an unknown option, even if its value is undefined.
  *
- * Except for `Kafka` and queues, a name that resembles none of the options is ignored: programs that are older than this check may pass an object
- * that has other fields, too.
+ * Except for `Kafka` and queues, a name that resembles no option is ignored: applications written before this check may pass an object with
+ * additional fields.
  */
 export function checkOptions(of: keyof typeof OPTION_NAMES, options: object): void {
   const known = Object.keys(OPTION_NAMES[of]).filter((name) => !INTERNAL.includes(name))

@@ -1,7 +1,7 @@
 /**
- * Owns the requests of a connection that have no response yet, in their order, and when one of them is late. Sends nothing.
+ * Tracks the pending requests of a connection, in order, and their timeouts. Sends nothing.
  *
- * A broker that sends bytes, or that has said that it reads nothing for a while, is not late.
+ * Requests do not time out while the broker is sending bytes or throttling the client.
  */
 import { assert, BoundedQueue, type Deferred } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -35,9 +35,7 @@ export interface PendingRequestsOptions {
 export class PendingRequests {
   readonly #options: PendingRequestsOptions
   readonly #inFlight: BoundedQueue<Pending>
-  /**
-   * Requests without a response whose bytes the system has not taken yet. It takes none if the broker does not read.
-   */
+  /** Requests that expect no response and are not yet written to the socket. Writes stall if the broker does not read. */
   readonly #leaving = new Set<Pending>()
   readonly #waiting: BoundedQueue<Pending>
   #timer: Timer | null = null
@@ -47,12 +45,12 @@ export class PendingRequests {
    * request was waiting, the time at which the first one was sent.
    */
   #heardMs = 0
-  /** A broker whose quota this client has exceeded reads nothing until then (KIP-219). */
+  /** The broker throttles this client until this time (KIP-219). */
   #readsAgainMs = Number.NEGATIVE_INFINITY
 
   constructor(options: PendingRequestsOptions) {
     this.#options = options
-    // One more, for a login: it does not wait for a place.
+    // One extra slot, so that authentication never waits.
     this.#inFlight = new BoundedQueue({ lengthMax: options.inFlightMax + 1 })
     this.#waiting = new BoundedQueue({ lengthMax: options.waitingMax })
   }
@@ -86,14 +84,14 @@ export class PendingRequests {
   /** The request is being sent. */
   send(pending: Pending): void {
     if (this.#underWayCount === 0) this.#heardMs = this.#nowMs
-    if (pending.expectsAnswer) assert(this.#inFlight.push(pending), 'A request is only sent if there is room')
+    if (pending.expectsAnswer) assert(this.#inFlight.push(pending), 'A request is sent only below the in-flight limit')
     else this.#leaving.add(pending)
   }
 
-  /** The system has taken a request without a response. Returns false if it has failed meanwhile. */
+  /** Records that a request that expects no response was written to the socket. Returns false if it has failed meanwhile. */
   taken(pending: Pending): boolean {
     if (!this.#leaving.delete(pending)) return false
-    // The system also takes bytes for a broker that hangs. So while a response is due, only received bytes count.
+    // Writes also succeed while a broker hangs. So while a response is due, only received bytes prove liveness.
     if (this.#inFlight.length === 0) this.#heardMs = this.#nowMs
     return true
   }
@@ -103,7 +101,7 @@ export class PendingRequests {
     return this.#inFlight.shift()
   }
 
-  /** Lets the request wait until it can be sent. Returns false if too many wait. */
+  /** Queues the request. Returns false if the queue is full. */
   wait(pending: Pending): boolean {
     return this.#waiting.push(pending)
   }
@@ -122,9 +120,7 @@ export class PendingRequests {
     this.#readsAgainMs = this.#nowMs + throttleMs
   }
 
-  /**
-   * One timer serves all requests. It fires at the earliest deadline. If no request is late then, it is started again.
-   */
+  /** One timer serves all requests. It fires at the earliest deadline, and is restarted if no request has timed out. */
   watch(deadlineMs: number): void {
     if (this.#timer !== null && this.#timerMs <= deadlineMs) return
     this.#timer?.cancel()
@@ -132,7 +128,7 @@ export class PendingRequests {
     this.#timer = this.#options.timers.after(Math.max(0, deadlineMs - this.#nowMs), () => this.#onTimer())
   }
 
-  /** Returns all requests, which have failed now. */
+  /** Removes and returns all requests, for the caller to fail. */
   end(): Pending[] {
     this.#timer?.cancel()
     this.#timer = null
@@ -156,9 +152,8 @@ export class PendingRequests {
   }
 
   /**
-   * While a response is arriving, the timeout of every request counts from the last received bytes. Otherwise a large
-   * response on a slow line would be given up half-way, and requested again without end. Neither does the timeout count
-   * while the broker reads nothing.
+   * While a response is arriving, every request's timeout is measured from the last received bytes. Otherwise a large response on a slow
+   * link would be aborted and retried indefinitely. The timeout is also suspended while the client is throttled.
    */
   #endMs({ expectsAnswer, deadlineMs, timeoutMs }: Pending): number {
     const isArriving = expectsAnswer && this.#options.isArriving()

@@ -4,17 +4,17 @@ import { type Clock, retry, type Timers } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
 import { BrokersUnreachableError, ConnectionClosedError, RequestTimeoutError } from './errors.ts'
 
-/** The pauses between attempts. */
+/** An exponential backoff between attempts. */
 export interface Backoff {
-  /** Before the second attempt, in ms. Doubled for each further attempt. */
+  /** The delay before the second attempt, in ms. Doubles with each further attempt. */
   readonly firstMs: number
-  /** The longest pause, in ms. */
+  /** The maximum delay, in ms. */
   readonly maxMs: number
 }
 
 export const DEFAULT_BACKOFF: Backoff = { firstMs: 100, maxMs: 1000 }
 
-/** Waits differ randomly by up to this share. */
+/** Delays vary randomly by up to this fraction. */
 const JITTER = 0.2
 /** Doubling stops here. The result is far above any maxMs, and the power stays finite. */
 const DOUBLINGS_MAX = 30
@@ -50,7 +50,7 @@ interface Requester {
 }
 
 export interface RetryRequestOptions {
-  /** For all attempts together, in ms. */
+  /** The timeout for all attempts together, in ms. */
   readonly timeoutMs: number
   /** Default: `isRetriable`. */
   readonly canRetry?: (error: unknown) => boolean

@@ -1,4 +1,4 @@
-/** Owns the client's side of a SASL login: one exchange on a new connection, and again before the session ends (KIP-368). */
+/** Client-side SASL authentication: one exchange on a new connection, and re-authentication before the session expires (KIP-368). */
 import { systemRandom } from '@ottla/base'
 import { type AnyApi, errorCode, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
@@ -7,7 +7,7 @@ import { isScram, ScramClient, ScramError, type ScramMechanism } from '@ottla/pr
 import { AuthenticationError } from './errors.ts'
 
 export interface SaslOptions {
-  /** In any case. PLAIN sends the password, so use it with `ssl` only. */
+  /** Upper or lower case. PLAIN sends the password in cleartext, so use it only with `ssl`. */
   readonly mechanism: 'plain' | 'scram-sha-256' | 'scram-sha-512' | 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512'
   readonly username: string
   readonly password: string
@@ -15,12 +15,12 @@ export interface SaslOptions {
   readonly tokenauth?: boolean
 }
 
-/** Logs in with a token of an identity provider. */
+/** Authenticates with a token from an identity provider (OAUTHBEARER). */
 export interface SaslTokenOptions {
   readonly mechanism: 'oauthbearer' | 'OAUTHBEARER'
-  /** Called for each login, also when the client logs in again: keep the token as long as it is valid. Use it with `ssl` only. */
+  /** Called for each authentication and re-authentication, so cache the token while it is valid. Use it only with `ssl`. */
   readonly token: () => string | Promise<string>
-  /** What the broker wants to know besides. Most want nothing. */
+  /** SASL extensions to send with the token. Most brokers require none. */
   readonly extensions?: Readonly<Record<string, string>>
 }
 
@@ -31,15 +31,15 @@ interface SaslChannel {
 }
 
 const NONCE_BYTES = 18
-/** As Java's client, which logs in again after a random part of the session between these two. */
+/** As in the Java client, re-authentication happens after a random fraction of the session lifetime within this range. */
 const SESSION_SHARE = { least: 0.85, most: 0.95 }
 
-/** Sends a token to the broker and returns its answer. */
+/** Sends a SASL token to the broker and returns its response. */
 type Ask = (token: string) => Promise<string>
 
 /**
- * Resolves with the time after which to log in again, in ms; infinite if the session does not end. Rejects with
- * AuthenticationError if the broker refuses the user.
+ * Resolves with the time until re-authentication, in ms, or Infinity if the session does not expire. Rejects with AuthenticationError if
+ * the broker rejects the credentials.
  */
 export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTokenOptions): Promise<number> {
   const mechanism = sasl.mechanism.toUpperCase()
@@ -52,7 +52,7 @@ export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTok
     if (answer.errorCode === 0) return answer.authBytes.toString()
     const why = answer.errorMessage ?? errorName(answer.errorCode)
     throw new AuthenticationError(
-      `Cannot log in to ${address} ${'token' in sasl ? 'with a token' : `as "${sasl.username}"`}: ${why}`,
+      `Cannot authenticate to ${address} ${'token' in sasl ? 'with a token' : `as "${sasl.username}"`}: ${why}`,
     )
   }
   try {
@@ -61,7 +61,7 @@ export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTok
     else await ask(`\0${sasl.username}\0${sasl.password}`)
   } catch (error) {
     if (!(error instanceof ScramError)) throw error
-    throw new AuthenticationError(`Cannot log in to ${address}: ${error.message}`, { cause: error })
+    throw new AuthenticationError(`Cannot authenticate to ${address}: ${error.message}`, { cause: error })
   }
   const { least, most } = SESSION_SHARE
   return sessionMs > 0 ? sessionMs * (least + (most - least) * systemRandom.float()) : Number.POSITIVE_INFINITY
@@ -70,12 +70,12 @@ export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTok
 async function agree(connection: SaslChannel, mechanism: string): Promise<void> {
   const { address } = connection
   const { errorCode: code, mechanisms } = await connection.request(SaslHandshake, { mechanism }, { versionMin: 1 })
-  // Brokers without SASL on this listener answer so: the user expects a login, so the address is wrong.
+  // A listener without SASL returns this error. The user expects authentication, so the address is wrong.
   if (code === errorCode('ILLEGAL_SASL_STATE')) {
-    throw new AuthenticationError(`Cannot log in to ${address}: it listens without SASL there`)
+    throw new AuthenticationError(`Cannot authenticate to ${address}: the listener does not use SASL`)
   }
   if (code !== 0) {
-    throw new AuthenticationError(`Cannot log in to ${address} with ${mechanism}: it accepts ${mechanisms.join(', ')}`)
+    throw new AuthenticationError(`Cannot authenticate to ${address} with ${mechanism}: it accepts ${mechanisms.join(', ')}`)
   }
 }
 
@@ -85,11 +85,11 @@ async function proveByScram(mechanism: ScramMechanism, user: SaslOptions, ask: A
   scram.verify(await ask(scram.final(await ask(scram.first()))))
 }
 
-/** A broker that refuses the token answers with the reason, and with the error only when it has been heard. */
+/** A broker that rejects the token first returns the reason, and returns the error only after the client acknowledges it. */
 async function showToken({ token, extensions = {} }: SaslTokenOptions, ask: Ask): Promise<void> {
   const fields = Object.entries({ auth: `Bearer ${await token()}`, ...extensions })
   const refusal = await ask(`n,,\x01${fields.map(([name, value]) => `${name}=${value}\x01`).join('')}\x01`)
   if (refusal === '') return
   await ask('\x01')
-  throw new AuthenticationError(`Cannot log in with a token: ${refusal}`)
+  throw new AuthenticationError(`Cannot authenticate with a token: ${refusal}`)
 }

@@ -1,24 +1,24 @@
-/** Owns the option `ssl` of a client: certificates as texts, which need no files. */
+/** The client's `ssl` option, which takes certificates as PEM data rather than files. */
 import { type ClientTls, clientTls } from '@ottla/base/tls'
 
-/** One text, or several that belong together. */
+/** One or more PEM blocks. */
 export type PemText = string | Buffer | readonly (string | Buffer)[]
 
-/** All texts are in PEM form. */
+/** TLS options. All certificates and keys are in PEM format. */
 export interface SslOptions {
-  /** The certificates that are trusted. The public authorities that Node knows when left out. */
+  /** The trusted CA certificates. Default: the public CAs that Node trusts. */
   readonly ca?: PemText
-  /** The certificate of this client, and those that signed it. Needs `key`. */
+  /** The certificate chain of this client. Requires `key`. */
   readonly cert?: PemText
   /** The private key for `cert`. */
   readonly key?: string | Buffer
-  /** Of an encrypted key. */
+  /** The passphrase of an encrypted key. */
   readonly passphrase?: string
   /** Whether a broker's certificate must be for the host that the client connects to. True when left out. */
   readonly checkHostName?: boolean
 }
 
-/** The names are the same as Kafka's settings, so that an error says what is wrong in words that fit both. */
+/** Uses the names of Kafka's settings, so that error messages apply to both. */
 export function tlsOf(ssl: true | SslOptions): ClientTls {
   const { ca, cert, key, passphrase, checkHostName = true } = ssl === true ? {} : ssl
   const settings: Readonly<Record<string, string | undefined>> = {
@@ -31,7 +31,7 @@ export function tlsOf(ssl: true | SslOptions): ClientTls {
     'ssl.endpoint.identification.algorithm': checkHostName ? 'https' : '',
   }
   const readFile = (path: string): never => {
-    throw new Error(`Cannot read ${path}: the options have texts`)
+    throw new Error(`Cannot read ${path}: the options take PEM data, not paths`)
   }
   return clientTls({ setting: (name) => settings[name] ?? null, readFile })
 }

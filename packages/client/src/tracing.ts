@@ -1,7 +1,7 @@
 /**
- * Owns spans for sent and processed records, with the attributes that OpenTelemetry has for messaging with Kafka. The trace
- * travels in the headers of the record, in the form that the program has set: `traceparent` of W3C by default. The program
- * gives its own copy of `@opentelemetry/api`, so that this package needs none.
+ * Creates spans for sent and processed records, with OpenTelemetry's Kafka messaging attributes. The trace context is propagated in the
+ * record headers by the application's propagator: W3C `traceparent` by default. The application passes its own copy of
+ * `@opentelemetry/api`, so this package does not depend on it.
  */
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import type { RecordMetadata } from './producer/delivery-reports.ts'
@@ -40,7 +40,7 @@ export interface OpenTelemetryApi<Context> {
   readonly SpanStatusCode: { readonly ERROR: number }
 }
 
-/** Spans of OpenTelemetry for records that are sent and processed. The trace goes with the record, in its headers. */
+/** Creates OpenTelemetry spans for sent and processed records. The trace context is propagated in the record headers. */
 export class Tracing<Context = unknown> {
   readonly #api: OpenTelemetryApi<Context>
   readonly #tracer: Tracer<Context>
@@ -59,7 +59,7 @@ export class Tracing<Context = unknown> {
     return await this.#tracer.startActiveSpan(`send ${topic}`, options, context.active(), async (span) => {
       const carrier: Carrier = {}
       propagation.inject(context.active(), carrier)
-      // A record that is passed on has the headers of the trace before.
+      // A forwarded record still has the headers of its previous trace.
       const fields = new Set(propagation.fields())
       const others = (record.headers ?? []).filter(({ key }) => !fields.has(key))
       const headers = [...others, ...Object.entries(carrier).map(([key, value]) => ({ key, value }))]

@@ -1,6 +1,6 @@
 /**
- * Owns a topic whose keys and values have types. It encodes for any producer or transaction, and decodes the records of any
- * consumer. A record that cannot be decoded is a result like others: it never ends a consumer.
+ * A topic with typed keys and values. It encodes for any producer or transaction, and decodes the records of any consumer. A decoding
+ * failure is returned as a result, and never stops a consumer.
  */
 import type { RecordBytes } from '@ottla/protocol/records'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
@@ -12,7 +12,7 @@ import { copyOf, ownBytes, type ProducerRecord } from './producer/producer-recor
 /** A Producer or a Transaction. */
 export interface Sender {
   send(topic: string, record: ProducerRecord): Promise<RecordMetadata>
-  /** As `send`, for a record that is still being made. @internal */
+  /** Like `send`, for a record that is still being encoded. @internal */
   sendSoon?(topic: string, coming: Promise<ProducerRecord>): Promise<RecordMetadata>
 }
 
@@ -21,7 +21,7 @@ export type Sends = Sender
 
 export interface TypedRecord<K, V> extends Omit<ProducerRecord, 'key' | 'value'> {
   readonly key?: K | null
-  /** Null deletes the key from a compacted topic. */
+  /** Null is a tombstone, which deletes the key from a compacted topic. */
   readonly value: V | null
 }
 
@@ -34,7 +34,7 @@ export type DecodedRecord<K, V> =
     })
   | (ConsumerRecord & { readonly error: DecodingError })
 
-/** The key or the value of a record does not have the form that its topic has for this program. `cause` says why. */
+/** The key or value of a record does not match the format of its typed topic. `cause` gives the reason. */
 export class DecodingError extends Error {
   constructor(message: string, options?: ErrorOptions) {
     super(message, options)
@@ -57,7 +57,7 @@ export interface TopicFormats<KIn, KOut, VIn, VOut> {
   readonly value: AnyFormat<VIn, VOut>
 }
 
-/** `any` counts as a value that is there. */
+/** `any` is treated as synchronous. */
 type IsAsync<Out> = 0 extends 1 & Out ? false : Out extends Promise<unknown> ? true : false
 
 /** A promise of the result if one of the formats is asynchronous. */
@@ -71,7 +71,7 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
   readonly #key: AnyFormat<KIn, KOut>
   readonly #value: AnyFormat<VIn, VOut>
   readonly #isAsync: boolean
-  /** Settles when all earlier records are encoded; null if they are. */
+  /** Settles when all earlier records are encoded. Null if they already are. */
   #earlier: Promise<void> | null = null
 
   constructor(name: string, { key, value }: TopicFormats<KIn, KOut, VIn, VOut>) {
@@ -82,8 +82,8 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
   }
 
   /**
-   * As `send` of the producer or transaction, in the order of the calls. Also rejects if the key or value does not have the form of the
-   * topic, and with SchemaRegistryError.
+   * Encodes a record and sends it with the producer or transaction, in call order. Also rejects if the key or value does not match the
+   * topic's format, and with SchemaRegistryError.
    */
   send(to: Sender, record: TypedRecord<KIn, VIn>): Promise<RecordMetadata> {
     let encoded: Encoded
@@ -97,15 +97,15 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
     return to.sendSoon?.(this.name, coming) ?? coming.then((ready) => to.send(this.name, ready))
   }
 
-  /** The record for `send` or `sendBatch`. Throws, or rejects, if the key or value does not have the form of the topic. */
+  /** Encodes a record for `send` or `sendBatch`. Throws or rejects if the key or value does not match the topic's format. */
   encode(record: TypedRecord<KIn, VIn>): Decoded<KOut, VOut, ProducerRecord> {
     const encoded = this.#isAsync ? this.#later(record) : this.#encoded(record)
     return encoded as Decoded<KOut, VOut, ProducerRecord>
   }
 
   /**
-   * Never throws. With an asynchronous format it returns a promise, which rejects with SchemaRegistryError if the registry does not answer: the
-   * record may be good, so do not go on without it.
+   * Decodes a record, and never throws. With an asynchronous format, returns a promise, which rejects with SchemaRegistryError if the
+   * registry is unavailable. The record may be valid then, so do not skip it.
    */
   decode(record: ConsumerRecord): Decoded<KOut, VOut, DecodedRecord<Awaited<KOut>, Awaited<VOut>>> {
     const decoded = this.#isAsync ? this.#decodedLater(record) : this.#decoded(record)
@@ -122,7 +122,7 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
       : []
     const { name: topic } = this
     const keyBytes = key === null ? null : this.#key.encode(key, { topic, part: 'key', headers })
-    // The value may be refused before anybody waits for the key.
+    // Encoding the value may fail before the key is awaited.
     if (isPromise(keyBytes)) keyBytes.catch(() => {})
     const valueBytes = value === null ? null : this.#value.encode(value, { topic, part: 'value', headers })
     const others = this.#isAsync ? { ...rest, headers } : rest

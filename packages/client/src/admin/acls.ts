@@ -18,7 +18,7 @@ import type { Client } from '../client.ts'
 import { type AdminOptions, ask, askController, errorOf, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
 
-/** What is left out matches everything. */
+/** An ACL filter. An omitted field matches any value. */
 export type AclQuery = Partial<AclFilter>
 
 export interface AclOutcome {
@@ -34,7 +34,7 @@ export async function listAcls(client: Client, query: AclQuery = {}, options: Ad
   return answer.resources.flatMap((resource) => resource.acls.map((entry) => aclOf({ ...resource, ...entry })))
 }
 
-/** Adds entries, and resolves with an outcome for each. An entry that exists already is no error. */
+/** Creates ACLs, and resolves with an outcome for each. Creating an existing ACL is not an error. */
 export async function createAcls(
   client: Client,
   acls: readonly Acl[],
@@ -63,7 +63,7 @@ export async function createAcls(
   })
 }
 
-/** Removes all entries that one of the queries finds, and resolves with them. */
+/** Deletes all ACLs that match any of the queries, and resolves with the deleted ACLs. */
 export async function deleteAcls(
   client: Client,
   queries: readonly AclQuery[],

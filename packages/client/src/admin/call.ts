@@ -1,4 +1,4 @@
-/** Owns what all admin operations share: which broker to ask, when to retry, and errors that say what has failed. */
+/** Shared logic of admin operations: broker selection, retries and error messages. */
 
 import {
   type AnyApi,
@@ -15,24 +15,24 @@ import { BrokersUnreachableError } from '../errors.ts'
 import { isLostConnection, isRetriable, retryRequest } from '../retry.ts'
 
 export interface AdminOptions {
-  /** For all attempts together, in ms. 30,000 when left out. */
+  /** The timeout for all attempts together, in ms. Default: 30,000. */
   readonly timeoutMs?: number
-  /** Ends the wait for an answer. What was asked for may be done all the same. */
+  /** Stops waiting for the response. The broker may still execute the request. */
   readonly signal?: AbortSignal
 }
 
-/** The outcome for one of several things. */
+/** The result for one item of a batch operation. */
 export interface Outcome {
   readonly name: string
   readonly error: ProtocolError | null
 }
 
 /**
- * For one change that has the same result if it is made twice. If the answer is lost, the request is sent again. If the
- * cluster then says that there is nothing to change, the first attempt has done it.
+ * Tracks the retries of one idempotent change. If the response is lost, the request is retried. If the cluster then reports that there is
+ * nothing to change, the first attempt succeeded.
  */
 export class RetryState {
-  /** Why an attempt had no answer; null if each had one. */
+  /** The error of an attempt that received no response, or null if every attempt received one. */
   lost: unknown = null
 }
 
@@ -46,15 +46,15 @@ export interface ControllerCall<A extends AnyApi> {
 }
 
 export const ADMIN_TIMEOUT_MS = 30_000
-/** A broker that answers at the end of its own timeout is still heard. */
+/** Added to the request timeout, so that a response sent at the end of the broker's own timeout still arrives. */
 const ANSWER_MARGIN_MS = 1000
 
-/** The name of a new broker may become known a moment later. After this time it counts as wrong, in ms. */
+/** The host name of a new broker may not resolve immediately. After this time, in ms, the lookup failure is final. */
 const UNKNOWN_HOST_MS_MAX = 3000
 
 /**
- * Asks any broker, which forwards requests for the controller. After a lost connection only requests that change nothing
- * are repeated, and those with `retryState`.
+ * Sends a request to any broker, which forwards controller requests. After a lost connection, only read-only requests and those with
+ * `retryState` are retried.
  */
 export async function ask<A extends AnyApi>(
   client: Client,
@@ -94,14 +94,14 @@ export async function ask<A extends AnyApi>(
   try {
     return await retryRequest(client, attempt, { timeoutMs, canRetry, ...abort })
   } catch (error) {
-    // A later error would sound as if nothing had been changed.
+    // A later error would suggest that nothing was changed.
     throw mayBeDone() && isRetriable(error) ? retryState!.lost : error
   }
 }
 
 /**
- * As `ask`, for requests that only the controller can serve. Brokers of a cluster with ZooKeeper do not forward them.
- * If all error codes of the response say so, nothing was changed, and the controller itself is asked, once.
+ * Like `ask`, for requests that only the controller can serve. ZooKeeper-based brokers do not forward them. If all error codes of the
+ * response indicate this, nothing was changed, and the request is sent once to the controller itself.
  */
 export async function askController<A extends AnyApi>(
   client: Client,
@@ -118,13 +118,13 @@ export async function askController<A extends AnyApi>(
 
 interface Answered<One extends Outcome> {
   readonly outcomes: readonly One[]
-  /** How long the broker reads nothing from this client, in ms. */
+  /** How long the broker throttles this client, in ms. */
   readonly throttleTimeMs: number
 }
 
 /**
- * Sends what was refused because of this client's quota for changes again when the client has paid, as Java's admin client does.
- * Gives up if the time limit ends before.
+ * Retries items that exceeded the controller mutation quota after the throttle time, as the Java admin client does. Stops retrying if the
+ * timeout would expire first.
  */
 export async function withinQuota<Item extends string | { readonly name: string }, One extends Outcome>(
   client: Client,
@@ -158,7 +158,7 @@ function isBeyondQuota({ error }: Outcome): boolean {
   return error?.error === 'THROTTLING_QUOTA_EXCEEDED'
 }
 
-/** As `errorOf`, but null if the change was made by an attempt without an answer: these errors then say so. */
+/** Like `errorOf`, but returns null if the error shows that an earlier attempt, whose response was lost, made the change. */
 export function errorUnlessDone(
   { lost }: RetryState,
   done: ErrorName,
@@ -167,17 +167,17 @@ export function errorUnlessDone(
   return lost !== null && errorName(outcome.code) === done ? null : errorOf(outcome.what, outcome.code, outcome.message)
 }
 
-/** Null for success. Otherwise an error that says what was tried, why it failed, and what the broker has said. */
+/** Returns null on success. Otherwise returns an error with the operation, the error code and the broker's message. */
 export function errorOf(what: string, code: number, message: string | null = null): ProtocolError | null {
   if (code === 0) return null
   const error = errorName(code)
   const reason = message === null || message === '' ? new ProtocolError(error).message : message
   const beginning = `Cannot ${what}: `
-  // Some messages of brokers say it already.
+  // Some broker messages already start with this prefix.
   return new ProtocolError(error, `${reason.startsWith(beginning) ? '' : beginning}${reason} (${error})`)
 }
 
-/** For requests to the coordinator of a group. */
+/** The timeout and signal for requests to a group coordinator. */
 export function groupBounds(options: AdminOptions): { retryForMs: number; signal?: AbortSignal } {
   return { retryForMs: options.timeoutMs ?? ADMIN_TIMEOUT_MS, ...abortOf(options) }
 }

@@ -12,42 +12,42 @@ export interface ClusterDescription {
   readonly clusterId: string | null
   /** −1 when unknown. With KRaft this is any live broker, which forwards requests to the controller. */
   readonly controllerId: number
-  /** By node id. */
+  /** Sorted by node id. */
   readonly brokers: readonly {
     readonly nodeId: number
     readonly host: string
     readonly port: number
     readonly rack: string | null
-    /** It is registered, but not running. Only with `includeFenced`. */
+    /** Set if the broker is registered but fenced. Only with `includeFenced`. */
     readonly isFenced?: true
   }[]
 }
 
-/** The first version that can tell of registered brokers that are not running (KIP-1073). */
+/** The first version that can return fenced brokers (KIP-1073). */
 const FENCED_VERSION_MIN = 2
 
 export interface LogDirectory {
   readonly nodeId: number
   readonly path: string
   readonly error: ProtocolError | null
-  /** −1 if the broker does not tell. */
+  /** −1 if the broker does not report it. */
   readonly totalBytes: number
   readonly usableBytes: number
-  /** Whether it takes no new partitions (`cordoned.log.dirs`). */
+  /** Whether the directory is closed to new partitions (`cordoned.log.dirs`). */
   readonly isCordoned: boolean
   readonly replicas: readonly {
     readonly topic: string
     readonly partition: number
     readonly sizeBytes: number
-    /** How many records the replica lacks up to the high watermark, or up to the replica that it will replace. */
+    /** How many records the replica lags behind the high watermark, or behind the replica that it will replace. */
     readonly offsetLag: number
     readonly isFuture: boolean
   }[]
 }
 
 /**
- * The id, the controller and the brokers of the cluster. Brokers before 2.8 are asked for their metadata instead. With `includeFenced` also returns registered brokers that are not
- * running. Rejects with UnsupportedVersionError if the brokers cannot tell them.
+ * Returns the id, the controller and the brokers of the cluster. Uses a Metadata request for brokers before 2.8. With `includeFenced`, also
+ * returns fenced brokers, and rejects with UnsupportedVersionError if the cluster does not support that.
  */
 export async function describeCluster(
   client: Client,
@@ -80,7 +80,7 @@ export async function describeCluster(
   }
 }
 
-/** Removes a broker that will not come back. Throws if the cluster does not have the broker, or if it is alive. */
+/** Unregisters a permanently removed broker. Rejects if the broker is not registered, or if it is alive. */
 export async function unregisterBroker(client: Client, nodeId: number, options: AdminOptions = {}): Promise<void> {
   const retryState = new RetryState()
   const call = { api: UnregisterBroker, request: { brokerId: nodeId }, reads: false, retryState }
@@ -90,10 +90,7 @@ export async function unregisterBroker(client: Client, nodeId: number, options: 
   if (error !== null) throw error
 }
 
-/**
- * The data directories of brokers, with the size of each replica. Without `nodeIds` all brokers are asked, and without `topics`
- * about all topics.
- */
+/** Returns the log directories of brokers, with the size of each replica. `nodeIds` defaults to all brokers, and `topics` to all topics. */
 export async function describeLogDirs(
   client: Client,
   options: AdminOptions & {

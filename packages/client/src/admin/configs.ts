@@ -1,4 +1,4 @@
-/** Owns settings of topics, brokers and groups: reading them with their sources, and changing single ones (KIP-339). */
+/** Describes and incrementally alters the configuration of topics, brokers and groups (KIP-339). */
 
 import type { ProtocolError } from '@ottla/protocol'
 import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
@@ -28,7 +28,7 @@ const DOCUMENTATION_VERSION_MIN = 3
 /** Where the value of a setting comes from. */
 export type ConfigSource = (typeof SOURCES)[number]
 
-/** `name` is a topic, a node id as text ('' for the defaults of all brokers), or a group. */
+/** `name` is a topic name, a node id as a string ('' for the cluster-wide broker defaults), or a group id. */
 export interface ConfigResource {
   readonly type: keyof typeof RESOURCE_TYPES
   readonly name: string
@@ -36,21 +36,21 @@ export interface ConfigResource {
 
 export interface ConfigEntry {
   readonly name: string
-  /** Null if the value is secret, or if there is none. */
+  /** Null if the setting is sensitive or has no value. */
   readonly value: string | null
   readonly source: ConfigSource
   readonly isReadOnly: boolean
   readonly isSensitive: boolean
-  /** The value without any setting. Only with `explained`, else null. */
+  /** The default value. Null unless `explained` is set. */
   readonly defaultValue: string | null
-  /** What the setting does, if the broker tells. Only with `explained`, else null. */
+  /** The description of the setting, if the broker provides one. Null unless `explained` is set. */
   readonly documentation: string | null
 }
 
 export interface ConfigDescription {
   readonly resource: ConfigResource
   readonly error: ProtocolError | null
-  /** By name. */
+  /** Sorted by name. */
   readonly entries: readonly ConfigEntry[]
 }
 
@@ -63,9 +63,9 @@ export interface ConfigChange {
 
 interface DescribeOptions extends AdminOptions {
   readonly names?: readonly string[]
-  /** With the documentation and the default of each setting. */
+  /** Includes the documentation and the default of each setting. */
   readonly explained?: boolean
-  /** The broker to ask. @internal */
+  /** The broker that receives the request. @internal */
   readonly nodeId?: number
 }
 
@@ -77,14 +77,14 @@ export async function describeConfigs(
 ): Promise<ConfigDescription[]> {
   checkList('describeConfigs', resources)
   const descriptions: ConfigDescription[] = []
-  // One after another, because a broker knows only its own settings.
+  // One request per resource, because a broker knows only its own settings.
   for (const resource of resources) descriptions.push(await describeResource(client, resource, options))
   return descriptions
 }
 
 /**
- * Changes single settings of topics, brokers or groups, and leaves the others. Resolves with an outcome for each resource, whose
- * `error` is null if its settings were changed. With `validateOnly` nothing is changed.
+ * Changes individual settings of topics, brokers or groups, and leaves the others unchanged. Resolves with an outcome for each resource,
+ * whose `error` is null on success. With `validateOnly`, nothing is changed.
  */
 export async function incrementalAlterConfigs(
   client: Client,
@@ -168,7 +168,7 @@ function nodeOf(resource: ConfigResource): { nodeId?: number } {
 }
 
 function textOf(resource: ConfigResource): string {
-  // In Kafka's protocol the settings for all brokers have the empty name.
+  // In the Kafka protocol, the empty name denotes the cluster-wide broker defaults.
   const isForAll = resource.type === 'broker' && resource.name === ''
   return `configuration of ${isForAll ? 'all brokers' : `${resource.type} "${resource.name}"`}`
 }

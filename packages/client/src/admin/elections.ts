@@ -1,4 +1,4 @@
-/** Owns leader elections on request: of the preferred leader, or of any replica. */
+/** Triggers preferred and unclean leader elections. */
 
 import type { ProtocolError, ResponseOf } from '@ottla/protocol'
 import { ElectLeaders } from '@ottla/protocol/apis/43-elect-leaders.ts'
@@ -8,17 +8,17 @@ import { ADMIN_TIMEOUT_MS, type AdminOptions, askController, errorOf, errorUnles
 export interface ElectionOutcome {
   readonly topic: string
   readonly partition: number
-  /** Null: the leader was elected. ELECTION_NOT_NEEDED: the partition already had that leader. */
+  /** Null if a leader was elected. ELECTION_NOT_NEEDED if the partition already had that leader. */
   readonly error: ProtocolError | null
-  /** After an unclean election by Ottla: what each replica had, in words. Otherwise null. */
+  /** After an unclean election by Ottla, a description of each replica's log. Otherwise null. */
   readonly replicas: string | null
 }
 
 const ELECTION_TYPES = { preferred: 0, unclean: 1 } as const
 
 /**
- * For the given partitions, or for all that need an election. If no replica in sync can lead, `unclean` elects the live replica
- * that has the most. It may lack acknowledged records.
+ * Elects leaders for the given partitions, or for all that need an election. If no in-sync replica can lead, `unclean` elects the live
+ * replica with the most complete log, which may lack acknowledged records.
  */
 export async function electLeaders(
   client: Client,

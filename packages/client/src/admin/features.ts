@@ -7,9 +7,9 @@ import { type AdminOptions, ask, askController, errorOf } from './call.ts'
 
 export interface FeatureUpdate {
   readonly name: string
-  /** 0 switches the feature off. */
+  /** Level 0 disables the feature. */
   readonly level: number
-  /** `upgrade` when left out; `unsafe downgrade` may lose metadata. */
+  /** Default: `upgrade`. An `unsafe downgrade` may lose metadata. */
   readonly direction?: 'upgrade' | 'safe downgrade' | 'unsafe downgrade'
 }
 
@@ -19,9 +19,9 @@ const DOWNGRADES_FROM = 1
 
 export interface FeatureLevel {
   readonly name: string
-  /** The finalized level of the cluster; 0: the feature is off. */
+  /** The finalized level of the cluster, or 0 if the feature is disabled. */
   readonly level: number
-  /** The levels that the asked broker supports. */
+  /** The range of levels that the responding broker supports. */
   readonly levelMin: number
   readonly levelMax: number
 }
@@ -29,7 +29,7 @@ export interface FeatureLevel {
 /** The first version with features. */
 const TOLD_FROM = 3
 
-/** The features that the cluster or the asked broker knows, with their levels, sorted by name. */
+/** Returns the features known to the cluster or the responding broker, with their levels, sorted by name. */
 export async function describeFeatures(client: Client, options: AdminOptions = {}): Promise<FeatureLevel[]> {
   const request = { clientSoftwareName: CLIENT_SOFTWARE_NAME, clientSoftwareVersion: CLIENT_SOFTWARE_VERSION }
   const answer = await ask(client, { api: ApiVersions, request, reads: true, versionMin: TOLD_FROM }, options)
@@ -44,8 +44,7 @@ export async function describeFeatures(client: Client, options: AdminOptions = {
 }
 
 /**
- * Changes all features or none. Rejects with ProtocolError INVALID_UPDATE_VERSION, which names the broker that does not
- * support a level.
+ * Updates the features atomically. Rejects with ProtocolError INVALID_UPDATE_VERSION, which names the broker that does not support a level.
  */
 export async function updateFeatures(
   client: Client,

@@ -1,6 +1,4 @@
-/**
- * Tells programs without types what a function for administration takes. Many come from kafkajs, where it is one object.
- */
+/** Usage examples for JavaScript callers who pass the wrong arguments. Many come from kafkajs, whose admin methods take a single object. */
 const FORMS = {
   createTopics: "createTopics([{ name: 'TOPIC', partitions: 3 }])",
   deleteTopics: "deleteTopics(['TOPIC'])",

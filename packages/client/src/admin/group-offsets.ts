@@ -1,6 +1,6 @@
 /**
- * Owns operations on the offsets of groups: list, change, reset and delete them. Each group's own coordinator is asked.
- * share-group-offsets.ts has the requests for share groups.
+ * Lists, alters, resets and deletes group offsets through each group's coordinator. The requests for share groups are in
+ * share-group-offsets.ts.
  */
 
 import { errorName, ProtocolError } from '@ottla/protocol'
@@ -24,9 +24,12 @@ import { alterShareOffsets, deleteShareOffsets, hasShareSettings, listShareOffse
 import { describeTopics } from './topics.ts'
 
 export interface GroupOffset extends CommittedOffset {
-  /** Of the partition; −1 if it does not exist or has no leader. */
+  /** The end offset of the partition, or −1 if the partition does not exist or has no leader. */
   readonly endOffset: number
-  /** How many records between the two offsets are still in the log, without those that a share group has finished; −1 if the end is unknown. */
+  /**
+   * The number of retained records between the two offsets, excluding those that a share group has completed. −1 if the end offset is
+   * unknown.
+   */
   readonly lag: number
 }
 
@@ -35,13 +38,13 @@ export interface PartitionOutcome extends GroupPartition {
 }
 
 export interface ResetOffset extends PartitionOutcome {
-  /** Where the group continues. */
+  /** The offset at which the group resumes. */
   readonly offset: number
 }
 
 /**
- * All committed offsets of a group by topic and partition, with the lag of each. For a share group: where it begins, which is the first
- * record that is not finished.
+ * Returns all committed offsets of a group with their lag, sorted by topic and partition. For a share group, returns the start offsets:
+ * those of the first records that are not completed.
  */
 export async function listGroupOffsets(
   client: Client,
@@ -72,7 +75,7 @@ export async function listGroupOffsets(
     .sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1))
 }
 
-/** Returns the ends of the partitions. Those that do not exist or have no leader are left out. */
+/** Returns the end offsets of the partitions. Omits partitions that do not exist or have no leader. */
 export async function endOffsets(
   client: Client,
   partitions: readonly GroupPartition[],
@@ -96,9 +99,9 @@ export async function endOffsets(
 }
 
 /**
- * Sets committed offsets of a group. It must have no members. If it does not exist, it is created: as a share group with `share: true` or if
- * it has a setting `share.…`, otherwise as a consumer group. Rejects with RangeError for a negative offset, such
- * as the −1 of `listOffsets` where all records are older than the time: `resetGroupOffsets` continues at the end there.
+ * Sets the committed offsets of a group, which must be empty. A missing group is created: as a share group with `share: true` or if it has
+ * a `share.…` setting, otherwise as a consumer group. Rejects with RangeError for a negative offset, such as the −1 that `listOffsets`
+ * returns if all records are older than the timestamp. `resetGroupOffsets` uses the end offset in that case.
  */
 export async function alterGroupOffsets(
   client: Client,
@@ -133,8 +136,8 @@ export async function alterGroupOffsets(
 }
 
 /**
- * Lets a group continue in all partitions of the topics at their beginning, at their end, or at the first record that is at
- * least as new as a time. Where all records are older, it continues at the end. The group must have no members.
+ * Resets a group's offsets in all partitions of the topics to the beginning, to the end, or to the first record at or after a timestamp. A
+ * partition whose records are all older is reset to the end. The group must be empty.
  */
 export async function resetGroupOffsets(
   client: Client,
@@ -155,8 +158,8 @@ export async function resetGroupOffsets(
 }
 
 /**
- * Removes committed offsets of a group. No member may be subscribed to the topics. A share group must have no members, and forgets all
- * partitions of a topic together.
+ * Deletes committed offsets of a group. No member may be subscribed to the topics. A share group must be empty, and its offsets can only be
+ * deleted for whole topics.
  */
 export async function deleteGroupOffsets(
   client: Client,

@@ -1,7 +1,6 @@
 /**
- * Owns operations on groups: list, describe and delete groups, and remove their members. Each group's own coordinator is
- * asked. Groups of all types are described in the same form; streams-groups.ts describes streams groups. The offsets of groups
- * are in group-offsets.ts.
+ * Lists, describes and deletes groups, and removes their members, through each group's coordinator. Groups of all types are described in
+ * the same form. Group offsets are in group-offsets.ts.
  */
 
 import { DecodeError, errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
@@ -25,9 +24,9 @@ export interface GroupListing {
   readonly groupId: string
   /** Empty for a group that has offsets and never had members. */
   readonly protocolType: string
-  /** Empty if the broker does not tell, as before version 4. */
+  /** Empty if the broker does not report it (before version 4 of the API). */
   readonly state: string
-  /** `classic`, `consumer`, …; empty if the broker does not tell. */
+  /** `classic`, `consumer`, …; empty if the broker does not report it. */
   readonly type: string
 }
 
@@ -38,7 +37,7 @@ export interface GroupMember {
   readonly host: string
   /** Empty if `assignmentError` is set. */
   readonly assignment: readonly GroupPartition[]
-  /** The leader of a classic group writes the assignments. Not null if this one is not in the format of Kafka's clients. */
+  /** Set if the assignment, which the leader of a classic group writes, is not in the format of the consumer protocol. */
   readonly assignmentError: Error | null
 }
 
@@ -47,7 +46,7 @@ export interface GroupDescription {
   readonly error: ProtocolError | null
   /** `Dead` if the group does not exist. */
   readonly state: string
-  /** Several members of a share group may have the same partition. In a streams group members have the partitions of their active tasks. */
+  /** Members of a share group may share a partition. In a streams group, members are assigned the partitions of their active tasks. */
   readonly type: 'classic' | 'consumer' | 'share' | 'streams'
   readonly assignor: string
   /** The group epoch; −1 for classic groups. */
@@ -59,10 +58,7 @@ export interface GroupDescription {
 const LEAVE_VERSION_MIN = 3
 const NO_ASSIGNMENT = { assignment: [], assignmentError: null }
 
-/**
- * Asks all brokers. Without filters, returns all groups. A filter needs brokers that support it (2.6 for states, 3.8
- * for types).
- */
+/** Lists the groups of all brokers, optionally filtered. Filtering by state requires Kafka 2.6, and by type Kafka 3.8. */
 export async function listGroups(
   client: Client,
   options: AdminOptions & { states?: readonly string[]; types?: readonly string[] } = {},
@@ -101,7 +97,7 @@ export async function describeGroups(
       const coordinator = new Coordinator(client, groupId)
       const found =
         (await describeNewer(coordinator, 'consumer', options)) ?? (await describeClassic(coordinator, options))
-      // Share and streams groups are few: asked last, they cost the others no request.
+      // Share and streams groups are rare. Trying them last saves a request for the other types.
       if (found.error?.error !== 'GROUP_ID_NOT_FOUND') return found
       const newer =
         (await describeNewer(coordinator, 'share', options)) ??
@@ -112,8 +108,8 @@ export async function describeGroups(
 }
 
 /**
- * Deletes groups and their offsets, and resolves with an outcome for each. A group with members is not deleted. If the response to
- * an earlier attempt was lost and the group does not exist, it counts as deleted.
+ * Deletes groups and their offsets, and resolves with an outcome for each. A group with members is not deleted. If the response to an
+ * earlier attempt was lost and the group does not exist, the deletion is treated as successful.
  */
 export async function deleteGroups(
   client: Client,
@@ -137,8 +133,8 @@ export async function deleteGroups(
 }
 
 /**
- * Removes members by id or, for static members, by instance id. The outcomes are in the order of the response. If the
- * response to an earlier attempt was lost and the member is unknown, it counts as removed.
+ * Removes members by id or, for static members, by instance id. The outcomes are in the order of the response. If the response to an
+ * earlier attempt was lost and the member is unknown, the removal is treated as successful.
  */
 export async function removeMembers(
   client: Client,
@@ -299,7 +295,7 @@ async function describeStreamsGroup(client: Client, coordinator: Coordinator, op
   }
 }
 
-/** By subtopology: the topics that its tasks read. */
+/** Returns the source topics of each subtopology. */
 function sourcesOf({ topology }: Described): ReadonlyMap<string, readonly string[]> {
   return new Map(
     (topology?.subtopologies ?? []).map(({ subtopologyId, sourceTopics, repartitionSourceTopics }) => [
@@ -309,7 +305,7 @@ function sourcesOf({ topology }: Described): ReadonlyMap<string, readonly string
   )
 }
 
-/** A task reads the partition of its number in each topic that has so many. */
+/** Task N reads partition N of each source topic that has such a partition. */
 function readBy(client: Client, topics: readonly string[], tasks: readonly number[]): GroupPartition[] {
   return topics.flatMap((topic) => {
     const count = client.metadata.topic(topic)?.partitions.length ?? 0

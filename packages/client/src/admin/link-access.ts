@@ -1,6 +1,6 @@
 /**
- * Owns the check of what the user of a link may see and read in the source cluster. Kafka omits from its lists what a user may not
- * describe, so a list alone never proves that nothing is missing.
+ * Checks what a link's user may describe and read in the source cluster. Kafka omits from its lists what a user may not describe, so a list
+ * alone never proves that nothing is missing.
  */
 import { matchesWildcards } from '@ottla/base'
 import { errorName, ProtocolError } from '@ottla/protocol'
@@ -20,7 +20,7 @@ export interface LinkPatterns {
 }
 
 export interface SourceSurvey {
-  /** Those that match a pattern, and that the user may describe. */
+  /** The topics that match a pattern and that the user may describe. */
   readonly topics: readonly TopicDescription[]
   readonly groups: readonly GroupListing[]
   /** Permissions that the user is known to lack. */
@@ -32,9 +32,9 @@ export interface SourceSurvey {
 /** `all`: the source has no authorizer. `listed`: the user may describe the cluster. `filtered`: it may not. */
 type Visibility = 'all' | 'listed' | 'filtered'
 
-/** Takes the place of `*`, to try a pattern that matches nothing visible. */
+/** Replaces `*`, to probe a pattern that matches nothing visible. */
 const PROBE = 'ottla-link-probe'
-/** The last version of Fetch with names of topics. */
+/** The last version of Fetch that identifies topics by name. */
 export const FETCH_BY_NAME_MAX = 12
 
 export function matchesAny(patterns: readonly string[], name: string): boolean {
@@ -107,7 +107,7 @@ async function visibilityOf(source: Client, options: AdminOptions): Promise<Visi
   }
 }
 
-/** DescribeLogDirs names all topics, whatever their ACLs. Null if the source does not serve it. */
+/** DescribeLogDirs lists all topics, regardless of their ACLs. Returns null if the source does not serve the request. */
 async function storedTopics(source: Client, options: AdminOptions): Promise<string[] | null> {
   const directories = await describeLogDirs(source, options).catch(() => [])
   if (directories.length === 0) return null
@@ -142,7 +142,7 @@ async function undescribedTopics(source: Client, names: string[], options: Admin
   return denied.map(({ name }) => undescribed('topic', name))
 }
 
-/** A broker checks the ACLs first, so any broker can be asked, whether it leads the partition or not. */
+/** A broker checks ACLs first, so the request can go to any broker, whether or not it leads the partition. */
 async function unreadableTopics(source: Client, topics: readonly TopicDescription[], options: AdminOptions) {
   if (topics.length === 0) return []
   const partitions = [{ partition: 0, fetchOffset: Number.MAX_SAFE_INTEGER, partitionMaxBytes: 0 }]
@@ -154,7 +154,7 @@ async function unreadableTopics(source: Client, topics: readonly TopicDescriptio
     .map(({ topic }) => missingPermission(`records:${topic}`, 'Read on this topic'))
 }
 
-/** As for topics, any broker can be asked. */
+/** As for topics, the request can go to any broker. */
 async function undescribedGroups(source: Client, groups: string[], options: AdminOptions): Promise<LinkDifference[]> {
   if (groups.length === 0) return []
   const response = await ask(source, { api: DescribeGroups, request: { groups }, reads: true }, options)

@@ -8,13 +8,13 @@ export interface LinkDifference {
   /** `topic:T`, `settings:T`, `records:T`, `group:G`, `topics`, `groups`, `acls`, `quotas` or `source`. */
   readonly name: string
   /**
-   * `pending`: the link is expected to remove the difference. `different`: an operator has to. `unknown`: one side could not be read.
-   * `note`: nothing of the source is missing.
+   * `pending`: the link is expected to resolve the difference. `different`: an operator must resolve it. `unknown`: one side could not be
+   * read. `note`: informational; no source data is missing.
    */
   readonly status: 'pending' | 'different' | 'unknown' | 'note'
   readonly reason: string
   readonly remedy: string
-  /** How many offsets the copy lacks; 0 if the difference is not one of records. */
+  /** The lag of the mirror in offsets, or 0 if the difference does not concern records. */
   readonly lag: number
 }
 
@@ -27,13 +27,13 @@ export interface LinkComparison {
 }
 
 export interface VerifyOptions extends AdminOptions {
-  /** All that the link covers when left out. */
+  /** Default: all topics of the link. */
   readonly topics?: readonly string[] | undefined
   /** Compare the checksum of every batch. Both clusters send all their records to a broker. */
   readonly records?: boolean | undefined
 }
 
-/** For each request of the broker to either cluster. */
+/** The timeout of each request that the broker sends to either cluster. */
 const REQUEST_TIMEOUT_MS = 10_000
 /** A comparison of thousands of topics makes many requests. */
 const RESPONSE_TIMEOUT_MS = 300_000
@@ -42,7 +42,7 @@ const RESPONSE_TIMEOUT_MS = 300_000
 export async function verifyLink(client: Client, link: string, options: VerifyOptions = {}): Promise<LinkComparison> {
   const { topics = null, records = false, timeoutMs = REQUEST_TIMEOUT_MS } = options
   await client.metadata.refresh(abortOf(options))
-  // The controller runs the link, and copies at once what it finds to be missing.
+  // The controller runs the link, and immediately mirrors whatever it finds missing.
   const { controllerId } = client.metadata
   const broker = client.connections.brokers.has(controllerId) ? { nodeId: controllerId } : {}
   const send = async (resumeFrom: readonly { topic: string; partition: number; offset: number }[]) => {

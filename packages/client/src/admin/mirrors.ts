@@ -1,4 +1,4 @@
-/** Owns the question how far the mirrors of links to other clusters are. Each broker tells of the partitions that it leads. */
+/** Describes the progress of mirror topics. Each broker reports the partitions that it leads. */
 
 import type { ResponseOf } from '@ottla/protocol'
 import { DescribeMirrors } from '@ottla/protocol/apis/10000-describe-mirrors.ts'
@@ -10,7 +10,7 @@ export type MirrorState = 'starting' | 'copying' | 'waiting' | 'failed' | 'endin
 
 const WORST_FIRST: readonly MirrorState[] = ['failed', 'waiting', 'starting', 'copying', 'ending', 'ended']
 
-/** Of the partitions of a topic. */
+/** Returns the worst state among the partitions of a topic. */
 export function worstState(mirrors: readonly MirrorDescription[]): MirrorState {
   return WORST_FIRST.find((state) => mirrors.some((mirror) => mirror.state === state)) ?? 'starting'
 }
@@ -20,16 +20,16 @@ export interface MirrorDescription {
   readonly topic: string
   readonly partition: number
   readonly state: MirrorState
-  /** Everything below is committed here. */
+  /** All records below this offset are committed in this cluster. */
   readonly endOffset: number
-  /** The end of the partition in the source cluster; −1 until that has answered. */
+  /** The end offset of the partition in the source cluster, or −1 until the source has responded. */
   readonly sourceOffset: number
-  /** How long this copy has lacked a record of the source, in ms; −1 if that is not known. */
+  /** How long the mirror has been missing a record of the source, in ms, or −1 if unknown. */
   readonly behindMs: number
   readonly error: string | null
 }
 
-/** By topic and partition. Partitions without a leader are missing. */
+/** Sorted by topic and partition. Omits partitions without a leader. */
 export async function describeMirrors(
   client: Client,
   { link = null, ...options }: AdminOptions & { readonly link?: string | null } = {},

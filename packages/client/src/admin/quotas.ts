@@ -1,4 +1,4 @@
-/** Owns client quotas: listing and changing what users and client ids may use of a broker. */
+/** Lists and alters the quotas of users and client ids. */
 
 import { type ProtocolError, QUOTA_ENTITY_TYPES, type QuotaEntity, type QuotaName } from '@ottla/protocol'
 import { DescribeClientQuotas } from '@ottla/protocol/apis/48-describe-client-quotas.ts'
@@ -9,17 +9,17 @@ import { checkList } from './forms.ts'
 
 export interface ClientQuotas {
   readonly entity: QuotaEntity
-  /** Limits by name. Kafka's brokers may have more than `QuotaName` lists. */
+  /** Quota values by name. Apache Kafka may return names that `QuotaName` does not list. */
   readonly values: ReadonlyMap<string, number>
 }
 
 export interface QuotaChange {
   readonly entity: QuotaEntity
-  /** The value null removes the limit. Limits that are not named stay. */
+  /** A null value removes the quota. Omitted quotas are unchanged. */
   readonly values: { readonly [name in QuotaName]?: number | null }
 }
 
-/** The quotas of all entities that have the given names, and possibly more. */
+/** Returns the quotas of all entities that match the given names, including entities with further components. */
 export async function listQuotas(
   client: Client,
   entity: QuotaEntity = {},

@@ -11,14 +11,14 @@ import { checkList } from './forms.ts'
 export interface Reassignment {
   readonly topic: string
   readonly partition: number
-  /** By node id, the preferred leader first. Null cancels the reassignment in progress. */
+  /** Node ids, the preferred leader first. Null cancels the reassignment in progress. */
   readonly replicas: readonly number[] | null
 }
 
 export interface ReassignmentOutcome {
   readonly topic: string
   readonly partition: number
-  /** Null: the reassignment has started, or is cancelled. */
+  /** Null if the reassignment was started or cancelled. */
   readonly error: ProtocolError | null
 }
 
@@ -32,19 +32,14 @@ export interface RunningReassignment {
 }
 
 export interface ReassignmentOptions extends AdminOptions {
-  /**
-   * With false, a change of the number of replicas fails with INVALID_REPLICATION_FACTOR (KIP-860). Older brokers
-   * ignore this option.
-   */
+  /** If false, changing the number of replicas fails with INVALID_REPLICATION_FACTOR (KIP-860). Older brokers ignore this option. */
   readonly allowReplicationFactorChange?: boolean
 }
 
 /** The first version with this option. */
 const FACTOR_CHANGE_SINCE = 1
 
-/**
- * Resolves when the moves have started. They continue in the background.
- */
+/** Starts or cancels partition reassignments. Resolves when they have started; they continue in the background. */
 export async function alterPartitionReassignments(
   client: Client,
   reassignments: readonly Reassignment[],
@@ -84,7 +79,7 @@ async function askToReassign(
   try {
     return await askController(client, strict, options)
   } catch (error) {
-    // The client finds this before it sends anything.
+    // The client detects this before it sends the request.
     if (!(error instanceof UnsupportedVersionError)) throw error
     return await askController(client, call, options)
   }

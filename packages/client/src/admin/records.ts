@@ -1,4 +1,4 @@
-/** Owns the deletion of records at the beginning of partitions (KIP-107). The leader of each partition is asked. */
+/** Deletes records from the beginning of partitions (KIP-107), through each partition's leader. */
 
 import { getOrInsert } from '@ottla/base'
 import { ProtocolError } from '@ottla/protocol'
@@ -11,14 +11,14 @@ import { checkList } from './forms.ts'
 export interface RecordDeletion {
   readonly topic: string
   readonly partition: number
-  /** Records below it are deleted; `end` deletes all committed records. */
+  /** Records below this offset are deleted. `end` deletes all committed records. */
   readonly beforeOffset: number | 'end'
 }
 
 export interface DeletedRecords {
   readonly topic: string
   readonly partition: number
-  /** The first offset that is left; −1 after an error. */
+  /** The new log start offset, or −1 after an error. */
   readonly logStartOffset: number
   readonly error: ProtocolError | null
 }
@@ -26,8 +26,8 @@ export interface DeletedRecords {
 const HIGH_WATERMARK = -1
 
 /**
- * Deletes the oldest records of partitions, and resolves with an outcome for each. Consumers that were to read them continue where
- * their option for that says.
+ * Deletes the oldest records of partitions, and resolves with an outcome for each. Consumers positioned at deleted records follow their
+ * offset reset policy.
  */
 export async function deleteRecords(
   client: Client,
@@ -35,7 +35,7 @@ export async function deleteRecords(
   options: AdminOptions = {},
 ): Promise<DeletedRecords[]> {
   checkList('deleteRecords', deletions)
-  // The leader may have changed since this client last asked, and the old one would refuse.
+  // The leader may have changed since the last metadata refresh, and the old leader would reject the request.
   await client.metadata.refresh(abortOf(options))
   const byLeader = new Map<number, RecordDeletion[]>()
   const outcomes: DeletedRecords[] = []

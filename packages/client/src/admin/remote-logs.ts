@@ -1,4 +1,4 @@
-/** Owns the question what the object store has of a tiered topic. Each broker tells of the partitions that it leads. */
+/** Describes the remote storage of a tiered topic. Each broker reports the partitions that it leads. */
 import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-logs.ts'
 import type { Client } from '../client.ts'
 import { UnsupportedVersionError } from '../errors.ts'
@@ -6,17 +6,20 @@ import { type AdminOptions, ask, errorOf } from './call.ts'
 
 export interface RemoteLogDescription {
   readonly partition: number
-  /** On the disk of the leader. */
+  /** Bytes on the leader's disk. */
   readonly localBytes: number
-  /** In the object store; −1 while the leader does not know that yet. */
+  /** Bytes in the object store, or −1 until the leader knows the size. */
   readonly remoteBytes: number
-  /** In closed segments that are not copied yet. */
+  /** Bytes in closed segments that are not uploaded yet. */
   readonly waitingBytes: number
-  /** Why the last attempt to copy or delete has failed. */
+  /** The error of the last upload or deletion, if it failed. */
   readonly error: string | null
 }
 
-/** The partitions of a topic, if it is tiered. `nodeIds`: their leaders. Brokers that do not know the request have none. Rejects with ProtocolError. */
+/**
+ * Describes the partitions of a tiered topic. `nodeIds` are their leaders. Brokers that do not support the request contribute no
+ * partitions. Rejects with ProtocolError.
+ */
 export async function describeRemoteLogs(
   client: Client,
   { topic, nodeIds, ...options }: AdminOptions & { readonly topic: string; readonly nodeIds: readonly number[] },

@@ -1,6 +1,6 @@
 /**
- * Owns the offsets of share groups: where each begins in a partition. group-offsets.ts asks for them where it finds no offsets of a
- * consumer group.
+ * Lists, alters and deletes the start offsets of share groups. group-offsets.ts falls back to this module when it finds no consumer group
+ * offsets.
  */
 
 import { errorName, ProtocolError } from '@ottla/protocol'
@@ -20,11 +20,11 @@ interface Outcome extends GroupPartition {
 }
 
 interface ShareOffset extends CommittedOffset {
-  /** The records that are not finished; −1 if the broker does not know. */
+  /** The number of records that are not completed, or −1 if unknown. */
   readonly lag: number
 }
 
-/** Null if there is no share group with this id, or if the broker has none. */
+/** Returns null if there is no share group with this id, or if the broker does not support share groups. */
 export async function listShareOffsets(coordinator: Coordinator, options: AdminOptions): Promise<ShareOffset[] | null> {
   const groupId = coordinator.key
   try {
@@ -51,14 +51,17 @@ export async function listShareOffsets(coordinator: Coordinator, options: AdminO
   }
 }
 
-/** That is the only sign of a share group that has had no member yet. False if the client may not read the group's settings. */
+/**
+ * Share settings are the only way to recognize a share group that has never had a member. Returns false if the client may not describe the
+ * group's settings.
+ */
 export async function hasShareSettings(
   client: Client,
   coordinator: Coordinator,
   options: AdminOptions,
 ): Promise<boolean> {
   try {
-    // Brokers without share groups may not know settings of groups either.
+    // Brokers without share groups may not support group settings either.
     if ((await listShareOffsets(coordinator, options)) === null) return false
     const [described] = await describeConfigs(client, [{ type: 'group', name: coordinator.key }], options)
     return described!.entries.some(({ name, source }) => source === 'group' && name.startsWith('share.'))
@@ -94,7 +97,7 @@ export async function alterShareOffsets(
   )
 }
 
-/** A share group forgets whole topics only. Of a topic with a partition that was not named, nothing is deleted. */
+/** Share group offsets can only be deleted for whole topics. A topic is skipped unless all its partitions are given. */
 export async function deleteShareOffsets(
   coordinator: Coordinator,
   { partitions, known }: { partitions: readonly GroupPartition[]; known: readonly GroupPartition[] },
@@ -120,7 +123,7 @@ export async function deleteShareOffsets(
     }
   }
   return partitions.map(({ topic, partition }) => {
-    const text = `Cannot delete the offset of "${topic}-${partition}": share group "${groupId}" forgets whole topics, so name all partitions`
+    const text = `Cannot delete the offset of "${topic}-${partition}": share group "${groupId}" deletes offsets of whole topics only, so name all partitions`
     const error = parted.has(topic) ? new ProtocolError('INVALID_REQUEST', text) : (errors.get(topic) ?? null)
     return { topic, partition, error }
   })

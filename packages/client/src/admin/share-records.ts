@@ -1,4 +1,4 @@
-/** Owns the question which records a share group has in flight. Only the leaders of the partitions know, and only those of Ottla tell. */
+/** Describes the in-flight records of a share group. Only partition leaders have this state, and only Ottla brokers report it. */
 import { DescribeShareRecords } from '@ottla/protocol/apis/10001-describe-share-records.ts'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
@@ -8,20 +8,21 @@ import { isRetriable } from '../retry.ts'
 import { type AdminOptions, ask, errorOf } from './call.ts'
 
 export interface ShareRecords extends GroupPartition {
-  /** Records that some member has. */
+  /** Records that are acquired by a member. */
   readonly locked: number
-  /** Records that came back from a member, for the next one. */
+  /** Records that were released and await redelivery. */
   readonly waiting: number
   /** Records that are not due yet. */
   readonly delayed: number
-  /** Records that were rejected, or delivered too often, since members of the group read from this leader. */
+  /** Records that were rejected or reached the delivery limit since the group started reading from this leader. */
   readonly archived: number
   /** @deprecated Use `archived`. */
   readonly givenUp: number
 }
 
 /**
- * By partition. Partitions are missing if no member reads from them, or if their leader does not answer, or is not Ottla. The time limit is for each broker.
+ * Returns the record counts of each partition. Omits a partition if no member reads it, or if its leader does not respond or is not Ottla.
+ * The timeout applies to each broker.
  */
 export async function describeShareRecords(
   client: Client,

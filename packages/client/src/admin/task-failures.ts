@@ -6,13 +6,13 @@ import { type AdminOptions, ask } from './call.ts'
 export interface TaskFailure {
   readonly nodeId: number
   readonly task: string
-  /** Empty if the task fails as a whole. That of a link begins with its name and a space. */
+  /** Empty if the task fails as a whole. For a link, the subject starts with the link's name and a space. */
   readonly subject: string
   readonly message: string
   readonly durationMs: number
 }
 
-/** Leaves out brokers that do not respond, lack the request, or deny it. */
+/** Skips brokers that do not respond, do not support the request, or deny it. */
 export async function listTaskFailures(
   client: Client,
   { nodeIds = [...client.connections.brokers.keys()], ...options }: AdminOptions & { nodeIds?: readonly number[] } = {},

@@ -33,10 +33,10 @@ export interface NewTopic {
 
 export interface CreatedTopic extends Outcome {
   readonly topicId: string
-  /** −1 if the broker does not tell. */
+  /** −1 if the broker does not report it. */
   readonly partitions: number
   readonly replicationFactor: number
-  /** The value of each setting of topics, defaults too. Left out: the broker does not tell. */
+  /** The value of each topic setting, including defaults. Absent if the broker does not report them. */
   readonly configs?: ReadonlyMap<string, string | null>
 }
 
@@ -57,17 +57,17 @@ export interface TopicDescription extends Outcome {
   readonly partitions: readonly TopicPartition[]
 }
 
-/** After a lost answer, in ms. */
+/** How long to wait for a topic to disappear after a lost response, in ms. */
 const DELETION_MS_MAX = 5_000
 
 /** The first version that can use the broker's defaults. */
 const DEFAULTS_VERSION_MIN = 4
 
 /**
- * Resolves with an outcome for each topic, whose `error` is null if the topic was created.
+ * Creates topics. Resolves with an outcome for each topic, whose `error` is null if the topic was created.
  *
- * If the answer is lost, the request is sent again. A topic that exists then counts as created, if it has the partitions and the
- * replication factor that were asked for.
+ * If the response is lost, the request is retried. A topic that then exists is treated as created if it has the requested partition count
+ * and replication factor.
  */
 export async function createTopics(
   client: Client,
@@ -106,7 +106,7 @@ async function create(client: Client, topics: readonly NewTopic[], options: Admi
   return { outcomes: settled, throttleTimeMs: answer.throttleTimeMs }
 }
 
-/** Finds out which topics exist because an attempt without an answer has created them. */
+/** Determines which topics were created by an attempt whose response was lost. */
 async function asCreated(
   client: Client,
   { topics, outcomes }: { topics: readonly NewTopic[]; outcomes: readonly CreatedTopic[] },
@@ -130,10 +130,10 @@ async function asCreated(
 }
 
 /**
- * Resolves with an outcome for each topic, whose `error` is null if the topic was deleted.
+ * Deletes topics. Resolves with an outcome for each topic, whose `error` is null if the topic was deleted.
  *
- * If the answer is lost, the request is not sent again, because it could delete a new topic of the same name. A topic that is gone
- * then counts as deleted.
+ * If the response is lost, the request is not retried, because it could delete a new topic of the same name. A topic that no longer exists
+ * is then treated as deleted.
  */
 export async function deleteTopics(
   client: Client,
@@ -178,7 +178,7 @@ async function remove(client: Client, names: readonly string[], options: AdminOp
   return { outcomes, throttleTimeMs: answer.throttleTimeMs }
 }
 
-/** Looks for some seconds, because the broker that lost the connection may still be at work. */
+/** Polls for a few seconds, because the broker that lost the connection may still be processing the request. */
 async function areGone(client: Client, names: readonly string[], options: AdminOptions): Promise<boolean> {
   const { clock, timers } = client.ports
   const deadlineMs = clock.monotonicMs() + DELETION_MS_MAX
@@ -190,7 +190,7 @@ async function areGone(client: Client, names: readonly string[], options: AdminO
   }
 }
 
-/** `total` is the number of partitions after the change. Records with a key may go to other partitions than before. */
+/** Adds partitions to topics. `total` is the new partition count. Keys may map to different partitions afterwards. */
 export async function createPartitions(
   client: Client,
   topics: readonly { readonly name: string; readonly total: number }[],
@@ -224,7 +224,7 @@ async function grow(
         )
   const outcomes = answer.results.map(({ name, errorCode, errorMessage }) => {
     const total = topics.find((topic) => topic.name === name)?.total
-    // The first attempt has added them.
+    // The first attempt added the partitions.
     const isDone = found.some((topic) => topic.name === name && topic.partitions.length === total)
     return { name, error: isDone ? null : errorOf(`add partitions to topic "${name}"`, errorCode, errorMessage) }
   })
@@ -246,7 +246,7 @@ export async function describeTopics(
   )
 }
 
-/** All topics that this client may see, by name. */
+/** Returns all topics that this client may describe, sorted by name. */
 export async function listTopics(client: Client, options: AdminOptions = {}): Promise<TopicDescription[]> {
   return await describe(client, null, options)
 }

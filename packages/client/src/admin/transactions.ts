@@ -1,6 +1,6 @@
 /**
- * Owns operations on transactions (KIP-664): list, describe, the producers of a partition, and the abort of a transaction that
- * its coordinator does not know. Coordinators answer for transactional ids, and replicas for the producers in their logs.
+ * Transaction admin operations (KIP-664): list and describe transactions, describe the producers of a partition, and abort a hanging
+ * transaction. Requests for transactional ids go to coordinators, and requests for producers go to replicas.
  */
 
 import { ProtocolError, type ResponseOf } from '@ottla/protocol'
@@ -28,9 +28,9 @@ export interface TransactionListing {
 export interface TransactionFilter {
   readonly states?: readonly string[]
   readonly producerIds?: readonly number[]
-  /** Only transactions that began more than this time ago, in ms. Needs brokers from version 3.8 on. */
+  /** Only transactions that have been running for longer than this, in ms. Requires Kafka 3.8 or later. */
   readonly olderThanMs?: number
-  /** A regular expression (RE2) for the whole transactional id. Needs brokers from version 4.1 on. */
+  /** A regular expression (RE2) that must match the whole transactional id. Requires Kafka 4.1 or later. */
   readonly idPattern?: string
 }
 
@@ -43,13 +43,13 @@ export interface TransactionDescription {
   readonly producerId: number
   readonly producerEpoch: number
   readonly timeoutMs: number
-  /** In ms since 1970; −1 before the first transaction. */
+  /** The start time of the transaction in ms since the Unix epoch, or −1 before the first transaction. */
   readonly startMs: number
   /** Partitions of the open transaction, or partitions that still wait for their marker. */
   readonly partitions: readonly GroupPartition[]
 }
 
-/** An idempotent or transactional producer, as a partition knows it. */
+/** The state of an idempotent or transactional producer in a partition. */
 export interface PartitionProducer {
   readonly producerId: number
   readonly producerEpoch: number
@@ -70,7 +70,7 @@ export interface PartitionProducers extends GroupPartition {
 export interface TransactionToAbort extends GroupPartition {
   readonly producerId: number
   readonly producerEpoch: number
-  /** As `describeProducers` has it. */
+  /** The value returned by `describeProducers`. */
   readonly coordinatorEpoch: number
 }
 
@@ -107,7 +107,7 @@ async function listAt(
     if (error !== null) throw error
     return answer
   }
-  // `ask` has repeated everything but an answer with an error, such as that of a coordinator that still loads its state.
+  // `ask` retries everything except an error response, such as that of a coordinator that is still loading its state.
   const canRetry = (error: unknown): boolean => error instanceof ProtocolError && error.retriable
   const { timeoutMs = ADMIN_TIMEOUT_MS } = options
   const answer = await retryRequest(client, attempt, { timeoutMs, canRetry, ...abortOf(options) })
@@ -156,7 +156,7 @@ function toDescription(
   }
 }
 
-/** Asks the leader of each partition, or the given broker about its replicas. One row for each partition. */
+/** Describes the producers of each partition, on its leader or on the given broker. Returns one entry per partition. */
 export async function describeProducers(
   client: Client,
   partitions: readonly GroupPartition[],
@@ -200,8 +200,8 @@ async function producersAt(
 }
 
 /**
- * Writes an abort marker into one partition, so that readers of committed records can pass the transaction. This is meant for a
- * transaction that its coordinator does not know: one that the coordinator knows would be aborted in this partition alone.
+ * Writes an abort marker to one partition, so that `read_committed` consumers can advance. Use it only for a hanging transaction, which its
+ * coordinator does not know. Any other transaction would be aborted in this partition alone.
  */
 export async function abortTransaction(
   client: Client,
@@ -217,7 +217,7 @@ export async function abortTransaction(
     producerEpoch,
     transactionResult: false,
     topics: [{ name: topic, partitionIndexes: [partition] }],
-    // A partition without a marker has −1, which no coordinator has. Every coordinator has at least 0.
+    // A partition without a marker reports −1, but coordinator epochs start at 0.
     coordinatorEpoch: Math.max(0, coordinatorEpoch),
   }
   const request = { markers: [marker] }
@@ -227,7 +227,7 @@ export async function abortTransaction(
   if (error !== null) throw error
 }
 
-/** −1 without a leader. */
+/** Returns −1 if the partition has no leader. */
 async function leaderOf(client: Client, { topic, partition }: GroupPartition, options: AdminOptions): Promise<number> {
   const known = await client.metadata.find(topic, { timeoutMs: 0, autoCreate: false, ...abortOf(options) })
   if (partition >= known.partitions.length) {

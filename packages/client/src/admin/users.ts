@@ -1,4 +1,4 @@
-/** Owns what users log in with by SCRAM: listing, setting and removing credentials. Passwords never leave this client. */
+/** Lists, sets and deletes SCRAM credentials. Passwords never leave this client. */
 import { systemRandom } from '@ottla/base'
 import type { RequestInputOf, ResponseOf } from '@ottla/protocol'
 import { DescribeUserScramCredentials } from '@ottla/protocol/apis/50-describe-user-scram-credentials.ts'
@@ -30,7 +30,7 @@ export interface NewUserCredential {
 
 const SALT_BYTES = 18
 
-/** The users that can log in with SCRAM. Brokers do not tell passwords. */
+/** Lists the users that have SCRAM credentials. Passwords are never returned. */
 export async function listUserCredentials(client: Client, options: AdminOptions = {}): Promise<UserCredential[]> {
   // Null also means all users. But Apache Kafka fails to build an error response for it, and never responds on that connection again.
   const call = { api: DescribeUserScramCredentials, request: { users: [] }, reads: true }
@@ -78,7 +78,7 @@ async function alter(
   const call = { api: AlterUserScramCredentials, request, reads: false, retryState, codes }
   const { results } = await askController(client, call, options)
   for (const { user, errorCode: code, errorMessage: message } of results) {
-    const what = `change the login of user "${user}"`
+    const what = `change the credentials of user "${user}"`
     const error = errorUnlessDone(retryState, 'RESOURCE_NOT_FOUND', { what, code, message })
     if (error !== null) throw error
   }

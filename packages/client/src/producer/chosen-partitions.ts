@@ -1,24 +1,24 @@
-/** Owns the option `partitioner` of a producer: a function of the program, or the partitions of older programs. */
+/** The producer's `partitioner` option: a custom function, or the legacy kafkajs partitioner. */
 import type { RecordBytes } from '@ottla/protocol/records'
 import type { ProducerRecord } from './producer-record.ts'
 
 /**
- * Returns the partition of a record that names none, or null to leave the choice to the producer. It is called for each
- * such record, so it must be quick.
+ * Returns the partition for a record without an explicit partition, or null to use the default partitioner. Called for each such record, so
+ * it must be fast.
  */
 export type ChoosePartition = (
   record: ProducerRecord,
   topic: { readonly name: string; readonly partitionCount: number },
 ) => number | null
 
-/** `kafkajs-legacy`: where a record with a key went with kafkajs 1, and with its `LegacyPartitioner`. */
+/** `kafkajs-legacy` partitions keyed records like kafkajs 1 and its `LegacyPartitioner`. */
 export type PartitionerOption = ChoosePartition | 'kafkajs-legacy'
 
 const SEED = 0x9747b28c
 const MULTIPLIER = 0x5bd1e995
 const SHIFT = 24
 
-/** Throws TypeError for anything else, as a program without types may give it. */
+/** Throws TypeError for an invalid option, which a JavaScript application may pass. */
 export function partitionChooser(option: PartitionerOption | undefined): ChoosePartition | null {
   if (option === undefined) return null
   if (option === 'kafkajs-legacy') return byLegacyHash

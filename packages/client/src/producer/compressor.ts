@@ -1,21 +1,21 @@
 /**
- * Owns where the records of a batch are compressed: a few at once, more of them in Node's thread pool, so that the event loop and further
- * batches do not wait. The simulator and tests replace it, because threads do not follow their clock.
+ * Compresses small batches synchronously, and large batches in Node's thread pool, so that they block neither the event loop nor later
+ * batches. The simulator and tests replace it, because threads do not follow their clock.
  */
 import { Semaphore } from '@ottla/base'
 import { type Compression, compressInPieces, compressInPool } from '@ottla/protocol/records'
 
-/**
- * Returns the compressed records in pieces that follow each other, or a promise of them. The records must not change before it settles.
- */
+/** Returns the compressed records as consecutive chunks, or a promise of them. The records must not change before the promise settles. */
 export type Compress = (records: Buffer) => readonly Buffer[] | Promise<readonly Buffer[]>
 
-/** The port to compression for one producer. */
+/** Creates the compression function of one producer. */
 export type NewCompress = (codec: Compression, level: number | undefined) => Compress
 
-/** Below this size the way to another thread and back takes as long as the fastest codec. */
+/** Below this size, the round trip to another thread takes as long as the fastest codec. */
 const POOL_BYTES_MIN = 32 * 1024
-/** Batches that are compressed at a time. Files and names of hosts need the other threads of the pool: Node has four by default. */
+/**
+ * The maximum number of batches compressed concurrently. File I/O and DNS lookups need the pool's other threads: Node has four by default.
+ */
 const BATCHES_MAX = 2
 
 export function compressInThreads(codec: Compression, level: number | undefined): Compress {

@@ -6,16 +6,16 @@ import type { Delivery, Stored } from './producer-batch.ts'
 export interface RecordMetadata {
   readonly topic: string
   readonly partition: number
-  /** −1 if the broker does not answer (acks 0), or has forgotten the offset. */
+  /** −1 with acks 0, or if the broker no longer knows the offset. */
   readonly offset: number
-  /** The broker's time if the topic stamps records with it, else −1, in ms since 1970. */
+  /** The broker's timestamp in ms since the Unix epoch if the topic uses LogAppendTime, otherwise −1. */
   readonly logAppendTimeMs: number
 }
 
 /** Consecutive records in one partition. */
 export interface StoredRange {
   readonly partition: number
-  /** −1 if the broker does not answer (acks 0). */
+  /** −1 with acks 0. */
   readonly firstOffset: number
   readonly count: number
 }
@@ -25,12 +25,12 @@ export interface BatchResult {
   readonly ranges: readonly StoredRange[]
 }
 
-/** Of one call, whose promise is `outcome`. */
+/** The delivery report of one call, whose promise is `outcome`. */
 export interface Report<T> extends Delivery {
   readonly outcome: Promise<T>
 }
 
-/** Learns the outcome of a call: null, or its first error. Then the call's promise need not be handled. */
+/** Receives the outcome of a call: null, or its first error. The call's promise then need not be handled. */
 export type OnSettled = (error: Error | null) => void
 
 export class RecordReport implements Report<RecordMetadata> {

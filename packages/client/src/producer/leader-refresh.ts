@@ -1,12 +1,12 @@
 /**
- * Owns when a producer asks for new metadata because of missing or changed leaders. After each refresh it rests. The rest
- * grows with the time for which a leader has been missing. So a new leader is found soon if elections are quick, and a
- * thousand producers do not flood a cluster that has been in trouble for an hour.
+ * Schedules a producer's metadata refreshes for missing or changed leaders. The backoff after each refresh grows with the time for which a
+ * leader has been missing. A new leader is thus found quickly after a fast election, and a thousand producers do not flood a cluster during
+ * a long outage.
  */
 import type { Client } from '../client.ts'
 import { jittered } from '../retry.ts'
 
-/** The rest, as a share of the time without a leader. */
+/** The backoff, as a fraction of the time without a leader. */
 const REST_SHARE = 0.1
 
 export interface LeaderRefreshOptions {
@@ -21,14 +21,14 @@ export class LeaderRefresh {
   readonly #options: LeaderRefreshOptions
   #isRefreshing = false
   #rests = 0
-  /** Null: each partition with records has a leader. */
+  /** Null if every partition with records has a leader. */
   #missingSinceMs: number | null = null
 
   constructor(options: LeaderRefreshOptions) {
     this.#options = options
   }
 
-  /** While it is true, missing leaders are not asked for again. */
+  /** Whether the backoff is running, during which missing leaders trigger no refresh. */
   get isResting(): boolean {
     return this.#rests > 0
   }
@@ -47,7 +47,7 @@ export class LeaderRefresh {
     client.metadata.refresh({ signal }).then(answered, failed)
   }
 
-  /** Keeps the process alive: if no broker can be reached, nothing else does that for a program with records to send. */
+  /** The timer keeps the process alive: if no broker is reachable, nothing else does while records are unsent. */
   #rest(delayMs: number): void {
     const { client, signal, onRested } = this.#options
     this.#rests++

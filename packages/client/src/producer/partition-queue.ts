@@ -1,26 +1,24 @@
 /**
- * Owns the order of one partition's batches: open (being filled), closed (not sent), pending (has a sequence, not
- * acknowledged). It is a state machine without network and timers: the sender asks it what to send, and tells it the
- * results.
+ * Orders one partition's batches: open (being filled), closed (not sent), pending (has a sequence, not acknowledged). It is a state machine
+ * without network or timers: the sender polls it for batches, and reports the results.
  *
- * Several batches may be in flight, and the order is still kept. A broker accepts an idempotent producer's batches only
- * in the order of their sequences. If one fails, the broker refuses the later ones as out of order, and all are sent
- * again, oldest first. While a batch waits to be sent again, no new batch gets a sequence. A broker remembers the last
- * five batches, so it recognizes a batch whose response was lost. That is why at most five may be in flight, including
- * those that were stored after the oldest one was sent.
+ * Order is preserved with several batches in flight, because a broker accepts an idempotent producer's batches only in sequence order. If
+ * one fails, the broker rejects the later ones as out of order, and all are retried, oldest first. While a batch awaits a retry, no new
+ * batch gets a sequence. A broker remembers the last five batches, so it deduplicates a batch whose response was lost. Therefore at most
+ * five may be in flight, including those that were stored after the oldest one was sent.
  *
- * All batches in flight are on the way to the same broker. A new leader that does not know the producer accepts any
- * sequence. It could store a later batch before an earlier one that the old leader still has and then refuses.
+ * All in-flight batches go to the same broker. A new leader that does not know the producer accepts any sequence, so it could store a later
+ * batch before an earlier one that the old leader has yet to reject.
  *
- * If the broker's sequence and ours do not match, because the broker has lost records or this producer has given up a
- * batch, the epoch is bumped for this partition and the pending batches start again at sequence 0 (KIP-360, KIP-588).
- * Brokers keep epochs by producer and partition, so other partitions are not affected.
+ * If the broker's sequence and ours do not match, because the broker has lost records or this producer has failed a batch, the epoch is
+ * bumped for this partition and the pending batches restart at sequence 0 (KIP-360, KIP-588). Brokers track epochs per producer and
+ * partition, so other partitions are not affected.
  */
 import { assert } from '@ottla/base'
 import type { NewRecord } from '@ottla/protocol/records'
 import type { Delivery, ProducerBatch, ProducerIdentity, Stored } from './producer-batch.ts'
 
-/** A broker recognizes this many batches of a partition when they are sent again. */
+/** A broker deduplicates retries of this many batches per partition. */
 export const PENDING_MAX = 5
 
 const SEQUENCES = 0x8000_0000
@@ -56,19 +54,14 @@ export class PartitionQueue {
   #mustRenumber = false
   /** With `#mustRenumber`: they get the next epoch, unless there will be a new producer id anyway. */
   #mustBumpEpoch = false
-  /** The leader has stored a batch of this producer id and epoch, so it refuses batches that come too early. */
+  /** The leader has stored a batch of this producer id and epoch, so it rejects out-of-order batches. */
   #isKnown = false
   #notBeforeMs = 0
-  /**
-   * Half the size of the smallest batch that was refused as too large. An open batch of this size takes no more
-   * records.
-   */
+  /** Half the size of the smallest batch that was rejected as too large. An open batch is closed at this size. */
   #bytesMax = Number.POSITIVE_INFINITY
-  /** The broker that got the newest batch; −1 before the first. */
+  /** The broker that received the newest batch, or −1 before the first. */
   #nodeId = -1
-  /**
-   * The topic that got the newest batch. A topic that was created again under the same name does not know the producer.
-   */
+  /** The id of the topic that received the newest batch. A recreated topic does not know the producer. */
   #topicId = ''
   /** Failed attempts of the oldest batch since a batch was last stored. Later batches fail with it and do not count. */
   failures = 0
@@ -108,7 +101,7 @@ export class PartitionQueue {
 
   /** Starts a new open batch, which already has its first record. An empty batch could not be sent. */
   begin(batch: ProducerBatch): void {
-    assert(batch.recordCount > 0, 'A batch that is begun has a record')
+    assert(batch.recordCount > 0, 'A new batch contains a record')
     assert(this.#open === null, 'The open batch is closed before the next')
     this.#open = batch
   }
@@ -124,7 +117,7 @@ export class PartitionQueue {
    */
   adopt(identity: ProducerIdentity): void {
     const isFree = this.#identity === null || this.#pending.length === 0
-    assert(this.#options.idempotent && isFree, 'A producer id is kept until it is given up')
+    assert(this.#options.idempotent && isFree, 'A producer id is not replaced while batches are pending')
     this.#identity = identity
     this.#sequence = 0
     this.#isKnown = false
@@ -167,7 +160,7 @@ export class PartitionQueue {
     return Math.max(this.#notBeforeMs, this.#open.createdMs + this.#options.lingerMs)
   }
 
-  /** The broker has stored the batch or, with acks 0, the system has taken its bytes. */
+  /** The broker has stored the batch or, with acks 0, the batch was written to the socket. */
   succeeded(batch: ProducerBatch, stored: Stored): void {
     for (let index = 0; this.#pending[index] !== batch; index++) this.#pending[index]!.storedBehind++
     this.#remove(batch)
@@ -176,9 +169,9 @@ export class PartitionQueue {
     batch.succeed(stored)
   }
 
-  /** The batch will be sent again, after `notBeforeMs`. */
+  /** Schedules a retry of the batch, after `notBeforeMs`. */
   retry(batch: ProducerBatch, error: Error, notBeforeMs: number): void {
-    assert(this.#pending.includes(batch), 'A batch that comes back was in flight')
+    assert(this.#pending.includes(batch), 'A retried batch was in flight')
     batch.isInFlight = false
     batch.lastError = error
     if (this.isHead(batch)) this.failures++
@@ -186,18 +179,17 @@ export class PartitionQueue {
   }
 
   /**
-   * Gives the batch up, and tells its callers the error. Later batches continue with a gap in the sequence, which the
-   * broker will report.
+   * Fails the batch, and reports the error to its callers. Later batches continue with a gap in the sequence, which the broker will report.
    */
   failed(batch: ProducerBatch, error: Error): void {
     this.#remove(batch)
     batch.fail(error)
   }
 
-  /** The batch was refused as too large. Its parts take its place and its sequence. */
+  /** Replaces a batch that was rejected as too large with its parts, which take over its sequence numbers. */
   replace(batch: ProducerBatch, parts: readonly ProducerBatch[]): void {
     const index = this.#pending.indexOf(batch)
-    assert(index >= 0, 'A batch that is refused was in flight')
+    assert(index >= 0, 'A rejected batch was in flight')
     this.#pending.splice(index, 1, ...parts)
     this.#bytesMax = Math.min(this.#bytesMax, batch.sizeBytes / 2)
     let sequence = Math.max(0, batch.baseSequence)
@@ -264,9 +256,7 @@ export class PartitionQueue {
     return batch
   }
 
-  /**
-   * Without linger, a single record is sent at once. Records that come while it is in flight gather in the next batch.
-   */
+  /** Without linger, a single record is sent immediately. Records that arrive while it is in flight accumulate in the next batch. */
   #isDue(open: ProducerBatch, nowMs: number, { flushing, isFull }: NextOptions): boolean {
     const lingerMs = isFull ? 0 : this.#options.lingerMs
     if (flushing) return true
@@ -300,7 +290,7 @@ export class PartitionQueue {
   #remove(batch: ProducerBatch): void {
     const list = this.#pending.includes(batch) ? this.#pending : this.#closed
     const index = list.indexOf(batch)
-    assert(index >= 0, 'A batch is settled in the queue that has it')
+    assert(index >= 0, 'A completed batch belongs to this queue')
     list.splice(index, 1)
   }
 }

@@ -1,7 +1,6 @@
 /**
- * Owns the choice of a partition. A record with a key goes where the key's hash says, as with every Kafka client.
- * Records without a key go to one partition as long as a batch is open there (KIP-480), so that they gather in one
- * batch.
+ * The default partitioner. A keyed record is partitioned by the hash of its key, as in other Kafka clients. Records without a key stick to
+ * one partition while a batch is open there (KIP-480), so that they fill one batch.
  */
 import type { Random } from '@ottla/base'
 import { partitionForKey, type RecordBytes } from '@ottla/protocol/records'
@@ -13,13 +12,13 @@ export interface PartitionView {
   /** Whether a batch is being filled for the partition. */
   hasOpenBatch(partition: number): boolean
   hasLeader(partition: number): boolean
-  /** Whether the leader refuses records or does not answer, so that they are sent again. */
+  /** Whether the leader is rejecting records or not responding, so that they are being retried. */
   isFailing(partition: number): boolean
 }
 
 export class Partitioner {
   readonly #random: Random
-  /** The partition for records without a key; −1: not chosen yet. */
+  /** The sticky partition for records without a key, or −1 if none is chosen yet. */
   #sticky = -1
   /** A batch was begun in this partition since it was chosen. */
   #isUsed = false
@@ -59,8 +58,8 @@ export class Partitioner {
   }
 
   /**
-   * Chooses at random among the partitions whose leader accepts records. If there are none, among those with a leader,
-   * or else among all. The last choice is repeated only if there is no other.
+   * Chooses at random among the partitions whose leader accepts records; failing that, among those with a leader, or else among all. The
+   * previous partition is chosen only if there is no other.
    */
   #choose(view: PartitionView): void {
     const all = Array.from({ length: view.partitionCount }, (_, partition) => partition)

@@ -1,4 +1,4 @@
-/** Owns one Produce request to one broker: what it says, and which part of the response belongs to which batch. */
+/** Builds one Produce request to one broker, and maps the response to its batches. */
 
 import { type RequestInputOf, type ResponseOf, ZERO_UUID } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
@@ -34,12 +34,12 @@ export interface ProduceAnswers {
   answerTo(sent: SentBatch): PartitionAnswer | undefined
 }
 
-/** The broker waits for its replicas a little less long than this client waits for the response, in ms. */
+/** The broker's timeout for replication is shorter than the client's request timeout by this margin, in ms. */
 const ANSWER_MARGIN_MS = 1000
-/** The last version that names topics by name. Brokers before 2.8 tell no topic ids. */
+/** The last version that identifies topics by name. Brokers before 2.8 report no topic ids. */
 const BY_NAME_VERSION_MAX = 12
 
-/** Resolves with null if `acks` is 0: the system has taken the bytes. Rejects as a connection's `request` does. */
+/** With `acks` 0, resolves with null once the request is written to the socket. Rejects like a connection's `request`. */
 export async function sendProduceRequest(
   connection: BrokerConnection,
   group: readonly SentBatch[],

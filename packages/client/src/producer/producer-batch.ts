@@ -1,12 +1,11 @@
 /**
- * Owns one batch of records on its way to a partition: its bytes, its sequence, and the callers that wait for its
- * outcome. When it is sent is up to partition-queue.ts.
+ * One outgoing record batch: its bytes, its sequence, and the callers that await its outcome. partition-queue.ts decides when it is sent.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import { type BatchBuilder, type NewRecord, readRecords } from '@ottla/protocol/records'
 import type { Compress } from './compressor.ts'
 
-/** By this and the sequence, brokers recognize a batch that they already have (KIP-98). Null without idempotence. */
+/** Brokers detect duplicate batches by this identity and the sequence (KIP-98). Null without idempotence. */
 export interface ProducerIdentity {
   readonly producerId: number
   readonly epoch: number
@@ -16,16 +15,16 @@ export interface ProducerIdentity {
 
 const NO_IDENTITY: ProducerIdentity = { producerId: -1, epoch: -1 }
 
-/** Where a batch was stored. Offsets are −1 if the broker does not answer (acks 0). */
+/** Where a batch was stored. Offsets are −1 with acks 0. */
 export interface Stored {
   readonly topic: string
   readonly partition: number
   readonly baseOffset: number
-  /** The broker's time if the topic stamps records with it, else −1, in ms since 1970. */
+  /** The broker's timestamp in ms since the Unix epoch if the topic uses LogAppendTime, otherwise −1. */
   readonly logAppendTimeMs: number
 }
 
-/** One call of send or sendBatch. It is told the outcome of each batch that has records of the call. */
+/** One call of send or sendBatch. It is notified of the outcome of each batch that contains its records. */
 export interface Delivery {
   /** Settles when every record of the call has its outcome. */
   readonly outcome: Promise<unknown>
@@ -44,7 +43,7 @@ export interface ProducerBatchOptions {
   readonly builder: BatchBuilder
   /** Null if the records are sent without compression. */
   readonly compress: Compress | null
-  /** Called when a batch can be sent that `close` has left to be compressed. */
+  /** Called when the asynchronous compression that `close` started has finished. */
   readonly onReady: () => void
   readonly createdMs: number
   readonly sinceMs: number
@@ -62,15 +61,13 @@ export class ProducerBatch {
   /** −1 until the batch has a sequence. */
   baseSequence = -1
   isInFlight = false
-  /**
-   * Later batches that were stored while this one has no outcome. After too many of them the broker forgets this one.
-   */
+  /** The number of later batches stored while this one is pending. After too many, the broker can no longer deduplicate this one. */
   storedBehind = 0
   isSettled = false
-  /** It was acknowledged, so its memory can be reused. */
+  /** Whether the batch was acknowledged, so that its memory can be reused. */
   wasStored = false
   lastError: Error | null = null
-  /** Why its records cannot be compressed. */
+  /** The error that compression failed with, if any. */
   compressionError: Error | null = null
   readonly #options: ProducerBatchOptions
   #state: 'open' | 'compressing' | 'ready' = 'open'
@@ -88,7 +85,7 @@ export class ProducerBatch {
     return this.builder.recordCount
   }
 
-  /** Before compression. */
+  /** The uncompressed size. */
   get sizeBytes(): number {
     return this.builder.sizeBytes
   }
@@ -104,7 +101,7 @@ export class ProducerBatch {
     return true
   }
 
-  /** Takes no more records, and compresses them. Returns whether the batch can be sent; if not, `onReady` is called when it can. */
+  /** Closes the batch and compresses its records. Returns whether the batch can be sent now. If not, `onReady` is called later. */
   close(): boolean {
     if (this.#state === 'open') this.#compress()
     return this.#state === 'ready'

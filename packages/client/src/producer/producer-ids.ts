@@ -25,10 +25,7 @@ export class ProducerIds {
     return this.#current
   }
 
-  /**
-   * Requests a producer id. Calls at the same time share the response. Rejects with ProtocolError, or as a lost
-   * connection does.
-   */
+  /** Requests a producer id. Concurrent calls share the response. Rejects with ProtocolError or a connection error. */
   async obtain(options: { signal: AbortSignal }): Promise<ProducerIdentity> {
     if (this.#current !== null) return this.#current
     this.#asking ??= this.#ask(options.signal).finally(() => {

@@ -4,47 +4,46 @@ import type { PartitionerOption } from './chosen-partitions.ts'
 
 export interface ProducerOptions {
   /**
-   * Who acknowledges a record: `all` in-sync replicas (the default), 1 for the leader alone, 0 for no acknowledgement.
-   * Only `all` is idempotent.
+   * The required acknowledgements: `all` in-sync replicas (the default), 1 for the leader alone, or 0 for none. Only `all` is idempotent.
    */
   readonly acks?: 'all' | 1 | 0
-  /** `none` when left out. */
+  /** The compression codec. Default: `none`. */
   readonly compression?: Codec
-  /** For gzip (1 to 9) and zstd (1 to 22). */
+  /** The compression level for gzip (1 to 9) and zstd (1 to 22). */
   readonly compressionLevel?: number
   /**
    * How long an open batch waits for more records, in ms. With 0, the default, it is sent as soon as no other batch of
    * the partition is in flight.
    */
   readonly lingerMs?: number
-  /** Of a batch before compression. 256 KiB when left out. */
+  /** The maximum size of a batch before compression. Default: 256 KiB. */
   readonly batchBytesMax?: number
-  /** Of a request. 1,000,000 when left out, a little less than brokers accept. */
+  /** The maximum size of a request, in bytes. Default: 1,000,000, slightly less than brokers accept. */
   readonly requestBytesMax?: number
-  /** Of a record. A record larger than requestBytesMax is sent alone. Default: requestBytesMax. */
+  /** The maximum size of a record, in bytes. A record larger than requestBytesMax is sent alone. Default: requestBytesMax. */
   readonly recordBytesMax?: number
-  /** Of records without an outcome. Above it send and sendBatch wait. 32 MiB when left out. */
+  /** The maximum size of buffered records, including those in flight. Above it, send and sendBatch wait. Default: 32 MiB. */
   readonly bufferBytesMax?: number
-  /** Calls that wait for room. Further ones fail with OverloadError. 100,000 when left out. */
+  /** The maximum number of calls that wait for buffer space. Further calls fail with OverloadError. Default: 100,000. */
   readonly waitingSendsMax?: number
-  /** From the call until its records are given up, in ms. 120,000 when left out. */
+  /** The timeout from the call until its records are acknowledged, including retries, in ms. Default: 120,000. */
   readonly deliveryTimeoutMs?: number
-  /** From sending a batch to its acknowledgement, in ms. After that it is sent again. 30,000 when left out. */
+  /** How long to wait for a batch's acknowledgement before retrying it, in ms. Default: 30,000. */
   readonly requestTimeoutMs?: number
-  /** How long to look for a topic that does not exist yet, in ms. 5,000 when left out. */
+  /** How long to wait for a topic that does not exist yet, in ms. Default: 5,000. */
   readonly topicTimeoutMs?: number
   /** Lets the broker create a missing topic, if its settings allow that. True when left out, as in Kafka. */
   readonly autoCreateTopics?: boolean
   /**
-   * For transactions: a name for this producer that stays the same when the program starts again. A new producer with
-   * the same name fences the old one, and aborts the transaction that it has left open.
+   * Enables transactions. The id must be stable across restarts of the application. A new producer with the same id fences the old one, and
+   * aborts its open transaction.
    */
   readonly transactionalId?: string
   /** After this long the coordinator aborts an open transaction, in ms. 60,000 when left out. */
   readonly transactionTimeoutMs?: number
   /**
-   * Chooses the partition of each record that names none: a function, or `kafkajs-legacy` for topics whose older records were placed by
-   * kafkajs 1. When left out, the key decides as in Java's client; records without a key are spread evenly.
+   * Chooses the partition of records without an explicit partition: a function, or `kafkajs-legacy` for topics written by kafkajs 1. By
+   * default, keys are hashed as in the Java client, and records without a key are spread evenly.
    */
   readonly partitioner?: PartitionerOption
 }
@@ -69,8 +68,8 @@ export const PRODUCER_DEFAULTS: ProducerSettings = {
 }
 
 /**
- * Compresses a byte, so that a program learns now what it could not send later. Throws MissingModuleError if the native module of the
- * codec is missing, and RangeError for an unknown codec or level.
+ * Compresses one byte, so that a configuration error surfaces before the first send. Throws MissingModuleError if the codec's native module
+ * is missing, and RangeError for an unknown codec or level.
  */
 export function checkCompression({ compression, compressionLevel }: ProducerSettings): void {
   if (!CODECS.includes(compression)) {

@@ -1,29 +1,29 @@
-/** Owns what a program gives to `send`: the fields of a record, the check of their types, their size, and their copy. */
+/** The record that an application passes to `send`: its fields, validation, size estimate and copy. */
 import type { NewRecordHeader, RecordBytes } from '@ottla/protocol/records'
 
 export interface ProducerRecord {
-  /** When left out, the key decides; records without a key are spread evenly. */
+  /** By default, the partition is derived from the key. Records without a key are spread evenly. */
   readonly partition?: number
   readonly key?: RecordBytes | null
   readonly value: RecordBytes | null
   readonly headers?: readonly NewRecordHeader[]
-  /** A whole number, in ms since 1970; −1 for none. Now when left out. */
+  /** An integer, in ms since the Unix epoch, or −1 for no timestamp. Default: the current time. */
   readonly timestampMs?: number
 }
 
-/** The most that a record needs besides its key, value and headers, including the header of the batch. */
+/** The maximum overhead of a record beyond its key, value and headers, including the batch header. */
 const RECORD_OVERHEAD_BYTES = 100
 
-/** The most that the record needs in a batch of its own, in bytes. */
+/** Returns an upper bound on the size of a batch that contains only this record, in bytes. */
 export function sizeOf(record: ProducerRecord): number {
   let size = RECORD_OVERHEAD_BYTES + bytesOf(record.key ?? null) + bytesOf(record.value)
   for (const header of record.headers ?? []) size += 10 + bytesOf(header.key) + bytesOf(header.value)
   return size
 }
 
-/** For a record that has to wait. The caller may reuse its object, headers and bytes as soon as `send` has returned. */
+/** Copies a record that has to wait, because the caller may reuse its object, headers and bytes as soon as `send` returns. */
 export function copyOf(record: ProducerRecord): ProducerRecord {
-  // Named one by one, because a spread leaves out the getters of a class.
+  // The fields are listed explicitly, because a spread omits the getters of a class.
   const { partition, key, value, headers, timestampMs } = record
   const copy: { -readonly [Name in keyof ProducerRecord]: ProducerRecord[Name] } = { ...record, value: ownBytes(value) }
   if (partition !== undefined) copy.partition = partition
@@ -39,7 +39,7 @@ export function ownBytes<Part>(part: Part): Part | Buffer {
   return part instanceof Uint8Array ? Buffer.from(part) : part
 }
 
-/** TypeScript checks this. But a program without types could store text such as "[object Object]", or nothing. */
+/** TypeScript checks this, but a JavaScript application could otherwise store "[object Object]" or an empty value. */
 export function checkTypes(topic: string, { key = null, value, headers }: ProducerRecord): void {
   if (headers !== undefined) checkHeaders(topic, headers)
   if (isTextOrBytes(key) && isTextOrBytes(value)) return

@@ -1,9 +1,8 @@
 /**
- * Owns the producer as programs see it: sends, transactions, and making callers wait while the buffer is full. Records
- * are gathered by record-accumulator.ts and sent by sender.ts.
+ * The producer's public API: sends, transactions, and backpressure while the buffer is full. Records are batched by record-accumulator.ts
+ * and sent by sender.ts.
  *
- * Records of one topic are taken in the order of the calls, also while the topic's metadata is missing or the buffer is
- * full.
+ * Records of one topic are accepted in call order, even while the topic's metadata is missing or the buffer is full.
  */
 import { unlessAborted } from '../abort.ts'
 import type { Client } from '../client.ts'
@@ -27,7 +26,7 @@ export type { ProducerRecord } from './producer-record.ts'
 /** How long `close` waits for records, in ms. */
 const CLOSE_TIMEOUT_MS = 10_000
 
-/** Sends records. It gathers those that are sent at the same time into batches, and repeats what was not stored. */
+/** Sends records to topics. Batches concurrent sends, and retries failed batches. */
 export class Producer {
   readonly #client: Client
   readonly #options: ProducerSettings
@@ -41,11 +40,11 @@ export class Producer {
   /** By topic. */
   readonly #waiting = new Map<string, WaitingSends>()
   #waitingBytes = 0
-  /** The outcomes of records that are still being made. */
+  /** The outcomes of records that are still being encoded. */
   readonly #coming = new Set<Promise<RecordMetadata>>()
-  /** From now on no record is taken. */
+  /** Aborts when the producer stops accepting records. */
   readonly #closing = new AbortController()
-  /** From now on no record is sent. */
+  /** Aborts when the producer stops sending records. */
   readonly #disposing = new AbortController()
 
   /** Throws MissingModuleError if the native module of the codec is missing, and RangeError for an unknown codec or level. */
@@ -78,14 +77,14 @@ export class Producer {
       split: (batch) => accumulator.split(batch),
     })
     this.#transactions = this.#transactionProtocol && this.#newTransactions(this.#transactionProtocol)
-    // Records cannot be delivered any more. Callers learn it now, not after deliveryTimeoutMs.
+    // Records can no longer be delivered. Fail their calls now, not after deliveryTimeoutMs.
     const { disposed } = client.connections
     client.parts.add(this)
     if (disposed.aborted) this.#endWithClient()
     else disposed.addEventListener('abort', this.#endWithClient, { once: true })
   }
 
-  /** Bytes of records, before compression, that have no outcome yet, also of calls that wait for room or for their topic. */
+  /** The uncompressed bytes of records that are not yet acknowledged or failed, including calls that wait for buffer space or metadata. */
   get bufferedBytes(): number {
     return this.#accumulator.bufferedBytes + this.#waitingBytes
   }
@@ -101,14 +100,15 @@ export class Producer {
   }
 
   /**
-   * Resolves when the record is acknowledged as `acks` says. The record and its bytes may be reused as soon as the call returns. Rejects with ProtocolError, DeliveryTimeoutError,
-   * RecordTooLargeError, OverloadError, DisposedError, or with RangeError for an impossible partition or timestamp.
+   * Sends a record, and resolves when it is acknowledged according to `acks`. The record and its bytes may be reused as soon as the call
+   * returns. Rejects with ProtocolError, DeliveryTimeoutError, RecordTooLargeError, OverloadError, DisposedError, or with RangeError for an
+   * invalid partition or timestamp.
    */
   send(topic: string, record: ProducerRecord): Promise<RecordMetadata> {
     return this.#deliver(topic, [record], new RecordReport())
   }
 
-  /** As `send`, for a record that is still being made. `flush` and `close` wait for it. @internal */
+  /** Like `send`, for a record that is still being encoded. `flush` and `close` wait for it. @internal */
   sendSoon(topic: string, coming: Promise<ProducerRecord>): Promise<RecordMetadata> {
     const { waitingSendsMax } = this.#options
     const isFull = this.#coming.size >= waitingSendsMax
@@ -124,25 +124,23 @@ export class Producer {
   }
 
   /**
-   * Resolves when all records are acknowledged. Rejects with the first error when all records have an outcome. There is
-   * one promise for any number of records. To bound the memory, await each call, or `writable` between calls.
+   * Sends many records with one promise, which resolves when all are acknowledged. On failure, rejects with the first error once every
+   * record has succeeded or failed. To bound memory use, await each call, or await `writable` between calls.
    */
   sendBatch(topic: string, records: readonly ProducerRecord[]): Promise<BatchResult> {
     return this.#deliver(topic, records, new BatchReport(records.length))
   }
 
   /**
-   * Calls the function with a transaction, and commits all that it sends, or nothing. The transaction is committed when
-   * the function has returned and all records are stored; the call then resolves with the function's result. The
-   * transaction is aborted if the function throws, or if a record or offset cannot be stored; the call then rejects
-   * with that error.
+   * Runs the function in a transaction, and commits everything that it sends atomically. The transaction is committed when the function has
+   * returned and all records are stored; the call then resolves with the function's result. The transaction is aborted if the function
+   * throws, or if a record or offset cannot be stored; the call then rejects with that error.
    *
-   * A producer has one transaction at a time. Further calls wait for their turn. A call within the function is refused
-   * with RangeError, because it would wait for itself.
+   * A producer runs one transaction at a time, and queues further calls. A nested call rejects with RangeError, because it would deadlock.
    *
-   * Rejects with ProducerFencedError if another producer has taken over the transactional id. This producer cannot be
-   * used any more then. Temporary errors are retried for `deliveryTimeoutMs`. If that time ends during the commit, the
-   * call rejects with DeliveryTimeoutError, and the transaction may be committed.
+   * Rejects with ProducerFencedError if another producer has taken over the transactional id. This producer can then no longer be used.
+   * Retriable errors are retried for `deliveryTimeoutMs`. If that timeout expires during the commit, the call rejects with
+   * DeliveryTimeoutError, and the transaction may have been committed.
    */
   async transaction<T>(act: (transaction: Transaction) => T | Promise<T>): Promise<T> {
     this.#closing.signal.throwIfAborted()
@@ -150,12 +148,12 @@ export class Producer {
     throw new UsageError('Cannot begin a transaction: give the producer a transactionalId')
   }
 
-  /** Resolves when there is room for more records. Calls that wait for their topic's metadata also need room. */
+  /** Resolves when the buffer has capacity for more records. Calls that wait for their topic's metadata also use capacity. */
   async writable(options: { signal?: AbortSignal } = {}): Promise<void> {
     while (!this.hasCapacity) await this.#accumulator.moreRoom(options)
   }
 
-  /** Sends all records of earlier calls without lingering. Resolves when each of them has an outcome, good or bad. */
+  /** Sends all buffered records without lingering. Resolves when each of them has been acknowledged or has failed. */
   async flush(options: { signal?: AbortSignal } = {}): Promise<void> {
     this.#sender.flushing++
     this.#sender.schedule()
@@ -169,8 +167,8 @@ export class Producer {
   }
 
   /**
-   * Takes no more records, and resolves when all earlier ones have their outcome. Records without an outcome after
-   * `timeoutMs` fail with DisposedError. 10,000 when left out. An open transaction is aborted at once. Idempotent.
+   * Stops accepting records, and resolves when all earlier records have been acknowledged or have failed. Records still pending after
+   * `timeoutMs` (default: 10,000) fail with DisposedError. An open transaction is aborted immediately. Idempotent.
    */
   async close({ timeoutMs = CLOSE_TIMEOUT_MS }: { timeoutMs?: number } = {}): Promise<void> {
     this.#closing.abort(new DisposedError('producer'))
@@ -178,7 +176,7 @@ export class Producer {
     await this.discard()
   }
 
-  /** Fails all records without an outcome with DisposedError, and aborts an open transaction. Idempotent. */
+  /** Fails all pending records with DisposedError, and aborts an open transaction. Idempotent. */
   async discard(): Promise<void> {
     this.#end(new DisposedError('producer'))
     if (this.#transactionProtocol === null) return
@@ -204,7 +202,7 @@ export class Producer {
   #newTransactionProtocol(): TransactionProtocol | null {
     const { transactionalId, transactionTimeoutMs, deliveryTimeoutMs: timeoutMs, acks } = this.#options
     if (transactionalId === undefined) return null
-    if (transactionalId === '') throw new RangeError('A transactionalId has at least one character')
+    if (transactionalId === '') throw new RangeError('transactionalId must not be empty')
     if (acks !== 'all') throw new RangeError(`Transactions need acks "all", not ${acks}`)
     return new TransactionProtocol({
       client: this.#client,
@@ -230,7 +228,7 @@ export class Producer {
     return new Transactions({ protocol, records, waitingMax: this.#options.waitingSendsMax })
   }
 
-  /** Not an async function: that would make one more promise for each record. */
+  /** Not an async function, which would allocate another promise per record. */
   #deliver<T>(
     topic: string,
     records: readonly ProducerRecord[],

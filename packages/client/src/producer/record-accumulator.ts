@@ -1,7 +1,6 @@
 /**
- * Owns the records that a producer has taken and that have no outcome yet: chooses their partitions, gathers them into
- * batches, and counts their bytes. Calls whose records cannot be taken yet wait in waiting-sends.ts; sender.ts sends the
- * batches.
+ * Buffers a producer's pending records: chooses their partitions, batches them, and counts their bytes. Calls whose records cannot be
+ * accepted yet wait in waiting-sends.ts; sender.ts sends the batches.
  */
 import { Notifier } from '@ottla/base'
 import { BatchBuilder, type RecordBytes } from '@ottla/protocol/records'
@@ -17,7 +16,7 @@ import { type ProducerRecord, sizeOf } from './producer-record.ts'
 
 /** The timestamp that Kafka reads as "none". */
 const NO_TIMESTAMP_MS = -1
-/** Builders that are kept for further batches. */
+/** The maximum number of batch builders pooled for reuse. */
 const SPARE_BUILDERS_MAX = 64
 
 /** One call of send or sendBatch. */
@@ -26,9 +25,9 @@ export interface SendCall {
   readonly delivery: Delivery
   /** How many of the records are in batches, or have failed. */
   taken: number
-  /** When the call was made, if it had to wait; null: now. */
+  /** When the call was made, if it had to wait. Null means now. */
   readonly sinceMs: number | null
-  /** Since the call was made, the cluster was asked whether the topic has more partitions than this client knows. */
+  /** Whether the metadata was refreshed since the call was made, to discover new partitions. */
   hasAsked: boolean
 }
 
@@ -47,9 +46,9 @@ export interface RecordAccumulatorOptions {
   readonly settings: ProducerSettings
   /** A batch was begun in this partition. */
   readonly onBegun: (queue: PartitionQueue) => void
-  /** A batch can be sent that had to be compressed first. */
+  /** Called when a batch has been compressed and can be sent. */
   readonly onReady: () => void
-  /** A caller begins to wait for room. */
+  /** Called when a caller starts waiting for buffer space. */
   readonly onFull: () => void
 }
 
@@ -84,19 +83,19 @@ export class RecordAccumulator {
     return this.#bufferedBytes
   }
 
-  /** Whether callers wait for room. Then no record lingers: it would hold up all of them. */
+  /** Whether callers are waiting for buffer space. No batch lingers then, because it would block all of them. */
   get isFull(): boolean {
     return this.#room.hasWaiters
   }
 
-  /** Resolves when there is more room. Each caller then checks whether it is enough. */
+  /** Resolves when buffer space is freed. Each caller then checks whether it is enough. */
   async moreRoom(options: { signal?: AbortSignal } = {}): Promise<void> {
     const more = this.#room.wait(options)
     this.#onFull()
     await more
   }
 
-  /** There may be more room. */
+  /** Wakes the callers that wait for buffer space. */
   notifyRoom(): void {
     this.#room.notifyAll()
   }
@@ -117,7 +116,7 @@ export class RecordAccumulator {
   /** The batch has its outcome. */
   settled(batch: ProducerBatch): void {
     this.#release(batch)
-    // A socket may still hold the bytes of a batch that failed. The bytes of an acknowledged batch have left.
+    // A socket may still reference the bytes of a failed batch, but not those of an acknowledged one.
     if (batch.wasStored && this.#spares.length < SPARE_BUILDERS_MAX) {
       batch.builder.reset()
       this.#spares.push(batch.builder)
@@ -137,7 +136,7 @@ export class RecordAccumulator {
     return null
   }
 
-  /** Returns false if the record was not taken, because the topic may have got its partition meanwhile. */
+  /** Returns false if the record was not accepted, because its partition may have been added since the last metadata refresh. */
   #append(topic: TopicRecords, record: ProducerRecord, context: { call: SendCall; nowMs: number }): boolean {
     const { key = null, value, headers } = record
     const { call, nowMs } = context
@@ -200,7 +199,7 @@ export class RecordAccumulator {
     const timestampMs = record.timestampMs ?? NO_TIMESTAMP_MS
     if (!Number.isSafeInteger(timestampMs) || timestampMs < NO_TIMESTAMP_MS) {
       return new RangeError(
-        `Cannot send to "${topic}": timestampMs ${timestampMs} is neither −1 nor a whole number from 0 on`,
+        `Cannot send to "${topic}": timestampMs ${timestampMs} is neither −1 nor a non-negative integer`,
       )
     }
     const size = sizeOf(record)

@@ -1,9 +1,9 @@
 /**
- * Owns sending batches to the brokers. It gathers the due batches in one Produce request for each leader, with at most
- * five requests in flight to each, and gives each result to the partition's queue.
+ * Sends batches to the brokers. Groups the due batches into one Produce request per leader, with at most five requests in flight to each,
+ * and passes each result to the partition's queue.
  *
- * A pass looks at all partitions that have batches. Passes run at the end of an event-loop turn in which a batch was
- * begun, after each response, and when a wait ends. One timer serves all waits.
+ * A pass checks all partitions that have batches. Passes run at the end of an event-loop turn in which a batch was started, after each
+ * response, and when a wait ends. One timer serves all waits.
  */
 import { assert, Notifier } from '@ottla/base'
 import { pause, type Timer } from '@ottla/base/time'
@@ -28,7 +28,7 @@ import { ProducerIds } from './producer-ids.ts'
 const ADVICE: Partial<Record<ErrorName, string>> = {
   MESSAGE_TOO_LARGE: "raise the topic's max.message.bytes, or send smaller records",
   RECORD_LIST_TOO_LARGE: "raise the topic's segment.bytes, or send smaller records",
-  TOPIC_AUTHORIZATION_FAILED: 'ask for the right to write to the topic',
+  TOPIC_AUTHORIZATION_FAILED: 'grant the Write ACL on the topic',
   INVALID_REQUIRED_ACKS: 'use acks all, 1 or 0',
   INVALID_TIMESTAMP: "send timestamps inside the topic's message.timestamp.before.max.ms and after.max.ms",
   UNSUPPORTED_COMPRESSION_TYPE: 'choose another compression',
@@ -36,7 +36,7 @@ const ADVICE: Partial<Record<ErrorName, string>> = {
 
 export interface SenderOptions {
   readonly client: Client
-  /** Its connections carry the records. */
+  /** The lane whose connections carry the records. */
   readonly lane: Lane
   /** Adds partitions to the open transaction; null for a producer without transactions. */
   readonly transactions: SenderTransactions | null

@@ -265,7 +265,7 @@ export class TransactionProtocol {
     if (!this.#isStarted || this.#fenced !== null) return
     this.#isStarted = false
     const late = new AbortController()
-    const giveUp = (): void => late.abort(new Error('Leaving took too long'))
+    const giveUp = (): void => late.abort(new Error('Timed out aborting the open transaction'))
     const { client } = this.#options
     const lane = client.connections.newLane('producer')
     const timer = client.ports.timers.after(LEAVE_TIMEOUT_MS, giveUp)
@@ -369,7 +369,7 @@ export class TransactionProtocol {
     this.#toAdd.clear()
   }
 
-  /** Sends the request to the transaction coordinator, or to the given one, until it succeeds or fails for good. */
+  /** Sends the request to the transaction coordinator, or to the given one, until it succeeds or fails permanently. */
   async #ask<A extends AnyApi>(
     what: string,
     call: CoordinatorCall<A> & {

@@ -1,7 +1,4 @@
-/**
- * Owns one transaction as the program's function sees it: its sends and offsets, and whether all of them have
- * succeeded.
- */
+/** One transaction as the application sees it: its sends and offsets, and whether all of them have succeeded. */
 import { Notifier } from '@ottla/base'
 import type { HandlerContext } from '../consumer/group/handler-call.ts'
 import { checkOffsets, type GroupOffsets, type NewOffset } from '../consumer/group/offset-requests.ts'
@@ -27,7 +24,7 @@ export class Transaction {
   readonly #committing: PendingCommit[] = []
   /** Calls without an outcome. */
   #openCount = 0
-  /** Records that are still being made. */
+  /** The number of records that are still being encoded. */
   #comingCount = 0
   #isOver = false
   #isAbandoned = false
@@ -50,8 +47,8 @@ export class Transaction {
   }
 
   /**
-   * As `send`, for a record that is still being made. The transaction waits for it, also if the function has returned. If it cannot be
-   * made, the transaction fails. @internal
+   * Like `send`, for a record that is still being encoded. The transaction waits for it, even after the function has returned, and fails if
+   * encoding fails. @internal
    */
   sendSoon(topic: string, coming: Promise<ProducerRecord>): Promise<RecordMetadata> {
     coming.catch(() => {})
@@ -85,14 +82,14 @@ export class Transaction {
   }
 
   /**
-   * Commits the offsets of a group with the transaction, or `offsets` if they are given. For the context of a handler, this is the offset
-   * after its record or batch. For a consumer, these are the offsets that its `commit` would commit; with `concurrency`, a handler sends only
-   * that of its own partition.
+   * Commits a group's offsets as part of the transaction, or `offsets` if given. For a handler's context, this is the offset after its
+   * record or batch. For a consumer, these are the offsets that its `commit` would commit; with `concurrency`, a handler sends only the
+   * offset of its own partition.
    *
-   * The consumer needs `autoCommit: false`, because it would otherwise commit the offsets of aborted transactions;
-   * without it the call rejects with RangeError. So it does for a negative offset, for `concurrency: { keys }`, and for a consumer without
-   * `concurrency` whose handler is running, unless that handler or a rebalance callback is the caller, or `offsets` are given. If the
-   * consumer has lost the partition, the call rejects with ProtocolError. In all these cases the transaction fails.
+   * The consumer needs `autoCommit: false`, because it would otherwise commit the offsets of aborted transactions; without it the call
+   * rejects with RangeError. It also does so for a negative offset, for `concurrency: { keys }`, and for a consumer without `concurrency`
+   * whose handler is running, unless that handler or a rebalance callback is the caller, or `offsets` are given. If the consumer has lost
+   * the partition, the call rejects with ProtocolError. In all these cases the transaction fails.
    */
   sendOffsets(from: HandlerContext | GroupConsumer | GroupOffsets, offsets?: readonly NewOffset[]): Promise<void> {
     if (this.#isOver) return refusedAfterEnd()
@@ -110,7 +107,7 @@ export class Transaction {
     return this.#failure
   }
 
-  /** Refuses further calls. @internal */
+  /** Rejects further calls. @internal */
   close(): void {
     this.#isOver = true
   }
@@ -127,7 +124,7 @@ export class Transaction {
     while (this.#comingCount > 0) await this.#ended.wait()
   }
 
-  /** Resolves when each call has its outcome, good or bad. @internal */
+  /** Resolves when every call has succeeded or failed. @internal */
   async settled(): Promise<void> {
     while (this.#openCount > 0) await this.#ended.wait()
   }
@@ -138,8 +135,8 @@ export class Transaction {
   }
 
   /**
-   * The commit has failed. An attempt without an answer may have succeeded all the same, whatever later ones were
-   * answered. So consumers ask their groups before they deliver the records again. @internal
+   * Records that the commit has failed. An attempt whose response was lost may still have succeeded, whatever later attempts returned, so
+   * consumers fetch their committed offsets before they redeliver records. @internal
    */
   doubted(): void {
     for (const pending of this.#committing) pending.doubted()
@@ -166,7 +163,7 @@ export class Transaction {
       checkOffsets(group.offsets, group.group)
       // The offsets would belong to the next transaction.
       if (this.#isAbandoned) throw new RangeError('The transaction was aborted before its offsets were sent')
-      // Without offsets the coordinator would get nothing, and would know no transaction to commit.
+      // With no offsets, the coordinator would receive nothing, and would have no transaction to commit.
       if (group.offsets.length > 0) await this.#host.commitOffsets(group, { topicsMayGo: isMember })
     }
     if (isMember) {

@@ -43,7 +43,7 @@ export class Transactions {
     }
     const { waitingMax } = this.#options
     if (this.#waitingCount >= waitingMax) {
-      throw new OverloadError(`Cannot begin a transaction: ${waitingMax} wait already, await earlier ones`)
+      throw new OverloadError(`Cannot begin a transaction: ${waitingMax} are already queued, await earlier ones`)
     }
     this.#waitingCount++
     const mine = this.#turn.then(async () => {
@@ -58,9 +58,9 @@ export class Transactions {
   }
 
   /**
-   * Ends what this producer, or one before it, has left open. At once, not with the next transaction: it holds up the
-   * offsets that a consumer of this program may need to read anything at all. An error that stays comes again with the
-   * next transaction.
+   * Ends a transaction that this producer or its predecessor left open. This happens immediately, not with the next transaction, because
+   * the open transaction blocks the offsets that a consumer of this application may need before it can read. A persistent error recurs with
+   * the next transaction.
    */
   async #prepare(): Promise<void> {
     await this.#options.protocol.prepare({ isNeeded: () => this.#waitingCount === 0 })
@@ -101,7 +101,7 @@ export class Transactions {
     }
   }
 
-  /** Returns the error for the caller: the given one or, if calls have failed because the producer was fenced, that. */
+  /** Returns the error for the caller: the fencing error if calls failed because the producer was fenced, otherwise the given one. */
   async #abort(transaction: Transaction, error: unknown): Promise<unknown> {
     const { protocol, records } = this.#options
     const { failure } = transaction

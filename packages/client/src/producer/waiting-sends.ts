@@ -1,6 +1,6 @@
 /**
- * Owns the calls of one topic whose records cannot be taken yet, because the topic's metadata is missing or the buffer is
- * full. Their records are taken in the order of the calls. A call that waits longer than `deliveryTimeoutMs` fails.
+ * Queues the calls for one topic whose records cannot be accepted yet, because the topic's metadata is missing or the buffer is full. Their
+ * records are accepted in call order. A call that waits longer than `deliveryTimeoutMs` fails.
  */
 import { BoundedQueue } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
@@ -13,13 +13,13 @@ import type { ProducerSettings } from './producer-options.ts'
 import { copyOf, sizeOf } from './producer-record.ts'
 import type { RecordAccumulator, SendCall } from './record-accumulator.ts'
 
-/** The reason in the error of a late call, if there is no better one. */
-const NOT_TOLD = 'no broker has told where the topic is'
-const NO_ROOM = 'the records before it have not left, and bufferBytesMax is reached'
+/** Fallback reasons for the error of a call that timed out. */
+const NOT_TOLD = 'no broker has returned metadata for the topic'
+const NO_ROOM = 'the buffer is full (bufferBytesMax) with earlier records'
 
 interface WaitingCall extends SendCall {
   readonly sinceMs: number
-  /** Of the records that were not taken when the call began to wait. */
+  /** The size of the records that were not yet accepted when the call started waiting. */
   readonly bytes: number
 }
 
@@ -30,7 +30,7 @@ export interface WaitingSendsOptions {
   readonly accumulator: RecordAccumulator
   /** The size of the waiting records has changed by this many bytes. */
   readonly onBytes: (change: number) => void
-  /** Ends the search for the topic. */
+  /** Aborts the topic lookup. */
   readonly signal: AbortSignal
 }
 
@@ -38,9 +38,9 @@ export class WaitingSends {
   readonly #options: WaitingSendsOptions
   readonly #calls: BoundedQueue<WaitingCall>
   #isTaking = false
-  /** The last error of the search for the topic. */
+  /** The last error of the topic lookup. */
   #lastError: Error | null = null
-  /** Fires when the oldest call is late. */
+  /** Fires when the oldest call times out. */
   #timer: Timer | null = null
 
   constructor(options: WaitingSendsOptions) {
@@ -63,7 +63,7 @@ export class WaitingSends {
     const records = call.records.slice(call.taken).map(copyOf)
     const bytes = records.reduce((sum, record) => sum + sizeOf(record), 0)
     if (!this.#calls.push({ ...call, records, taken: 0, sinceMs: client.ports.clock.monotonicMs(), bytes })) {
-      const reason = `${this.#calls.lengthMax} calls wait already: await earlier sends, or raise waitingSendsMax`
+      const reason = `${this.#calls.lengthMax} calls are already queued: await earlier sends, or raise waitingSendsMax`
       throw new OverloadError(`Cannot send to "${topic}": ${reason}`)
     }
     onBytes(bytes)
@@ -115,7 +115,7 @@ export class WaitingSends {
     await retryRequest(client, attempt, { timeoutMs: Number.POSITIVE_INFINITY, canRetry, signal })
   }
 
-  /** One timer is enough, because the calls run out of time in the order in which they came. */
+  /** One timer is enough, because the calls time out in arrival order. */
   #armTimer(): void {
     const oldest = this.#calls.peek()
     if (this.#timer !== null || oldest === undefined) return

@@ -1,6 +1,6 @@
 /**
- * Owns the dead letter of a job: its key, value and headers, and the headers `__dlq.errors.…` that brokers also write (KIP-1191). In a
- * worker's letter, `message` is that of the handler's error, and `exception` and `stacktrace` are added.
+ * Builds the dead letter of a job: its key, value and headers, and the `__dlq.errors.…` headers that brokers also write (KIP-1191). In a
+ * dead letter written by a worker, `message` is that of the handler's error, and `exception` and `stacktrace` are added.
  */
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 import { described, errorText } from '../consumer/group/dead-letters.ts'
@@ -23,7 +23,7 @@ export function jobIn({ key, value, headers }: ConsumerRecord): Pick<ConsumerRec
   return { key, value, headers: headers.filter((header) => !header.key.startsWith(PREFIX)) }
 }
 
-/** Null if the letter lacks the header. */
+/** Returns null if the dead letter lacks the header. */
 export function factOf(letter: ConsumerRecord, name: 'topic' | 'group' | 'delivery.count' | 'message'): string | null {
   return letter.headers.findLast(({ key }) => key === `${PREFIX}${name}`)?.value?.toString() ?? null
 }

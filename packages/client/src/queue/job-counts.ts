@@ -10,15 +10,18 @@ import { Coordinator } from '../coordinator.ts'
 import { listOffsets } from '../offsets.ts'
 import { groupSettings } from './queue-setup.ts'
 
-/** The jobs of a queue by state. The brokers are asked one after another, so the numbers of a busy queue are approximate. */
+/** The jobs of a queue by state. The brokers are queried one after another, so the counts of a busy queue are approximate. */
 export interface JobCounts {
-  /** Unfinished, and neither active nor known to be delayed. Until a worker has passed them, transaction markers and aborted jobs count too. */
+  /**
+   * Unfinished jobs that are neither active nor known to be delayed. Includes transaction markers and aborted jobs until a worker has
+   * passed them.
+   */
   readonly waiting: number
-  /** With a worker: running, or in the backoff after a failed attempt. */
+  /** Jobs held by a worker: running, or in the backoff after a failed attempt. */
   readonly active: number
-  /** Not due yet. Brokers know that only of jobs that workers have reached. Null while no worker is connected. */
+  /** Jobs that are not due yet, among those that workers have reached. Null while no worker is connected. */
   readonly delayed: number | null
-  /** Null if the group has no topic for dead letters. */
+  /** Dead jobs. Null if the group has no dead-letter topic. */
   readonly dead: number | null
 }
 
@@ -58,12 +61,12 @@ export function topicsOf(queue: string, offsets: readonly GroupPartition[] | nul
   return topics.length === 0 ? [queue] : topics
 }
 
-/** The consumer group whose offsets say which dead letters were sent back. Also the transactional id for that. */
+/** The consumer group whose offsets record which dead letters were requeued. Also the transactional id used to requeue them. */
 export function retryGroupOf(queue: string): string {
   return `${queue}.retry-dead`
 }
 
-/** The dead letters that have not been sent back. */
+/** Returns the ranges of dead letters that have not been requeued. */
 export async function deadRanges(
   client: Client,
   { queue, deadTopic }: { readonly queue: string; readonly deadTopic: string },

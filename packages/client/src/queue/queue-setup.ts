@@ -1,6 +1,6 @@
 /**
- * Owns what a queue consists of in the cluster: a topic and a share group of its name, and a topic for its dead jobs. It creates what is
- * missing, and keeps every setting that an operator has made.
+ * Sets up a queue's resources: a topic and a share group of its name, and a dead-letter topic. Creates what is missing, and preserves every
+ * setting that an operator has made.
  */
 import { ProtocolError } from '@ottla/protocol'
 import { ADMIN_TIMEOUT_MS, type AdminOptions } from '../admin/call.ts'
@@ -12,7 +12,7 @@ import { Coordinator } from '../coordinator.ts'
 import { retryRequest } from '../retry.ts'
 
 export interface GroupSettings {
-  /** Null if the group has none. */
+  /** Null if the group has no dead-letter topic. */
   readonly deadTopic: string | null
   /** Whether the broker's dead letters have the contents of their records. */
   readonly copiesRecords: boolean
@@ -22,7 +22,7 @@ export interface GroupSettings {
 export interface QueueSettings {
   readonly deadTopic: string
   readonly deliveriesMax: number
-  /** Of the jobs. Infinity if there is no limit. */
+  /** The retention of the jobs, or Infinity if unlimited. */
   readonly retentionMs: number
 }
 
@@ -33,9 +33,9 @@ const COPIES_RECORDS = 'errors.deadletterqueue.copy.record.enable'
 const DELIVERIES_MAX = 'share.delivery.count.limit'
 const ACCEPTS_DEAD_LETTERS = { 'errors.deadletterqueue.group.enable': 'true' }
 const DELIVERY = { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' }
-/** For the response of one leader. After that the leaders are looked up again. */
+/** The timeout for one leader's response. After it, the leaders are looked up again. */
 const LEADER_MS_MAX = 2_000
-/** For a topic that another client has just created. */
+/** How long to wait for a topic that another client has just created. */
 const NEW_TOPIC_MS_MAX = 2_000
 /** Retention also removes unfinished jobs, and Kafka's default of a week is an ordinary delay. */
 const RETENTION_MS = 30 * 24 * 3_600_000
@@ -52,7 +52,7 @@ export async function setUpQueue(client: Client, topic: Pick<NewTopic, 'name' | 
   })
   await setDefaults(client, { type: 'topic', name: deadTopic }, ACCEPTS_DEAD_LETTERS)
   await setDefaults(client, { type: 'group', name }, { ...DELIVERY, [DEAD_TOPIC]: deadTopic, [COPIES_RECORDS]: 'true' })
-  // The topic comes last, so that a broker that knows it also knows where the group begins.
+  // The topic is created last, so that a broker that knows it also knows the group's offset reset setting.
   const entries = await ensureTopic(client, { ...topic, configs: { 'retention.ms': String(RETENTION_MS) } })
   const retentionMs = Number(settingIn(entries, 'retention.ms'))
   return { deadTopic, deliveriesMax: settings.deliveriesMax, retentionMs: retentionMs < 0 ? Infinity : retentionMs }

@@ -1,7 +1,8 @@
 /**
- * Owns moving dead letters back to their topics. One transaction adds the jobs and commits the offsets after their letters, so each goes
- * back once, also after a crash or beside a second call. Letters are deleted after each commit, because they would go back again when the
- * offsets expire. The offsets are never deleted: DeleteGroups is not fenced, and could remove those of a later call.
+ * Moves dead letters back to their topics. One transaction adds the jobs and commits the offsets after their dead letters, so each is
+ * requeued exactly once, even after a crash or with a concurrent call. Dead letters are deleted after each commit, because they would be
+ * requeued again when the offsets expire. The offsets are never deleted: DeleteGroups is not fenced, and could remove those of a later
+ * call.
  */
 import { abortOf } from '../abort.ts'
 import { deleteRecords } from '../admin/records.ts'
@@ -20,24 +21,24 @@ import { deadRanges, type OffsetRange, retryGroupOf, topicsOf } from './job-coun
 import { groupSettings } from './queue-setup.ts'
 
 export interface RetryDeadOptions {
-  /** Only so many dead letters, the oldest of each partition first. All when left out. */
+  /** The maximum number of dead letters to retry, the oldest of each partition first. Default: all. */
   readonly countMax?: number
-  /** Ends the call with the signal's reason. Jobs that were moved until then stay in the queue. */
+  /** Aborts the call with the signal's reason. Jobs that were already moved stay in the queue. */
   readonly signal?: AbortSignal
 }
 
 /** The result of `queue.retryDead`. */
 export interface RetriedJobs {
   readonly retried: number
-  /** Letters that stay dead, because they have no value or name no topic of the queue. */
+  /** Dead letters that were not requeued, because they have no value or refer to no topic of the queue. */
   readonly kept: number
 }
 
-/** Of one transaction. */
+/** The maximum number of dead letters per transaction. */
 const LETTERS_MAX = 1_000
 const BYTES_MAX = 8 * 1024 * 1024
 
-/** Rejects with RangeError if the group's dead letters cannot be sent back. */
+/** Rejects with RangeError if the group's dead letters cannot be requeued. */
 export async function retryDeadJobs(
   client: Client,
   queue: string,
@@ -46,7 +47,7 @@ export async function retryDeadJobs(
   checkOptions('Queue.retryDead', options)
   const { countMax = Number.MAX_SAFE_INTEGER } = options
   if (!Number.isSafeInteger(countMax) || countMax < 1)
-    throw new RangeError(`Cannot retry ${countMax} dead jobs: give a whole number from 1 on`)
+    throw new RangeError(`Cannot retry ${countMax} dead jobs: give a positive integer`)
   const abort = abortOf(options)
   const { deadTopic, copiesRecords } = await groupSettings(client, queue, abort)
   if (deadTopic === null || !copiesRecords) {
@@ -70,14 +71,14 @@ class Mover {
   readonly #queue: string
   readonly #topics: readonly string[]
   readonly #transactional: Producer
-  /** A transaction would leave a marker among the dead letters, which would count as one. */
+  /** A transaction would leave a marker in the dead-letter topic, which would be counted as a dead letter. */
   readonly #plain: Producer
 
   constructor(client: Client, { queue, topics }: { queue: string; topics: readonly string[] }) {
     this.#client = client
     this.#queue = queue
     this.#topics = topics
-    // The topics decide what is too large.
+    // Leave the size limit to the topics.
     const options = { autoCreateTopics: false, recordBytesMax: BYTES_MAX }
     this.#transactional = new Producer(client, { ...options, transactionalId: retryGroupOf(queue) })
     this.#plain = new Producer(client, options)

@@ -19,7 +19,7 @@ import { type Backoff, backoffMs } from '../retry.ts'
 import type { DecodedRecord, DecodingError } from '../typed-topic.ts'
 import { letterOf } from './dead-job.ts'
 
-/** What the handler of a queue gets. */
+/** The argument of a queue's handler. */
 export interface Job<Value> {
   readonly value: Value
   readonly headers: readonly RecordHeader[]
@@ -28,7 +28,7 @@ export interface Job<Value> {
   readonly offset: number
   /** When the job was added, in ms since 1970. */
   readonly timestampMs: number
-  /** From 1. A delivery to a worker that crashed counts too. */
+  /** The attempt number, starting at 1. Includes deliveries to workers that crashed. */
   readonly attempt: number
   /** Aborts after `timeoutMs`, or when the job's lock is lost. Another worker may then get the job, so the handler should stop. */
   readonly signal: AbortSignal
@@ -38,18 +38,18 @@ export interface WorkOptions {
   /** How many handlers run at the same time. 1 when left out. */
   readonly concurrency?: number
   /**
-   * A job whose handler fails at this attempt is dead. When left out: the group's `share.delivery.count.limit`, 5 by default. A larger number
-   * raises that setting, up to the broker's `group.share.max.delivery.count.limit`, 10 by default.
+   * The maximum number of attempts, after which the job is dead. Default: the group's `share.delivery.count.limit`, 5 by default. A larger
+   * number raises that setting, up to the broker's `group.share.max.delivery.count.limit`, 10 by default.
    */
   readonly attempts?: number
   /**
-   * The pause before the second attempt, and the longest one, in ms. It doubles with each attempt, and varies by 20 %. From 1,000 to 60,000
-   * when left out. Other jobs run meanwhile. A worker that stops ends its pauses.
+   * The initial and maximum retry backoff, in ms. It doubles with each attempt, with 20 % jitter. Default: 1,000 to 60,000. Other jobs run
+   * meanwhile. Stopping a worker cancels its backoffs.
    */
   readonly backoff?: Backoff
-  /** After this time in ms, `job.signal` aborts and the attempt has failed, also if the handler continues. No limit when left out. */
+  /** After this time in ms, `job.signal` aborts and the attempt fails, even if the handler continues. Default: no timeout. */
   readonly timeoutMs?: number
-  /** Ends the call with the signal's reason, once the running handlers have ended. */
+  /** Rejects the call with the signal's reason, once the running handlers have finished. */
   readonly signal?: AbortSignal
 }
 
@@ -65,11 +65,11 @@ export interface WorkerParts<Value> {
 type Decoding<Value> = DecodedRecord<unknown, Value>
 
 const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 60_000 }
-/** Only handlers that take microseconds get so many: see ShareConsumerOptions.recordsMax. */
+/** Only handlers that take microseconds reach this limit: see ShareConsumerOptions.recordsMax. */
 const RECORDS_MAX = 500
 /** How long `kafka.close` waits for running handlers. Kubernetes kills a pod after 30 s by default. */
 const CLOSE_MS_MAX = 20_000
-/** Node's timers fire at once beyond it. */
+/** Node's timers fire immediately for longer delays. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
 /** Throws TypeError or RangeError. */
@@ -78,7 +78,7 @@ export function checkWorkOptions(options: WorkOptions): void {
   const { concurrency = 1, attempts = 1, backoff = BACKOFF, timeoutMs = 1 } = options
   for (const [name, count] of Object.entries({ concurrency, attempts })) {
     if (!Number.isSafeInteger(count) || count < 1)
-      throw new RangeError(`Cannot work with ${name} ${count}: give a whole number from 1 on`)
+      throw new RangeError(`Cannot work with ${name} ${count}: give a positive integer`)
   }
   // With jitter, a pause is longer than `maxMs`.
   const isPause = (ms: number): boolean => Number.isFinite(ms) && ms >= 0 && ms <= TIMER_MS_MAX / 2
@@ -145,7 +145,7 @@ export class Worker<Value> {
     let isLast = record.deliveryCount >= this.#options.attempts
     try {
       const { error, value } = await this.#parts.decode(record)
-      // No other attempt would decode it.
+      // A retry would fail to decode the job as well.
       isLast ||= error === null ? record.value === null : !isSchemaUnknown(error)
       if (error !== null) throw error
       if (record.value === null) throw new TypeError('The job has no value')

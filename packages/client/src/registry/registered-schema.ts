@@ -1,10 +1,10 @@
-/** Schemas as a registry has them, each with all schemas that it refers to. */
+/** Loads registered schemas together with all schemas that they refer to. */
 
 import type { ReferencedSchema, RegisteredSchema } from '@ottla/schemas'
 import { SchemaRegistryError } from '../errors.ts'
 import type { RegistryConnection } from './registry-connection.ts'
 
-/** How a schema names another one: `name` is what stands in its text, as the name of a type or file. */
+/** A reference to another schema. `name` is the type or file name that the referring schema uses. */
 export interface SchemaReference {
   readonly name: string
   readonly subject: string
@@ -15,18 +15,18 @@ type Asks = Pick<RegistryConnection, 'ask'>
 
 const REFERENCES_MAX = 200
 
-/** The schema in an answer of the registry, with its references. */
+/** Returns the schema in a registry response, with its references. */
 export async function schemaOf(
   registry: Asks,
   answer: Readonly<Record<string, unknown>>,
 ): Promise<RegisteredSchema & { readonly id: number; readonly guid: string | null }> {
   const { schema: text, schemaType: type = 'AVRO', references = [], id, guid = null } = answer
-  if (typeof text !== 'string') throw new SchemaRegistryError('The answer of the registry has no schema', 'refused')
+  if (typeof text !== 'string') throw new SchemaRegistryError('The registry\'s response contains no schema', 'refused')
   const found = await referencedSchemas(registry, references as readonly SchemaReference[])
   return { type: String(type), text, references: found, id: Number(id), guid: guid === null ? null : String(guid) }
 }
 
-/** All schemas that these references lead to. A schema may have been deleted since then, but is still there for its readers. */
+/** Returns all schemas that these references lead to, including soft-deleted schemas, which remain available to readers. */
 export async function referencedSchemas(
   registry: Asks,
   references: readonly SchemaReference[],

@@ -1,36 +1,36 @@
 /**
- * Asks a schema registry by the REST API that the registries of Confluent, Karapace, Redpanda and Apicurio share. One call is one question:
- * it goes to each address until one answers, and is not repeated.
+ * A client for the REST API shared by the schema registries of Confluent, Karapace, Redpanda and Apicurio. Each request is sent to one
+ * address after another until one responds, and is not retried.
  */
 import { type HttpClient, type HttpReply, httpRequest } from '@ottla/base/http'
 import type { ClientTls } from '@ottla/base/tls'
 import { SchemaRegistryError } from '../errors.ts'
 
 export interface RegistryAddress {
-  /** With http or https, and perhaps a path. Several ones belong to one registry. */
+  /** The http or https URLs of one registry, optionally with a path. */
   readonly urls: readonly string[]
   /** `USER:PASSWORD`, or null. */
   readonly login: string | null
-  /** Is sent instead of a login. A function is called for each request. */
+  /** A bearer token, sent instead of basic credentials. A function is called for each request. */
   readonly token?: string | (() => string | Promise<string>) | null
-  /** For https. The public authorities are trusted when left out. */
+  /** TLS settings for https. By default, the public CAs are trusted. */
   readonly tls?: ClientTls
 }
 
 export interface Question {
   readonly path: string
-  /** Is sent as JSON, with POST. */
+  /** Sent as JSON, with POST. */
   readonly body?: object
 }
 
 const MEDIA_TYPE = 'application/vnd.schemaregistry.v1+json'
-/** Other answers of servers that are only busy, or starting. */
+/** Other status codes of servers that are merely overloaded or starting. */
 const BUSY: readonly number[] = [408, 425, 429]
 
 export class RegistryConnection {
   readonly #address: RegistryAddress
   readonly #request: HttpClient
-  /** The address that has answered last. */
+  /** The index of the address that responded last. */
   #current = 0
 
   constructor(address: RegistryAddress, request: HttpClient = httpRequest) {
@@ -38,7 +38,7 @@ export class RegistryConnection {
     this.#request = request
   }
 
-  /** Returns the answer from JSON. Rejects with SchemaRegistryError. */
+  /** Returns the parsed JSON response. Rejects with SchemaRegistryError. */
   async ask(question: Question): Promise<Readonly<Record<string, unknown>>> {
     const { urls } = this.#address
     const first = this.#current
@@ -58,7 +58,7 @@ export class RegistryConnection {
   async #askOne(base: string, { path, body }: Question): Promise<Readonly<Record<string, unknown>>> {
     const text = `${base.replace(/\/+$/, '')}${path}`
     if (!/^https?:/i.test(text) || !URL.canParse(text))
-      throw new SchemaRegistryError('Its address is no URL', 'refused')
+      throw new SchemaRegistryError('Its address is not a URL', 'refused')
     const { tls } = this.#address
     const headers = await this.#headers(body !== undefined)
     const request = { url: new URL(text), headers, ...(tls === undefined ? {} : { tls }) }
@@ -85,7 +85,7 @@ async function tokenOf(token: string | (() => string | Promise<string>)): Promis
     return typeof token === 'string' ? token : await token()
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message : String(cause)
-    throw new SchemaRegistryError(`There is no token for the registry: ${reason}`, 'away', { cause })
+    throw new SchemaRegistryError(`Cannot get a token for the registry: ${reason}`, 'away', { cause })
   }
 }
 
@@ -93,17 +93,17 @@ function answerOf({ status, body }: HttpReply): Readonly<Record<string, unknown>
   const answer = jsonObject(body)
   if (status === 200 && answer !== null) return answer
   const reason = typeof answer?.['message'] === 'string' ? `: ${answer['message']}` : ''
-  const text = `The registry answers with ${status}${reason}`
-  // Another server than a registry answers with 404 to everything. A registry gives a number, also for an id that none can have, and for a
-  // GUID if it is older than these.
+  const text = `The registry responded with ${status}${reason}`
+  // A server that is not a registry responds with 404 to everything. A registry includes an error code, even for an impossible id, or for a
+  // GUID if it predates GUIDs.
   const isUnknown = status === 404 && Number.isInteger(answer?.['error_code'])
-  if (isUnknown) throw new SchemaRegistryError(`The registry has none${reason}`, 'unknown')
+  if (isUnknown) throw new SchemaRegistryError(`Not found in the registry${reason}`, 'unknown')
   if (status === 409) throw new SchemaRegistryError(text, 'incompatible')
   if (status === 422) throw new SchemaRegistryError(text, 'invalid')
   throw new SchemaRegistryError(text, status >= 500 || BUSY.includes(status) ? 'failing' : 'refused')
 }
 
-/** Null if the answer is that of something else. */
+/** Returns null if the body is not a JSON object. */
 function jsonObject(body: string): Readonly<Record<string, unknown>> | null {
   try {
     const answer: unknown = JSON.parse(body)

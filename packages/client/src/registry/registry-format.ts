@@ -26,14 +26,14 @@ import type { AsyncFormat, NewRecordPart, RecordPart } from '../formats.ts'
 import { referencedSchemas, type SchemaReference, schemaOf } from './registered-schema.ts'
 import type { RetryingRegistry } from './retrying-registry.ts'
 
-/** Deeper parts are not copied. */
+/** Values nested more deeply are not copied. */
 const SNAPSHOT_DEPTH_MAX = 100
 
 const ANSWERS_MAX = 1_000
-/** For so long an error is the answer, so that a busy consumer does not ask again for each record. */
+/** How long an error is cached, so that a busy consumer does not send a request for each record. */
 const ERROR_AGE_MS_MAX = 5_000
 
-/** What a schema belongs to. A registry checks that the schemas of one subject fit each other. */
+/** The inputs for naming a subject. A registry checks that the schemas of one subject are compatible. */
 export interface SubjectOf {
   readonly topic: string
   readonly part: 'key' | 'value'
@@ -42,13 +42,16 @@ export interface SubjectOf {
 }
 
 export interface RegistryFormatOptions {
-  /** `topic-value` or `topic-key`, the name of the record, or both: `topic-RECORD`. A function may return any name. Default: `topic`. */
+  /**
+   * The subject name strategy: `topic-value` or `topic-key`, the record name, or both (`topic-RECORD`). A function may return any name.
+   * Default: `topic`.
+   */
   readonly subject?: 'topic' | 'record' | 'topic-record' | ((of: SubjectOf) => string)
   /** Registers the given schema when the first record is sent. With `false` it must have been registered. Default: true. */
   readonly register?: boolean
   /** Schemas whose types the given one uses. */
   readonly references?: readonly SchemaReference[]
-  /** Where a record that is sent tells its schema. Both are read. Default: `value`. */
+  /** Where an outgoing record carries its schema id. Both places are supported when reading. Default: `value`. */
   readonly idIn?: 'value' | 'headers'
 }
 
@@ -69,11 +72,11 @@ interface Writer extends SchemaWriter {
 
 interface OwnSchema {
   readonly kind: SchemaKind
-  /** Null for the newest one of each subject. */
+  /** Null to use the latest schema of each subject. */
   readonly schema: RegisteredSchema | null
 }
 
-/** The newest schema of a subject is asked for again after this time. */
+/** The latest schema of a subject is refreshed after this time. */
 const LATEST_AGE_MS_MAX = 60_000
 
 export class RegistryFormat implements AsyncFormat<unknown> {
@@ -83,7 +86,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   readonly #parts: RegistryFormatParts
   /** By topic and part. */
   readonly #writers: KeptAnswers<Writer>
-  /** By what the record tells. */
+  /** By the schema id or GUID in the record. */
   readonly #readers: KeptAnswers<Decode>
   /** The given schema and the code for its kind, which are the same for all topics. */
   readonly #own: KeptAnswers<OwnSchema>
@@ -115,12 +118,12 @@ export class RegistryFormat implements AsyncFormat<unknown> {
 
   #written({ id, guid, place, encode }: Writer, value: unknown, { part, headers }: NewRecordPart): Buffer {
     const bytes = encode(value)
-    // A record that is passed on has the header of its old schema.
+    // A forwarded record still has the header of its old schema.
     const name = schemaHeader(part)
     for (let i = headers.length - 1; i >= 0; i--) if (headers[i]!.key === name) headers.splice(i, 1)
     if (this.#parts.options.idIn !== 'headers') return withId(id, place, bytes)
     if (guid === null)
-      throw new SchemaRegistryError("The registry gives schemas no GUID: take idIn: 'value'", 'refused')
+      throw new SchemaRegistryError("The registry does not assign GUIDs to schemas: use idIn: 'value'", 'refused')
     headers.push({ key: name, value: guidHeader(guid, place) })
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   }
@@ -131,9 +134,9 @@ export class RegistryFormat implements AsyncFormat<unknown> {
       const { type, longs, message } = this.#parts
       return { kind: await loadKind(type, { wanted: schema, longs, message }), schema }
     } catch (cause) {
-      // With a wrong schema of the program no record could be decoded, and each one would look bad.
+      // If the application's schema is invalid, no record can be decoded, and each would wrongly appear invalid.
       if (cause instanceof SchemaRegistryError) throw cause
-      throw new SchemaRegistryError(`The schema that the program gives cannot be used: ${textOf(cause)}`, 'invalid', {
+      throw new SchemaRegistryError(`The application's schema cannot be used: ${textOf(cause)}`, 'invalid', {
         cause,
       })
     }
@@ -185,7 +188,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     return { ...writer, ...(await this.#registered(this.#subject({ topic, part, recordName: writer.recordName }))) }
   }
 
-  /** Registering a schema that is there returns its id, so it may be repeated after a lost answer. */
+  /** Registering an existing schema returns its id, so the request can be retried after a lost response. */
   async #registered(subject: string): Promise<{ id: number; guid: string | null }> {
     const { registry, type, schema, options } = this.#parts
     const { references = [], register = true } = options
@@ -195,7 +198,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     const body = { schema, ...kind, ...(references.length === 0 ? {} : { references }) }
     const what = register ? `Cannot register the schema for "${subject}"` : `Cannot find the schema in "${subject}"`
     const { id, guid = null } = await registry.ask({ path, body }, what)
-    if (!Number.isInteger(id)) throw new SchemaRegistryError(`${what}: the answer has no id`, 'refused')
+    if (!Number.isInteger(id)) throw new SchemaRegistryError(`${what}: the response contains no id`, 'refused')
     return { id: id as number, guid: guid as string | null }
   }
 
@@ -237,7 +240,7 @@ async function loadKind(type: SchemaType, options: KindOptions): Promise<SchemaK
 /** A value of `JSON.rawJSON` is immutable, and its copy would be an ordinary object. */
 const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => boolean }
 
-/** Copies a value that is encoded later than it is given: until then, the program may change it. */
+/** Copies a value that will be encoded later, because the application may change it meanwhile. */
 export function snapshot(value: unknown): unknown {
   return copyOf(value, new Map(), 0)
 }
@@ -290,15 +293,15 @@ type Entry<T> = { readonly value: T } | { readonly error: unknown }
 interface KeptAnswersOptions<T> {
   readonly clock: Clock
   readonly ask: (key: string) => Promise<T>
-  /** How long a good answer is new, in ms. */
+  /** How long a cached value is fresh, in ms. */
   readonly ageMsMax: number
-  /** Whether the same question may soon have another answer. Such errors are not kept. */
+  /** Whether a retry may soon succeed. Such errors are not cached. */
   readonly isTemporary: (error: unknown) => boolean
 }
 
 /**
- * Keeps a bounded number of answers by their keys. Callers that ask for the same key at the same time share one request. A good answer
- * that has become old is still given while a new one is fetched, so nobody waits for a registry that is away.
+ * A bounded cache. Concurrent lookups of one key share a request. A stale value is still served while it is refreshed, so callers do not
+ * wait for an unavailable registry.
  */
 class KeptAnswers<T> {
   readonly #options: KeptAnswersOptions<T>
@@ -309,7 +312,7 @@ class KeptAnswers<T> {
     this.#options = options
   }
 
-  /** Undefined if nothing is known: use `find`. Throws the error that was the last answer. */
+  /** Returns undefined on a cache miss: use `find`. Throws a cached error. */
   known(key: string): T | undefined {
     const kept = this.#entries.get(key)
     if (kept === undefined) return undefined

@@ -48,7 +48,7 @@ export class RetryingRegistry {
 
 const ADVICE: Readonly<Partial<Record<SchemaRegistryError['code'], string>>> = {
   incompatible:
-    'Programs with an earlier schema of this subject could not read such records, or the other way round: give new fields a default, or ' +
+    'The schema is incompatible with an earlier schema of this subject: give new fields a default, or ' +
     'change the compatibility of the subject',
-  refused: 'Check the address of the registry and the login',
+  refused: 'Check the address of the registry and the credentials',
 }

@@ -1,6 +1,6 @@
 /**
- * Owns the class `SchemaRegistry`: formats for typed topics whose schemas are in a registry. Records have the form of Confluent's
- * serializers, so programs in all languages can read and write them.
+ * The `SchemaRegistry` class: formats for typed topics whose schemas are in a registry. Records use the wire format of Confluent's
+ * serializers, so applications in any language can read and write them.
  */
 import { nearest, systemRandom } from '@ottla/base'
 import { type HttpClient, httpRequest } from '@ottla/base/http'
@@ -14,33 +14,36 @@ import { RegistryFormat, type RegistryFormatOptions } from './registry-format.ts
 import { type RegistryPorts, RetryingRegistry } from './retrying-registry.ts'
 
 export interface SchemaRegistryOptions {
-  /** `http://registry:8081`. Several addresses belong to one registry: the next one is asked when one does not answer. */
+  /** The registry's URL, such as `http://registry:8081`. With several URLs, the client fails over to the next when one does not respond. */
   readonly url: string | readonly string[]
-  /** A login, or a token. A function is called for each request. */
+  /** Basic credentials, or a bearer token. A function is called for each request. */
   readonly auth?:
     | { readonly username: string; readonly password: string }
     | { readonly token: string | (() => string | Promise<string>) }
-  /** For `https`, as for a client. The public authorities are trusted when left out. */
+  /** TLS options for `https`, as for a client. By default, the public CAs are trusted. */
   readonly ssl?: SslOptions
-  /** How long a registry that does not answer is asked again, in ms. Default: 30,000. */
+  /** How long to retry while the registry is unavailable, in ms. Default: 30,000. */
   readonly timeoutMs?: number
   /** @internal */
   readonly ports?: RegistryPorts & { readonly request: HttpClient }
 }
 
 export interface AvroOptions extends RegistryFormatOptions {
-  /** What `long` is in programs: with `number` a value above 2^53 cannot be decoded, with `bigint` all are bigints. Default: `number`. */
+  /**
+   * The JavaScript type of `long`. With `number`, values above 2^53 cannot be decoded. With `bigint`, all values are bigints. Default:
+   * `number`.
+   */
   readonly longs?: Longs
 }
 
 export interface ProtobufOptions extends AvroOptions {
-  /** The message of a file with several ones, with or without its package. Default: the first one. */
+  /** The message to use if the file defines several, with or without its package. Default: the first message. */
   readonly message?: string
 }
 
 /**
- * The text of a schema, or the object that it is in JSON: records are written with it, and read as it has them. A number is the id of such
- * a schema in the registry. `latest`: written with the newest schema of the subject, and read as they were written.
+ * A schema as a string or as a JSON object, used as both writer and reader schema. A number is the id of such a schema in the registry.
+ * With `latest`, records are written with the subject's latest schema, and read with their writer schema.
  */
 export type SchemaSource = string | number | object | 'latest'
 
@@ -56,11 +59,11 @@ const ADDRESSES = ['host', 'baseURLs', 'baseUrl', 'urls', 'schema.registry.url']
 const TIMEOUT_MS = 30_000
 const SYSTEM = { clock: systemClock, timers: systemTimers, random: systemRandom, request: httpRequest }
 
-/** Makes formats for typed topics. Each one finds its schemas in the registry, and keeps them. */
+/** Creates formats for typed topics. Each format fetches its schemas from the registry, and caches them. */
 export class SchemaRegistry {
   readonly #registry: RetryingRegistry
 
-  /** Asks nothing before the first record. Throws TypeError for options that do not exist, and TlsSettingsError. */
+  /** Sends no request before the first record. Throws TypeError for unknown options, and TlsSettingsError. */
   constructor(options: SchemaRegistryOptions) {
     checkNames(options)
     const { url, auth, ssl, timeoutMs = TIMEOUT_MS } = options
@@ -69,7 +72,7 @@ export class SchemaRegistry {
     const urls = [url].flat().flatMap((text) => text.split(',').map((one) => one.trim()))
     for (const one of urls) {
       if (!/^https?:\/\//i.test(one) || !URL.canParse(one))
-        throw new TypeError(`"${one}" is no address like http://registry:8081`)
+        throw new TypeError(`"${one}" is not a URL like http://registry:8081`)
     }
     const login = auth !== undefined && 'username' in auth ? `${auth.username}:${auth.password}` : null
     const token = auth !== undefined && 'token' in auth ? auth.token : null
@@ -78,14 +81,17 @@ export class SchemaRegistry {
     this.#registry = new RetryingRegistry(connection, { ports, timeoutMs })
   }
 
-  /** `T` is what programs send and get: nothing compares it with the schema before a record does. */
+  /**
+   * Returns an Avro format. `T` is the type that the application sends and receives. It is not checked against the schema until a record
+   * is.
+   */
   avro<T = unknown>(schema: SchemaSource = 'latest', options: AvroOptions = {}): AsyncFormat<T> & LateFormat<T> {
-    // A plain type, as `string`, stands in quotes in JSON.
+    // A primitive type such as `string` must be quoted in JSON.
     const isPlain = typeof schema === 'string' && schema !== 'latest' && /^\w+$/.test(schema)
     return this.#format('AVRO', isPlain ? JSON.stringify(schema) : schema, options)
   }
 
-  /** Values are checked when they are sent and, with a given schema, when they are read. */
+  /** Returns a JSON Schema format. Values are validated when they are sent and, if a schema is given, when they are read. */
   json<T = unknown>(
     schema: SchemaSource = 'latest',
     options: RegistryFormatOptions = {},
@@ -93,7 +99,7 @@ export class SchemaRegistry {
     return this.#format('JSON', schema, options)
   }
 
-  /** The schema is the text of a `.proto` file. */
+  /** Returns a Protobuf format. The schema is the text of a `.proto` file. */
   protobuf<T = unknown>(
     schema: string | number = 'latest',
     options: ProtobufOptions = {},
