@@ -1,7 +1,4 @@
-/**
- * Owns reading of given partitions without a group: where to begin and where to stop. Records are fetched by
- * fetcher.ts.
- */
+/** Consumes manually assigned partitions without a group, between start and end positions. Records are fetched by fetcher.ts. */
 import { assert } from '@ottla/base'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
@@ -17,9 +14,9 @@ import { RecordIterator, type RecordSource } from './record-iterator.ts'
 export interface Assignment {
   readonly topic: string
   readonly partition: number
-  /** The first record to read. With a time: the first record that is at least as new, or the end if there is none. */
+  /** The first record to read. With a timestamp, the first record at or after it, or the end of the partition if there is none. */
   readonly from: number | 'beginning' | 'end' | { readonly timestampMs: number }
-  /** The first record not to read. Without it, reading never ends. `end` and times are looked up once, at the start. */
+  /** The exclusive end position. Without it, reading never ends. `end` and timestamps are resolved once, at the start. */
   readonly until?: number | 'end' | { readonly timestampMs: number }
 }
 
@@ -32,14 +29,14 @@ export interface AssignedConsumerOptions extends FetchOptions {
 /** Between two checks for added partitions, in ms. */
 const LOOK_INTERVAL_MS = 5_000
 
-/** Reads given partitions, without a group. The program remembers where to continue. */
+/** Consumes manually assigned partitions, without a group. The application tracks its own offsets. */
 export class AssignedConsumer {
   readonly #fetcher: Fetcher
   readonly #disposing = new AbortController()
   readonly #clientDisposed: AbortSignal
   #isIterated = false
 
-  /** Looks up where to begin and to stop. Rejects with ProtocolError, RangeError, or if brokers cannot be reached. */
+  /** Resolves the start and end positions. Rejects with ProtocolError, RangeError, or if the brokers are unreachable. */
   static async open(
     client: Client,
     options: AssignedConsumerOptions,
@@ -69,17 +66,16 @@ export class AssignedConsumer {
   }
 
   /**
-   * Calls the handler for each record. Resolves when every partition has reached its `until`, or for a reader without an end when
-   * it or its client is closed. If the handler throws,
-   * the call rejects with that error, and the next reader of this consumer begins with that record. Rejects for other
-   * reasons as `batches` does. The signal is checked between two records.
+   * Calls the handler for each record. Resolves when every partition has reached its `until` or, without an end position, when the consumer
+   * or its client is closed. If the handler throws, the call rejects with that error, and the next read resumes at that record. Otherwise
+   * rejects like `batches`. The signal is checked between records.
    */
   async forEach(handler: (record: ConsumerRecord) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
     for await (const read of this.#reads(options)) {
       for (let record = read.nextRecord(); record !== null; record = read.nextRecord()) {
         try {
           const waiting = handler(record)
-          // Awaiting nothing would cost as much as the record.
+          // An unconditional await would cost as much as processing the record.
           if (waiting !== undefined) await waiting
         } catch (error) {
           read.takeBack(record)
@@ -104,10 +100,10 @@ export class AssignedConsumer {
   }
 
   /**
-   * Gives batches, in order for each partition, until every partition has reached its `until`, or for a reader without an end until
-   * it or its client is closed. Rejects with an error that retries cannot overcome, or with the signal's reason. This is the fastest way
-   * to read, because there is no promise for each record. If the loop body throws, the batch counts as read. With `forEachBatch` it would
-   * be delivered again.
+   * Yields batches, in order within each partition, until every partition has reached its `until` or, without an end position, until the
+   * consumer or its client is closed. Rejects with a non-retriable error, or with the signal's reason. This is the fastest way to read,
+   * because it needs no promise per record. If the loop body throws, the batch is treated as read, whereas `forEachBatch` would redeliver
+   * it.
    */
   async *batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
     for await (const batch of this.#batches(options)) {
@@ -117,8 +113,8 @@ export class AssignedConsumer {
   }
 
   /**
-   * As `batches`, with single records. If a reader stops in the middle of a batch, the next reader gets the rest. If
-   * the loop body throws, the record counts as read. With `forEach` it would be delivered again.
+   * Like `batches`, but yields single records. If a loop stops in the middle of a batch, the next read gets the rest. If the loop body
+   * throws, the record is treated as read, whereas `forEach` would redeliver it.
    */
   records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
     return new RecordIterator(this.#reads(options), () => this.#fetcher.share.next())
@@ -141,7 +137,7 @@ export class AssignedConsumer {
         if (turn !== null) await turn
       }
     } catch (error) {
-      // Closing is the regular end of a reader without an end. For one with an end, returning would claim that it has read everything.
+      // Closing is the normal way to end an unbounded read. For a bounded read, returning normally would imply that everything was read.
       const isEndless = this.#fetcher.positions.some(({ untilOffset }) => untilOffset === Number.POSITIVE_INFINITY)
       if (!wasOpen || !isEndless || !(error instanceof DisposedError)) throw error
     } finally {
@@ -149,7 +145,7 @@ export class AssignedConsumer {
     }
   }
 
-  /** Gives the records that a reader leaves to the next one. */
+  /** Puts back the records that a reader leaves unread, for the next reader. */
   async *#reads(options: { signal?: AbortSignal }): AsyncGenerator<BatchRead, void, void> {
     for await (const batch of this.#batches(options)) {
       const read = new BatchRead(batch, options.signal)
@@ -173,7 +169,7 @@ export class AssignedConsumer {
         const positions = added.length === 0 ? [] : await resolvePositions(client, added, { isolation, signal })
         if (!signal.aborted) this.#fetcher.add(positions)
       } catch {
-        // If the error stays, fetching reports it to the reader.
+        // If the error persists, fetching reports it to the reader.
       }
     }
   }
@@ -197,7 +193,7 @@ class BatchRead implements RecordSource {
   readonly #signal: AbortSignal | undefined
   readonly #records: SingleRecords
   readonly #endOffset: number
-  /** Of the first record that the program has not got. */
+  /** The offset of the first record that the application has not received. */
   nextOffset = 0
 
   constructor(batch: FetchedBatch, signal: AbortSignal | undefined) {
@@ -214,7 +210,7 @@ class BatchRead implements RecordSource {
     return record
   }
 
-  /** The program has not processed the record that it has got last. */
+  /** Puts back the last record, which the application has not processed. */
   takeBack({ offset }: ConsumerRecord): void {
     this.nextOffset = offset
   }
@@ -239,7 +235,7 @@ async function resolvePositions(
       spec === undefined ? Number.POSITIVE_INFINITY : typeof spec === 'number' ? spec : found.shift()!.offset,
     )
   }
-  // Asks only if necessary: a missing leader would delay the partitions of other leaders.
+  // Requests end offsets only if necessary: a missing leader would delay the partitions of other leaders.
   const ends = await resolve((assignment) => (needsEnd(client, assignment) ? 'end' : undefined))
   const from = await resolve((assignment) => assignment.from)
   const until = await resolve((assignment) => assignment.until)

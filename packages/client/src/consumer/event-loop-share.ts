@@ -1,24 +1,23 @@
 /**
- * Owns that a reader leaves time for the rest of the process. Records that are fetched already need no wait. So a program
- * whose handlers do not wait either would keep the event loop to itself until it has handled all of them, which may take
- * minutes: no heartbeats, no commits, no other requests and no signals meanwhile.
+ * Makes a reader yield to the event loop. Prefetched records are available without waiting, so synchronous handlers would otherwise block
+ * the event loop until all are processed. That may take minutes, without heartbeats, commits, other requests or signals.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timers } from '@ottla/base/time'
 
-/** A reader that has kept the event loop for this long waits for its next turn, in ms. */
+/** A reader yields after occupying the event loop for this long, in ms. */
 const BUSY_MS_MAX = 20
 /** Reading the clock costs up to half as much as a record, so the clock is not read for each. */
 const RECORDS_MAX = 64
 
 export class EventLoopShare {
   readonly #ports: { readonly clock: Clock; readonly timers: Timers }
-  /** The next turn of the event loop. Null if it has turned since the last look at the clock. */
+  /** The next turn of the event loop. Null if the loop has turned since the clock was last read. */
   #turn: Deferred<void> | null = null
-  /** When `#turn` was asked for. */
+  /** When `#turn` was requested. */
   #busySinceMs = 0
   #lookedMs: number
-  /** Records from one look at the clock to the next, and how many of them are left. */
+  /** The number of records between clock reads, and how many of them are left. */
   #records = 1
   #left = 1
 
@@ -27,7 +26,7 @@ export class EventLoopShare {
     this.#lookedMs = ports.clock.monotonicMs()
   }
 
-  /** To be called after each record or batch. Returns null if the reader may go on at once. */
+  /** Call this after each record or batch. Returns null if the reader may continue immediately. */
   next(): Promise<void> | null {
     if (--this.#left > 0) return null
     const nowMs = this.#ports.clock.monotonicMs()

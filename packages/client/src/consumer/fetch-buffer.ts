@@ -9,7 +9,7 @@ import type { PartitionPosition } from './partition-position.ts'
 
 /** The empty slots at the front of a queue are removed when there are this many. */
 const EMPTY_SLOTS_MAX = 1024
-/** Before decompression. A larger batch is efficient by itself. */
+/** The size limit for joined batches, before decompression. A larger batch is efficient by itself. */
 const JOINED_BYTES_MAX = 1024 * 1024
 
 export class FetchBuffer {
@@ -18,7 +18,7 @@ export class FetchBuffer {
   #ready: PartitionQueue[] = []
   #bytes = 0
 
-  /** Of all batches, also of those that the reader cannot take now. */
+  /** The size of all batches, including those that the reader cannot take now. */
   get bytes(): number {
     return this.#bytes
   }
@@ -45,8 +45,8 @@ export class FetchBuffer {
   }
 
   /**
-   * Takes the next batch. Its partition is taken, too, until `release`. A partition has its turn until the reader has got the
-   * batches that were there when the turn began.
+   * Takes the next batch, and holds its partition until `release`. A partition's turn lasts until the reader has received the batches that
+   * were buffered when the turn began.
    */
   shift(): FetchedBatch | undefined {
     const queue = this.#ready.shift()
@@ -58,8 +58,8 @@ export class FetchBuffer {
   }
 
   /**
-   * Takes further batches of the partition that `batch` is from, up to this many records, and up to JOINED_BYTES_MAX together
-   * with `batch`. Offsets that go back are not joined: the log was cut back, and has new records there.
+   * Takes further batches of the same partition, up to `recordsMax` records and JOINED_BYTES_MAX including `batch`. Batches are not joined
+   * if offsets go backwards: the log was truncated and rewritten there.
    */
   takeMore(batch: FetchedBatch, recordsMax: number): FetchedBatch[] {
     const more: FetchedBatch[] = []
@@ -119,7 +119,7 @@ export class FetchBuffer {
     }
   }
 
-  /** Drops the batches of a partition that is read on. */
+  /** Drops the batches of a partition that is still being read. */
   empty(position: PartitionPosition): void {
     const queue = this.#queues.get(position)
     if (queue === undefined) return
@@ -167,19 +167,19 @@ export class FetchBuffer {
 
 class PartitionQueue {
   readonly position: PartitionPosition
-  /** The reader works on a batch of this partition. */
+  /** Whether the reader is processing a batch of this partition. */
   isTaken = false
   /** Whether it is in the list of ready queues. */
   isOffered = false
   /** How many batches the reader still takes before it turns to the next partition. 0 between two turns. */
   turnLeft = 0
   /**
-   * A slot before `#at` is null: its batch was taken. A batch keeps the whole response in memory, and a reader that is
-   * always behind never empties the queue.
+   * Slots before `#at` are null, because their batches were taken. A batch retains the whole response, and a reader that always lags never
+   * empties the queue.
    */
   #batches: (FetchedBatch | null)[] = []
   #at = 0
-  /** The reader has got the first batch before, and has put it back. */
+  /** Whether the first batch was already delivered and put back. */
   #hasRest = false
 
   constructor(position: PartitionPosition) {
@@ -215,7 +215,7 @@ class PartitionQueue {
     return batch
   }
 
-  /** Drops and returns the batches that the reader has not got yet. */
+  /** Drops and returns the batches that the reader has not received yet. */
   dropNew(): FetchedBatch[] {
     const left = this.#batches.slice(this.#at).filter((batch) => batch !== null)
     const kept = this.#hasRest ? left.splice(0, 1) : []
@@ -225,7 +225,7 @@ class PartitionQueue {
     return left
   }
 
-  /** Returns how many bytes the batches had. */
+  /** Returns the total size of the dropped batches. */
   clear(): number {
     let bytes = 0
     for (let at = this.#at; at < this.#batches.length; at++) bytes += this.#batches[at]!.sizeBytes

@@ -1,15 +1,14 @@
 /**
- * Owns the decision which errors of a partition end its reader. Most errors pass, because a leader moves or a broker
- * starts. An error that stays must reach the program. Otherwise its lag would grow without a reason that anybody can
- * see.
+ * Decides which partition errors are fatal to a reader. Most errors are transient, caused by a leader change or a starting broker. A
+ * persistent error must reach the application, or its lag would grow for no visible reason.
  */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { type TopicMetadata, topicError } from '../metadata.ts'
 
-/** For this long a reader retries errors that may stay, such as a broker that cannot read its own log. In ms. */
+/** How long a reader retries errors that may be permanent, such as a broker that cannot read its own log, in ms. */
 export const RETRY_MS_MAX = 30_000
 
-/** Errors of one partition that may pass, or that another leader may not have. */
+/** Partition errors that may be transient, or specific to the current leader. */
 const MAY_LAST: readonly ErrorName[] = ['CORRUPT_MESSAGE', 'UNKNOWN_SERVER_ERROR']
 
 /** Whether the partition is worth another attempt after this error. */
@@ -24,7 +23,7 @@ export interface FetchFailure {
   readonly error: Error
   /** Since the first failed attempt, in ms. */
   readonly failingMs: number
-  /** The topic's metadata. Undefined if the cluster was not asked, or the client has forgotten the topic. */
+  /** The topic's metadata. Undefined if it was never fetched, or was evicted. */
   readonly known: TopicMetadata | undefined
   /** How long the topic, or the partition, may be missing, in ms. */
   readonly topicTimeoutMs: number
@@ -41,5 +40,5 @@ export function lastingError(failure: FetchFailure): Error | null {
   const isGone = isWithout || known.error === 'UNKNOWN_TOPIC_OR_PARTITION'
   if (!isGone || failingMs < topicTimeoutMs) return null
   const what = isWithout ? `Partition "${topic}-${partition}"` : `Topic "${topic}"`
-  return new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION', `${what} does not exist any more`, { cause: error })
+  return new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION', `${what} no longer exists`, { cause: error })
 }

@@ -1,28 +1,28 @@
-/** What a program, or another part of the client, can choose about fetching. */
+/** The fetch options of consumers. */
 import type { Isolation } from '../offsets.ts'
 import type { PartitionPosition } from './partition-position.ts'
 
 export interface FetchOptions {
-  /** `read_uncommitted` when left out, as in Kafka. */
+  /** The isolation level. Default: `read_uncommitted`, as in Kafka. */
   readonly isolation?: Isolation
   /**
-   * The location of this program, as in the brokers' `broker.rack`. Partitions are read from a replica there if the
-   * leader names one (KIP-392).
+   * The client's rack, matching the brokers' `broker.rack`. Partitions are fetched from a replica in this rack if the leader selects one
+   * (KIP-392).
    */
   readonly rack?: string
-  /** What to do if the log does not have the offset: fail (the default), or continue at the beginning or the end. */
+  /** What to do if the offset is out of range: fail (the default), or reset to the beginning or the end. */
   readonly onOutOfRange?: 'error' | 'beginning' | 'end'
   /** How long a broker may wait for `fetchBytesMin`, in ms. 500 when left out. */
   readonly fetchWaitMs?: number
-  /** 1 when left out: the broker answers as soon as there are records. */
+  /** The minimum size of a fetch response, in bytes. Default: 1, so the broker responds as soon as records are available. */
   readonly fetchBytesMin?: number
-  /** Of a response, in bytes. 16 MiB when left out. A larger batch is still delivered. */
+  /** The maximum size of a fetch response, in bytes. Default: 16 MiB. A larger batch is still delivered. */
   readonly fetchBytesMax?: number
-  /** Of a partition in a response, in bytes. 4 MiB when left out. A larger batch is still delivered. */
+  /** The maximum bytes per partition in a fetch response. Default: 4 MiB. A larger batch is still delivered. */
   readonly partitionBytesMax?: number
   /**
-   * Of fetched batches that the reader has not taken, in bytes. 32 MiB when left out. One response for each broker may
-   * come on top. If the reader works on several partitions at the same time, their batches may take as much again.
+   * The maximum size of prefetched batches, in bytes. Default: 32 MiB. It may be exceeded by one response per broker. If partitions are
+   * processed concurrently, their batches may use the same amount again.
    */
   readonly bufferBytesMax?: number
   /**
@@ -30,17 +30,11 @@ export interface FetchOptions {
    * long as it has the partition.
    */
   readonly topicTimeoutMs?: number
-  /**
-   * With read_committed: deliver the records of aborted transactions, too, in batches that say so. False when left out.
-   * @internal
-   */
+  /** With read_committed, also delivers the records of aborted transactions, in batches marked as aborted. Default: false. @internal */
   readonly marksAborted?: boolean
   /** Deliver control batches, too. False when left out. @internal */
   readonly showsControl?: boolean
-  /**
-   * Gets an error that ends reading one partition, which is removed then. When left out, that error ends reading them all.
-   * @internal
-   */
+  /** Receives an error that is fatal to one partition, which is then removed. By default, such an error stops all partitions. @internal */
   readonly onPartitionError?: (position: PartitionPosition, error: Error) => void
 }
 

@@ -1,4 +1,4 @@
-/** Owns one Fetch request to one broker: what it asks for, and which part of the response belongs to which position. */
+/** Builds one Fetch request to one broker, and maps the response to the fetch positions. */
 import { getOrInsert } from '@ottla/base'
 import { type ErrorName, errorName, ProtocolError, type ResponseOf, ZERO_UUID } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -23,7 +23,7 @@ export type PartitionAnswer = ResponseOf<typeof Fetch>['responses'][number]['par
 
 export interface FetchedPartition {
   readonly position: PartitionPosition
-  /** Of the position when the request was sent. */
+  /** The position's `moves` when the request was sent. */
   readonly moves: number
   readonly answer: PartitionAnswer
   /** The leader epoch in the request. */
@@ -32,9 +32,9 @@ export interface FetchedPartition {
   readonly namesLeader: boolean
 }
 
-/** The time for the response beyond the broker's own wait, in ms. The broker may have to read from a slow disk. */
+/** The request timeout beyond the broker's maximum wait, in ms. The broker may have to read from a slow disk. */
 const ANSWER_MARGIN_MS = 30_000
-/** The last version that names topics by name. */
+/** The last version that identifies topics by name. */
 const BY_NAME_VERSION_MAX = 12
 /** The first version with the epoch of the consumer's newest record. */
 const EPOCHS_VERSION_MIN = 12
@@ -46,14 +46,14 @@ interface Asked {
   readonly leaderEpoch: number
 }
 
-/** Errors with which the broker refuses only the session. */
+/** Errors that concern only the fetch session. */
 const SESSION_ERRORS: readonly ErrorName[] = [
   'FETCH_SESSION_ID_NOT_FOUND',
   'INVALID_FETCH_SESSION_EPOCH',
   'FETCH_SESSION_TOPIC_ID_ERROR',
 ]
 
-/** Rejects with ProtocolError if the broker refuses the whole request, or as a lost connection does. */
+/** Rejects with ProtocolError for a top-level error, or with a connection error. */
 export async function fetchFrom(
   client: Client,
   call: {
@@ -67,8 +67,8 @@ export async function fetchFrom(
 ): Promise<FetchedPartition[]> {
   const { brokerId, positions, settings, lane, session, signal } = call
   const connection = await client.connections.to(brokerId, lane, { signal })
-  // The leader may have changed while the client was connecting. If the request had the new leader's epoch, the old
-  // leader would accept it. But the old leader may lack records, and would answer that the offset is out of range.
+  // The leader may have changed while the client was connecting. If the request carried the new leader's epoch, the old leader would accept
+  // it. But the old leader may lack records, and would return OFFSET_OUT_OF_RANGE.
   const asked = positions.filter((one) => isReadAt(client, one, brokerId)).map((one) => askedOf(client, one))
   if (asked.length === 0) return []
   const byName = asked.some(({ topicId }) => topicId === ZERO_UUID)
@@ -93,14 +93,14 @@ export async function fetchFrom(
     }
     const error = errorName(answer.errorCode)
     session.refused(error)
-    // The next request names all partitions, so it cannot fail for the same reason.
+    // The next request is a full fetch, so it cannot fail for the same reason.
     if (request.isFull || !SESSION_ERRORS.includes(error)) throw new ProtocolError(error)
   }
 }
 
 /**
- * Closes the fetch session, without waiting for the response. Otherwise the broker keeps it for minutes. The request takes the main lane:
- * on the reader's own it would wait behind a long poll, and the broker would keep that connection until then.
+ * Closes the fetch session without awaiting the response; otherwise the broker would keep it for minutes. The request uses the main lane:
+ * on the reader's lane it would wait for a long poll, and the broker would keep that connection open until then.
  */
 export function endSession(client: Client, session: FetchSession, brokerId: number): void {
   const end = session.end()
@@ -128,10 +128,7 @@ function askedOf(client: Client, position: PartitionPosition): Asked {
   }
 }
 
-/**
- * A new leader gets the epoch of the consumer's newest record, once. If its log does not have that record, it says so
- * (KIP-320).
- */
+/** The last fetched epoch is sent once to each new leader, which reports whether its log has diverged (KIP-320). */
 function rowOf({ position, topicId, leaderEpoch }: Asked, settings: FetchSettings, knowsEpochs: boolean): SessionRow {
   const isNewLeader = knowsEpochs && leaderEpoch !== position.leaderEpoch
   return {
@@ -168,7 +165,7 @@ function byTopic<T>(rows: readonly SessionRow[], of: (row: SessionRow) => T) {
   return [...topics.values()]
 }
 
-/** In a session the response names only partitions with news. */
+/** An incremental response contains only partitions that have changed. */
 function confirmUnnamed(asked: readonly Asked[], parts: readonly FetchedPartition[]): void {
   const named = new Set(parts.map(({ position }) => position))
   for (const one of asked) if (!named.has(one.position) && one.position.moves === one.moves) one.position.confirm(one)

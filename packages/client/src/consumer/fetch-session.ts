@@ -1,13 +1,13 @@
 /**
- * Owns what a broker remembers of a reader's fetches (KIP-227), so that a request names only the partitions that have changed, and the
- * response only those with news. Pure. Each request is made with `next`, and ends with `answered`, `refused` or `lost`.
+ * The client side of an incremental fetch session (KIP-227): requests and responses contain only the partitions that have changed. Pure.
+ * Each request is built with `next`, and ends with `answered`, `refused` or `lost`.
  *
- * A broker may drop a session at any time, or keep none. Then the next request names all partitions again. So does one after a lost
- * answer, because nobody knows whether the broker has counted that request. It ends the old session, too.
+ * A broker may evict a session at any time, or create none. The next request is then a full fetch. So is the request after a lost response,
+ * because it is unknown whether the broker advanced the session epoch. A full fetch also closes the old session.
  */
 import type { ErrorName } from '@ottla/protocol'
 
-/** What a request says about a partition. */
+/** The fetch parameters of one partition. */
 export interface SessionRow {
   readonly topic: string
   readonly topicId: string
@@ -19,18 +19,18 @@ export interface SessionRow {
 }
 
 export interface SessionRequest {
-  /** It names all partitions, and so does the response. */
+  /** Whether this is a full fetch, whose request and response contain all partitions. */
   readonly isFull: boolean
   readonly sessionId: number
   readonly sessionEpoch: number
-  /** The partitions that the request names. */
+  /** The partitions in the request. */
   readonly named: readonly SessionRow[]
   readonly forgotten: readonly SessionRow[]
 }
 
-/** A request with this epoch begins a session, and ends the one that it names. */
+/** A request with this epoch creates a session, and closes the one that it refers to. */
 const FIRST_EPOCH = 0
-/** A request with this epoch begins none, and ends the one that it names. */
+/** A request with this epoch creates no session, and closes the one that it refers to. */
 const NO_EPOCH = -1
 const EPOCH_MAX = 0x7fff_ffff
 
@@ -39,12 +39,12 @@ export class FetchSession {
   /** A program that reads a range needs only a few requests, so the first one asks for no session. */
   #epoch = NO_EPOCH
   #usesIds = true
-  /** What the last request has said about each partition, by topic and partition. */
+  /** The fetch parameters last sent for each partition, by topic and partition. */
   #known: ReadonlyMap<string, SessionRow> = new Map()
 
-  /** The request for these partitions. Others are forgotten. `usesIds`: whether it names topics by their ids. */
+  /** Builds the request for these partitions; all others are removed from the session. With `usesIds`, topics are identified by id. */
   next(rows: readonly SessionRow[], { usesIds }: { usesIds: boolean }): SessionRequest {
-    // A session names all topics in the same way.
+    // A session identifies all topics in the same way.
     if (this.#epoch > FIRST_EPOCH && usesIds !== this.#usesIds) this.lost()
     this.#usesIds = usesIds
     const isFull = this.#epoch <= FIRST_EPOCH
@@ -60,7 +60,7 @@ export class FetchSession {
     }
   }
 
-  /** The broker has answered with this session, and so many partitions. With an id of 0 it keeps no session. */
+  /** Records the session id and partition count of a response. An id of 0 means that the broker created no session. */
   answered(sessionId: number, partitionCount: number): void {
     const isComplete = this.#epoch > FIRST_EPOCH || partitionCount === this.#known.size
     this.#id = sessionId
@@ -69,18 +69,18 @@ export class FetchSession {
     else this.#epoch = this.#epoch === EPOCH_MAX ? 1 : Math.max(this.#epoch, FIRST_EPOCH) + 1
   }
 
-  /** The broker has refused the request. */
+  /** Records that the broker rejected the request. */
   refused(error: ErrorName): void {
     if (error === 'FETCH_SESSION_ID_NOT_FOUND') this.#id = 0
     this.lost()
   }
 
-  /** Nobody knows whether the broker has counted the last request. */
+  /** Records that it is unknown whether the broker processed the last request. */
   lost(): void {
     this.#epoch = FIRST_EPOCH
   }
 
-  /** What the last request says: the broker keeps no session. Null if it has none. */
+  /** Returns the fields of the request that closes the session, or null if there is no session. */
   end(): Pick<SessionRequest, 'sessionId' | 'sessionEpoch'> | null {
     const sessionId = this.#id
     this.#id = 0
@@ -89,7 +89,7 @@ export class FetchSession {
   }
 }
 
-/** By name, a topic that was created again under the name of a deleted one would be forgotten with it. */
+/** When topics are identified by name, removing a deleted topic would also remove a recreated topic of the same name. */
 function isStillAsked(next: SessionRow | undefined, before: SessionRow, usesIds: boolean): boolean {
   return next !== undefined && (!usesIds || next.topicId === before.topicId)
 }

@@ -1,7 +1,7 @@
 /**
- * Owns what a consumer delivers: whole batches of one partition, which are decoded when the program asks for their
- * records. A member of a group may get several small batches as one. The records of a batch are views of the whole
- * fetched response, of up to 16 MiB, and keep it in memory. Single records are copies (`SingleRecords`).
+ * The batches that a consumer delivers, each of one partition and decoded on demand. A group member may receive several small batches
+ * joined into one. The records of a batch are views of the whole fetch response, up to 16 MiB, and retain it in memory. Single records are
+ * copies (`SingleRecords`).
  */
 
 import { YoungGarbage } from '@ottla/base'
@@ -16,7 +16,7 @@ import {
   readBatchHeader,
 } from '@ottla/protocol/records'
 
-/** Of a copy, unless a single record is larger. So much does a record that the program keeps keep in memory. */
+/** The maximum size of a copy, unless a single record is larger. A record that the application keeps retains this much memory. */
 const COPY_BYTES_MAX = 64 * 1024
 /** The objects of smaller records fill the young heap soon enough. */
 const LARGE_RECORD_BYTES = 512
@@ -25,7 +25,7 @@ export interface ConsumerRecord {
   readonly topic: string
   readonly partition: number
   readonly offset: number
-  /** The producer's time, or the broker's if the topic says so, in ms since 1970. */
+  /** The producer's timestamp, or the broker's if the topic uses LogAppendTime, in ms since the Unix epoch. */
   readonly timestampMs: number
   readonly key: Buffer | null
   readonly value: Buffer | null
@@ -47,33 +47,33 @@ export interface FetchedBatchOptions {
   readonly bytes: Buffer
   /** The first offset that the consumer asked for. The batch may begin earlier. */
   readonly fromOffset: number
-  /** The first offset that the consumer does not want; Infinity if there is none. */
+  /** The exclusive end offset, or Infinity if there is none. */
   readonly untilOffset: number
-  /** Of the partition when the batch was fetched. */
+  /** The partition's high watermark when the batch was fetched. */
   readonly highWatermark: number
   readonly isAborted?: boolean
   /** The position that it was fetched for. */
   readonly position?: ReaderPosition
 }
 
-/** Records of one partition that were sent together, or small batches that follow each other. */
+/** A record batch of one partition, or several consecutive small batches joined into one. */
 export class FetchedBatch {
   readonly topic: string
   readonly topicId: string
   readonly partition: number
   readonly highWatermark: number
-  /** Its transaction was aborted. Only a reader that has asked for `marksAborted` gets such a batch. @internal */
+  /** Whether the batch's transaction was aborted. Only a reader with `marksAborted` receives such batches. @internal */
   readonly isAborted: boolean
   readonly #position: ReaderPosition | null
-  /** As the producers have sent them. */
+  /** The original batches, as the producers sent them. */
   readonly #parts: readonly Buffer[]
   #bytes: Buffer | null = null
-  /** It is asked for with each record. */
+  /** Cached, because it is read for each record. */
   #leaderEpoch: number | null = null
   readonly #fromOffset: number
   readonly #untilOffset: number
 
-  /** Makes one batch of several, which follow each other in a partition. @internal */
+  /** Joins consecutive batches of a partition into one. @internal */
   static joined(batches: readonly [FetchedBatch, ...FetchedBatch[]]): FetchedBatch {
     const [first] = batches
     const parts = batches.flatMap((batch) => batch.#parts)
@@ -97,7 +97,7 @@ export class FetchedBatch {
     return this.#with({ fromOffset: Math.max(fromOffset, this.#fromOffset) })
   }
 
-  /** The same batch, without the rest of the response that it came with. @internal */
+  /** Returns a copy that does not retain the rest of the fetch response. @internal */
   withOwnMemory(): FetchedBatch {
     return this.#with({ parts: this.#parts.map((bytes) => Buffer.from(bytes)) })
   }
@@ -115,25 +115,28 @@ export class FetchedBatch {
     return this.#position
   }
 
-  /** As the producers have sent them. @internal */
+  /** The original batches, as the producers sent them. @internal */
   get parts(): readonly Buffer[] {
     return this.#parts
   }
 
-  /** As the broker has sent them. Joined batches follow each other. */
+  /** The raw bytes, as the broker sent them. Joined batches are concatenated. */
   get bytes(): Buffer {
     this.#bytes ??= this.#parts.length === 1 ? this.#parts[0]! : Buffer.concat(this.#parts)
     return this.#bytes
   }
 
-  /** Of `bytes`. @internal */
+  /** The length of `bytes`. @internal */
   get sizeBytes(): number {
     let size = 0
     for (const { length } of this.#parts) size += length
     return size
   }
 
-  /** Of joined batches: the sizes, counts, last offset and newest timestamp of all, and the rest of the first. */
+  /**
+   * The batch header. For joined batches, the sizes, counts, last offset and maximum timestamp cover all of them, and the other fields are
+   * those of the first.
+   */
   get header(): BatchHeader {
     const all = this.#parts.map((bytes) => readBatchHeader(bytes, 0))
     const [first, last] = [all[0]!, all.at(-1)!]
@@ -152,7 +155,7 @@ export class FetchedBatch {
     return this.#fromOffset
   }
 
-  /** The first offset that is not asked for. @internal */
+  /** The exclusive end of the requested range. @internal */
   get untilOffset(): number {
     return this.#untilOffset
   }
@@ -162,21 +165,21 @@ export class FetchedBatch {
     return Math.min(batchLastOffset(this.#parts.at(-1)!, 0) + 1, this.#untilOffset)
   }
 
-  /** Of its last record. @internal */
+  /** The leader epoch of the last record. @internal */
   get leaderEpoch(): number {
     this.#leaderEpoch ??= batchLeaderEpoch(this.#parts.at(-1)!, 0)
     return this.#leaderEpoch
   }
 
-  /** Also counts records that the consumer did not ask for. @internal */
+  /** Includes records outside the requested range. @internal */
   get recordCount(): number {
     return this.#parts.reduce((count, bytes) => count + batchRecordCount(bytes, 0), 0)
   }
 
   /**
-   * The batch's records in the order of their offsets, without those that the consumer did not ask for. Each call
-   * decodes again. A key, value or header keeps the whole fetched response in memory, so copy what you keep
-   * (`Buffer.from(value)`). Throws RecordFormatError or DecompressionError.
+   * Returns the batch's records in offset order, excluding those outside the requested range. Each call decodes them again. A key, value or
+   * header retains the whole fetch response in memory, so copy what you keep (`Buffer.from(value)`). Throws RecordFormatError or
+   * DecompressionError.
    */
   records(): ConsumerRecord[] {
     const records: ConsumerRecord[] = []
@@ -197,12 +200,12 @@ export class FetchedBatch {
   }
 }
 
-/** Where the records are from, and which of them are asked for. */
+/** The partition of the records, and the requested offset range. */
 export interface RecordRange {
   readonly topic: string
   readonly partition: number
   readonly fromOffset: number
-  /** The first offset that is not asked for. */
+  /** The exclusive end of the requested range. */
   readonly untilOffset: number
 }
 
@@ -218,7 +221,7 @@ export class SingleRecords {
   /** The index of the next batch. */
   #next = 0
   #reader: RecordReader | null = null
-  /** Of the reader, with the current record. */
+  /** The cursor at the current record. */
   #cursor: RecordCursor | null = null
   /** Whether the reader has decompressed the records, into memory that nothing else uses. */
   #isDecompressed = false
@@ -265,7 +268,7 @@ export class SingleRecords {
     this.#copiedTo = this.#isDecompressed && isSmall ? cursor.end : 0
   }
 
-  /** The records have got so much new memory. */
+  /** Accounts for memory newly allocated for records. */
   #hasTaken(bytes: number): void {
     if (this.#hasLargeRecords) this.#garbage.balance(bytes)
   }

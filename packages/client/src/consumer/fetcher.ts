@@ -1,8 +1,8 @@
 /**
- * Owns fetching ahead of a reader. There is one fetch in flight to each broker, on a separate connection. The next one
- * is sent when the response is there, unless more than `bufferBytesMax` waits for the reader. The fetcher follows
- * leaders that move, and reads from the replica in its own rack if the leader names one. Its owner adds and removes
- * partitions while it runs. A reader may work on batches of several partitions at the same time (fetch-buffer.ts).
+ * Prefetches records for a reader. One fetch is in flight to each broker, on a dedicated connection. The next is sent when the response
+ * arrives, unless more than `bufferBytesMax` is buffered. The fetcher follows leader changes, and fetches from a replica in its own rack if
+ * the leader selects one. Its owner adds and removes partitions while it runs. A reader may process batches of several partitions
+ * concurrently (fetch-buffer.ts).
  */
 import { assert, getOrInsert, Notifier } from '@ottla/base'
 import { errorName, ProtocolError } from '@ottla/protocol'
@@ -21,7 +21,7 @@ import { CorruptBatchError, type PartitionPosition } from './partition-position.
 import { ResponseMemory } from './response-memory.ts'
 import { UnreadPartitions } from './unread-partitions.ts'
 
-/** Of a partition in a response, in bytes, however many partitions the reader works on. */
+/** The lower bound of the per-partition fetch size, in bytes, however many partitions the reader processes. */
 const PARTITION_BYTES_MIN = 64 * 1024
 
 export class Fetcher {
@@ -38,11 +38,11 @@ export class Fetcher {
   readonly #fetching = new Set<number>()
   readonly #disposing = new AbortController()
   readonly #buffer = new FetchBuffer()
-  /** Told by the reader what it does with a batch. */
+  /** The reader reports to this pool what it does with each batch. */
   readonly memory = new ResponseMemory()
-  /** For the loops that hand out the records. */
+  /** Yields to the event loop in the loops that deliver records. */
   readonly share: EventLoopShare
-  /** For taking responses. */
+  /** Yields to the event loop while responses are parsed. */
   readonly #taking: EventLoopShare
   /** Notified when a waiting reader should check again. */
   readonly #changes = new Notifier()
@@ -73,8 +73,8 @@ export class Fetcher {
   }
 
   /**
-   * The reader works on up to this many partitions at the same time. The partitions that it has taken may have up to
-   * `bufferBytesMax` together when nothing else is left in the buffer.
+   * Sets how many partitions the reader processes concurrently. The partitions that it has taken may buffer up to `bufferBytesMax` together
+   * when nothing else is left in the buffer.
    */
   readSideBySide(partitionsMax: number): void {
     const { bufferBytesMax, partitionBytesMax } = this.#settings
@@ -82,7 +82,7 @@ export class Fetcher {
     this.#requestSettings = { ...this.#settings, partitionBytesMax: Math.min(partitionBytesMax, share) }
   }
 
-  /** Starts to fetch the partitions. A partition has one position at a time. */
+  /** Starts fetching the partitions. A partition has one position at a time. */
   add(positions: readonly PartitionPosition[]): void {
     this.#positions = [...this.#positions, ...positions]
     const places = new Set(this.#positions.map(({ topic, partition }) => `${topic} ${partition}`))
@@ -90,7 +90,7 @@ export class Fetcher {
     if (this.#changes.hasWaiters) this.#fetch()
   }
 
-  /** Stops to fetch the partitions, and drops their fetched batches. */
+  /** Stops fetching the partitions, and drops their buffered batches. */
   remove(positions: readonly PartitionPosition[]): void {
     const gone = new Set(positions)
     for (const position of gone) position.isRemoved = true
@@ -122,9 +122,9 @@ export class Fetcher {
   }
 
   /**
-   * Returns the next batch, in order for each partition, and waits for it if necessary. The next batch of the same
-   * partition is given after `release`. With `ends`, returns undefined when every position has reached its end. Rejects
-   * with an error that retries cannot overcome, or with the signal's reason.
+   * Returns the next batch, in order within each partition, waiting if necessary. The next batch of the same partition becomes available
+   * after `release`. With `ends`, returns undefined when every position has reached its end. Rejects with a non-retriable error, or with
+   * the signal's reason.
    */
   async next(options: { ends: boolean; signal?: AbortSignal }): Promise<FetchedBatch | undefined> {
     for (;;) {
@@ -133,7 +133,7 @@ export class Fetcher {
       if (batch !== undefined) return batch
       if (options.ends && this.#positions.every((position) => position.isFinished)) {
         assert(this.#buffer.bytes === 0, 'The reader has released each batch that it got')
-        // A program that reads many ranges without disposing the readers would otherwise collect connections.
+        // An application that reads many ranges without disposing the readers would otherwise leak connections.
         this.#disconnect()
         return undefined
       }
@@ -179,7 +179,7 @@ export class Fetcher {
     this.#continue()
   }
 
-  /** The reader can read more than before. */
+  /** Resumes fetching after the reader has made progress. */
   #continue(): void {
     if (!this.#changes.hasWaiters) return
     if (this.#buffer.isReady) this.#changes.notifyAll()
@@ -192,7 +192,7 @@ export class Fetcher {
     this.#buffer.putBack(rest)
   }
 
-  /** The reader gets this error after the batches that are already fetched. Only the first error counts. */
+  /** Reports this error to the reader after the batches that are already buffered. Only the first error is kept. */
   fail(error: Error): void {
     this.#error ??= error
     this.#changes.notifyAll()
@@ -286,8 +286,8 @@ export class Fetcher {
   }
 
   /**
-   * The topic was deleted and created again under the same name, so the old offsets have no meaning. `onOutOfRange`
-   * says where to continue. Fetched batches of the old topic are dropped.
+   * Resets the position according to `onOutOfRange`, because the topic was recreated and the old offsets are meaningless. Buffered batches
+   * of the old topic are dropped.
    */
   async #beginAnew(position: PartitionPosition, topicId: string): Promise<void> {
     position.isFetching = true
@@ -353,7 +353,7 @@ export class Fetcher {
     position.failures = 0
   }
 
-  /** Keeps the process alive: if no broker can be reached, nothing else does that for a program that only reads. */
+  /** The timer keeps the process alive: if no broker is reachable, nothing else does in an application that only consumes. */
   #wakeAt(atMs: number): void {
     const { signal } = this.#disposing
     if (this.#isWaiting || signal.aborted) return
@@ -367,10 +367,7 @@ export class Fetcher {
   }
 }
 
-/**
- * The broker from which a partition is read: the replica that the leader has named (KIP-392) if it is still in the cluster,
- * otherwise the leader, or null.
- */
+/** Returns the broker to fetch from: the preferred read replica (KIP-392) if it is still in the cluster, otherwise the leader, or null. */
 function brokerFor({ metadata, connections }: Client, position: PartitionPosition, nowMs: number): number | null {
   const nearest = position.nearest(nowMs)
   if (nearest !== null && connections.brokers.has(nearest)) return nearest
@@ -380,16 +377,18 @@ function brokerFor({ metadata, connections }: Client, position: PartitionPositio
 }
 
 /**
- * Whether this consumer, or the commit of its group, knows records of a later leader epoch than the metadata does.
- * The old leader may not know yet that it was replaced. It would answer that these records are out of range. After
- * RETRY_MS_MAX the old leader is asked all the same, because the records may be those of a deleted topic.
+ * Whether this consumer, or its group's committed offset, has a later leader epoch than the metadata. The old leader may not know yet that
+ * it was replaced, and would report these records as out of range. After RETRY_MS_MAX the old leader is used anyway, because the records
+ * may belong to a deleted topic.
  */
 function isDeposed({ leaderEpoch }: PartitionMetadata, position: PartitionPosition, nowMs: number): boolean {
   if (leaderEpoch < 0 || leaderEpoch >= position.lastEpoch) return false
   return position.failures === 0 || nowMs - position.failingSinceMs < RETRY_MS_MAX
 }
 
-/** Reads from this replica until the metadata is old. Then the leader is asked again. Returns false if it is not in the cluster. */
+/**
+ * Fetches from this replica until the metadata expires, and then from the leader again. Returns false if the replica is not in the cluster.
+ */
 function readFromReplica({ metadata, ports, connections }: Client, position: PartitionPosition, brokerId: number) {
   if (!connections.brokers.has(brokerId)) return false
   position.readFrom(brokerId, ports.clock.monotonicMs() + metadata.ageMsMax)

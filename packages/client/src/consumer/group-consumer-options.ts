@@ -8,43 +8,39 @@ import type { GroupPartition, Subscription } from './group/membership.ts'
 
 export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'> {
   readonly group: string
-  /** The names of the topics. A topic that does not exist yet is read when it does. Give either these or `pattern`. */
+  /** The topics to subscribe to. A topic that does not exist yet is consumed once it is created. Set either `topics` or `pattern`. */
   readonly topics?: readonly string[]
-  /** A regular expression for whole topic names. Internal topics are left out. */
+  /** A regular expression that must match the whole topic name. Internal topics are excluded. */
   readonly pattern?: string
   /** `consumer` is the protocol of KIP-848. `auto`, the default, uses it if the broker supports it. */
   readonly protocol?: 'consumer' | 'classic' | 'auto'
   /**
-   * For the classic protocol, the preferred one first. `cooperative-sticky` when left out. `RoundRobinAssigner` is the name that
-   * kafkajs uses for `roundrobin`: with it, the member can join a group of kafkajs consumers.
+   * The assignors for the classic protocol, in order of preference. Default: `cooperative-sticky`. `RoundRobinAssigner` is kafkajs's name
+   * for `roundrobin`, and lets the member join a group of kafkajs consumers.
    */
   readonly assignors?: readonly AssignorName[]
-  /** For the consumer protocol: `uniform` or `range`. The broker decides when left out. */
+  /** The server-side assignor for the consumer protocol: `uniform` or `range`. By default, the broker chooses. */
   readonly serverAssignor?: string
-  /** Makes this a static member (KIP-345): it may be away for the session timeout without a rebalance. */
+  /** Makes this a static member (KIP-345), which may be offline for up to the session timeout without causing a rebalance. */
   readonly groupInstanceId?: string
   /**
    * For the classic protocol: the group removes a member without heartbeats after this long, in ms. 45,000 when left
    * out.
    */
   readonly sessionTimeoutMs?: number
-  /** For the classic protocol, in ms. A third of the session timeout, and at most 3,000, when left out. */
+  /** The heartbeat interval for the classic protocol, in ms. Default: a third of the session timeout, at most 3,000. */
   readonly heartbeatIntervalMs?: number
   /** How long the group waits until the member has released its partitions, in ms. Default: processingTimeoutMs. */
   readonly rebalanceTimeoutMs?: number
-  /**
-   * The longest time that the program may take for a record or batch, in ms; counted for each partition. 300,000 when left
-   * out.
-   */
+  /** The maximum time that the application may take for a record or batch, in ms, measured per partition. Default: 300,000. */
   readonly processingTimeoutMs?: number
   /**
-   * Where to begin if the group has no offset, or if the log does not have it. `end` when left out, as in Kafka. That is
-   * the end at the moment of `join`. Partitions that are added later are read from their beginning.
+   * Where to start if the group has no committed offset, or if that offset is out of range. Default: `end`, as in Kafka, meaning the end
+   * offset at the time of `join`. Partitions that are added later are read from their beginning.
    */
   readonly from?: 'beginning' | 'end' | 'error'
   /**
-   * How often the offsets of processed records are committed. Every 5,000 ms when left out. With false, only `commit`
-   * does it.
+   * How often the offsets of processed records are committed. Default: every 5,000 ms. With false, offsets are committed only by `commit`.
    */
   readonly autoCommit?: { readonly everyMs: number } | false
   /** Called before the first records of these partitions. */
@@ -52,46 +48,46 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
   /** Called after the last records of these partitions. Their offsets can still be committed. */
   readonly onRevoked?: (partitions: readonly GroupPartition[]) => void | Promise<void>
   /**
-   * Called instead of `onRevoked` when other members may already read these partitions, or may read again what the program
-   * still works on: after a lost session, and after `processingTimeoutMs`.
+   * Called instead of `onRevoked` when other members may already own these partitions, or may receive records that the application is still
+   * processing: after a session expires, and after `processingTimeoutMs`.
    */
   readonly onLost?: (partitions: readonly GroupPartition[]) => void | Promise<void>
 }
 
-/** An offset, or with a time the first record that is at least as new. If there is none, reading continues at the end. */
+/** An offset, a named position, or a timestamp. A timestamp selects the first record at or after it, or the end if there is none. */
 export type SeekTarget = number | 'beginning' | 'end' | { readonly timestampMs: number }
 
-/** Records with one key are handled one after another, those with different keys at the same time. Only for `forEach`. */
+/** Records with the same key are handled in order, and records with different keys concurrently. Only for `forEach`. */
 export interface KeyedConcurrency {
   /**
-   * How many records of a partition the program may have at the same time. Some of them may wait for others with their key. Records
-   * without a key have no order.
+   * The maximum number of records in progress per partition, including those that wait for an earlier record with the same key. Records
+   * without a key are unordered.
    */
   readonly keys: number
   /** How many partitions are processed at the same time. 1 when left out. */
   readonly partitions?: number
 }
 
-/** Of `forEach` and `forEachBatch`. */
+/** The options of `forEach` and `forEachBatch`. */
 export interface ForEachOptions {
-  /** Ends the call with the signal's reason when the current records or batches are processed. */
+  /** Rejects the call with the signal's reason once the current records or batches are processed. */
   readonly signal?: AbortSignal
   /**
-   * How many partitions are processed at the same time, each one in order. 1 when left out. More than the member has
-   * partitions has no effect. With `keys`, also records of one partition are handled at the same time.
+   * How many partitions are processed concurrently, each in order. Default: 1. A value above the number of assigned partitions has no
+   * further effect. With `keys`, records of one partition are also handled concurrently.
    */
   readonly concurrency?: number | KeyedConcurrency
   /**
-   * How often a record or batch is handled before its handler has failed for good. 1 when left out. Then the call rejects, or the
-   * record goes to `deadLetters`. The counts begin anew with each call.
+   * The maximum number of attempts for a record or batch. Default: 1. After the last attempt, the call rejects, or the record goes to
+   * `deadLetters`. Attempts are counted separately for each call.
    */
   readonly attempts?: number
   /**
-   * The pause before the second attempt, and the longest one, in ms. The pause doubles with each attempt. From 1,000 to 60,000 when
-   * left out. Records of the same partition wait, those of others do not.
+   * The initial and maximum retry backoff, in ms. It doubles with each attempt. Default: 1,000 to 60,000. The backoff blocks records of the
+   * same partition only.
    */
   readonly backoff?: Backoff
-  /** Where records go whose handler has failed for good. After that they count as processed. */
+  /** Where records go after their last failed attempt. They are then treated as processed. */
   readonly deadLetters?: DeadLetterOptions
 }
 

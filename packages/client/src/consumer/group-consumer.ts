@@ -1,8 +1,8 @@
 /**
- * Owns reading as a member of a group, as programs see it: the calls and loops that deliver records, and commits. The member itself
- * is in group/group-member.ts, what the program works on in group/deliveries.ts. fetcher.ts fetches the records.
+ * The group consumer's public API: the calls and loops that deliver records, and commits. The member itself is in group/group-member.ts,
+ * and the records in progress in group/deliveries.ts. fetcher.ts fetches the records.
  *
- * A batch or record counts as processed when its handler has returned, when a loop asks for the next one, or when it is committed.
+ * A batch or record is processed when its handler has returned, when a loop requests the next one, or when it is committed.
  */
 import type { Client } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'
@@ -32,9 +32,9 @@ import {
 } from './group-consumer-options.ts'
 import { RecordIterator } from './record-iterator.ts'
 
-/** As many as Java's consumer gives at once. */
+/** The same as the Java consumer's default `max.poll.records`. */
 const BATCH_RECORDS_MAX = 500
-/** The time for one batch, as a share of `processingTimeoutMs`. */
+/** The target time for one batch, as a fraction of `processingTimeoutMs`. */
 const BATCH_TIME_SHARE = 0.01
 
 export type { GroupConsumerOptions } from './group-consumer-options.ts'
@@ -42,22 +42,23 @@ export type { GroupConsumerOptions } from './group-consumer-options.ts'
 /** Small batches are joined up to this many records, for a program that handles the records of a batch at the same time. */
 const KEYED_BATCH_RECORDS = 500
 
-/** A member of a consumer group. The group gives it partitions, and remembers how far they are processed. */
+/** A member of a consumer group. The group assigns it partitions, and stores its committed offsets. */
 export class GroupConsumer {
   readonly #client: Client
-  /** For the next member, if an error ends this one. */
+  /** The options for rejoining, if an error ends this member. */
   #joining: GroupMemberOptions
   #member: GroupMember
-  /** Calls of `subscribe` take effect one after another, so that a later one does not move the end that an earlier one has found. */
+  /** Serializes calls of `subscribe`, so that a later call does not move the end offsets that an earlier one has found. */
   #subscribing: Promise<void> = Promise.resolve()
   #hasLeft = false
   readonly #share: EventLoopShare
   readonly #batchSize: BatchSize
 
   /**
-   * Finds the coordinator and begins to join. `from: 'end'` is the end at this moment, so a group's only member misses no record that is sent
-   * after this has resolved. Until the group has committed an offset of a partition, another member that gets it starts at the end at its own
-   * join. Partitions are assigned later; `ready` waits for them. Rejects with ProtocolError, or if brokers cannot be reached.
+   * Finds the coordinator and starts joining the group. `from: 'end'` means the end offsets at this moment, so a group's only member misses
+   * no record sent after this resolves. Until the group has committed an offset for a partition, another member that is assigned it starts
+   * at the end offset as of its own join. Partitions are assigned later; `ready` waits for them. Rejects with ProtocolError, or if the
+   * brokers are unreachable.
    */
   static async join(
     client: Client,
@@ -86,7 +87,7 @@ export class GroupConsumer {
     this.#member = new GroupMember(joining)
   }
 
-  /** The partitions that the member reads now, with the first offset that is not processed. */
+  /** The currently assigned partitions, each with its first unprocessed offset. */
   get assignment(): readonly (GroupPartition & { readonly offset: number | null })[] {
     return this.#member.partitions.all.map(({ topic, partition, progress }) => ({
       topic,
@@ -95,39 +96,38 @@ export class GroupConsumer {
     }))
   }
 
-  /** Changes when the group has removed the member, and when the consumer joins again after an error. */
+  /** The member id. It changes when the group removes the member, and when the consumer rejoins after an error. */
   get memberId(): string {
     return this.#member.identity.memberId
   }
 
   /**
-   * Resolves when the member has partitions, and knows where it begins in each. A member that has been in its group for 15 seconds without
-   * getting any is ready too: a group can have more members than partitions. Rejects with the error that ends the member, with
-   * DisposedError, or with the signal's reason.
+   * Resolves when the member is assigned partitions and has a position in each. Also resolves after 15 seconds in the group without an
+   * assignment, because a group can have more members than partitions. Rejects with the error that ends the member, with DisposedError, or
+   * with the signal's reason.
    */
   async ready(options: { signal?: AbortSignal } = {}): Promise<void> {
     await untilAssigned(this.#member, { ...options, ports: this.#client.ports, needsPositions: true })
   }
 
   /**
-   * Calls the handler for each record, across rebalances, at least once. A record is processed when its handler has
-   * ended. If the handler throws, the call rejects with that error, and the record is delivered again: to the next
-   * reader of this consumer, or to the next member with the partition. Rejects for other reasons as `batches` does. The
-   * signal is checked between two records. Resolves when the consumer has left because of `leave` or `kafka.close`.
+   * Calls the handler for each record, across rebalances, at least once. A record is processed when its handler has returned. If the
+   * handler throws, the call rejects with that error, and the record is redelivered: to the next read on this consumer, or to the
+   * partition's next owner. Otherwise rejects like `batches`. The signal is checked between records. Resolves when the consumer has left
+   * because of `leave` or `kafka.close`.
    *
-   * After an error the call can be repeated. If the consumer has left its group meanwhile, the next call joins again. Only
-   * ProtocolError FENCED_INSTANCE_ID is final, and DisposedError for a call after `leave`.
+   * The call can be retried after an error. If the consumer has left its group meanwhile, the next call rejoins. The only permanent errors
+   * are ProtocolError FENCED_INSTANCE_ID, and DisposedError for a call after `leave`.
    *
-   * A handler that takes longer than `processingTimeoutMs` costs the member its place in the group. The call rejects with
-   * ProcessingTimeoutError when the handler has ended.
+   * If a handler exceeds `processingTimeoutMs`, the member leaves the group. The call rejects with ProcessingTimeoutError when the handler
+   * has finished.
    *
-   * With `concurrency`, handlers run for records of several partitions at the same time. The records of a partition are
-   * handled one after another. If a handler throws, the call rejects when the others have ended. With `concurrency: { keys }`, only
-   * those with one key are. Offsets are committed below the first record that is not processed, so the next member may get some later
-   * ones again.
+   * With `concurrency`, handlers run concurrently for different partitions, and in order within a partition. If a handler throws, the call
+   * rejects when the others have finished. With `concurrency: { keys }`, only records with the same key are handled in order. Offsets are
+   * committed up to the first unprocessed record, so the next owner may receive some later records again.
    *
-   * With `attempts`, a record whose handler has thrown is handled again after a pause, and with `deadLetters` it goes to another
-   * topic after the last attempt. Only errors for which the record is to blame use up attempts: see `Blame`.
+   * With `attempts`, a record whose handler has thrown is retried after a backoff. With `deadLetters`, it goes to another topic after the
+   * last attempt. Only errors caused by the record use up attempts: see `Blame`.
    */
   async forEach(
     handler: (record: ConsumerRecord, context: HandlerContext) => unknown,
@@ -135,7 +135,7 @@ export class GroupConsumer {
   ): Promise<void> {
     const keys = keysOf(options)
     await this.#process(options, {
-      // With keys, the slowest record of a batch holds up the next batch.
+      // With keys, the slowest record of a batch blocks the next batch.
       recordsMax: () => (keys === null ? 0 : Math.max(KEYED_BATCH_RECORDS, keys)),
       process: (delivery, handlers) =>
         keys === null
@@ -145,9 +145,8 @@ export class GroupConsumer {
   }
 
   /**
-   * As `forEach`, with whole batches, as producers have sent them. Small batches that wait are joined, up to 500 records
-   * or 1 MiB, as long as the program is quick with them. If the handler throws, everything in the batch that is not
-   * committed is delivered again.
+   * Like `forEach`, but with whole batches, as producers sent them. Small buffered batches are joined, up to 500 records or 1 MiB, as long
+   * as the application processes them quickly. If the handler throws, all uncommitted records of the batch are redelivered.
    */
   async forEachBatch(
     handler: (batch: FetchedBatch, context: HandlerContext) => unknown,
@@ -168,11 +167,10 @@ export class GroupConsumer {
   }
 
   /**
-   * Gives batches, in order for each partition, across rebalances. Rejects with an error that retries cannot overcome
-   * (the member has left the group then, and the next call joins again), with ProcessingTimeoutError, or the
-   * signal's reason. Ends after `leave` or `kafka.close`; a later loop rejects with DisposedError. If the
-   * loop body throws, the batch counts as processed when the program reads on. With `forEachBatch` it would be
-   * delivered again.
+   * Yields batches, in order within each partition, across rebalances. Rejects with a non-retriable error (the member has then left the
+   * group, and the next call rejoins), with ProcessingTimeoutError, or with the signal's reason. Ends after `leave` or `kafka.close`; a
+   * later loop rejects with DisposedError. If the loop body throws, the batch is treated as processed when the application resumes reading,
+   * whereas `forEachBatch` would redeliver it.
    */
   async *batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
     for await (const delivery of this.#deliveries(options, () => this.#batchSize.recordsMax)) {
@@ -190,8 +188,8 @@ export class GroupConsumer {
   }
 
   /**
-   * As `batches`, with single records. A rebalance need not wait for the rest of a batch. If the loop body throws, the
-   * record counts as processed when the program reads on. With `forEach` it would be delivered again.
+   * Like `batches`, but yields single records, so a rebalance need not wait for the rest of a batch. If the loop body throws, the record is
+   * treated as processed when the application resumes reading, whereas `forEach` would redeliver it.
    */
   records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
     return new RecordIterator(
@@ -201,9 +199,8 @@ export class GroupConsumer {
   }
 
   /**
-   * Reads these topics from now on, in place of those from before. The member stays in its group, and goes on with the
-   * partitions that it keeps. Rejects with RangeError if the consumer has joined with a pattern, or if brokers cannot be reached; the
-   * topics then stay as they were.
+   * Replaces the subscription. The member stays in its group, and keeps consuming the partitions that it retains. Rejects with RangeError
+   * if the consumer joined with a pattern, or if the brokers are unreachable; the subscription is then unchanged.
    */
   async subscribe(topics: readonly string[]): Promise<void> {
     const { pattern, group } = this.#joining.options
@@ -223,27 +220,27 @@ export class GroupConsumer {
   }
 
   /**
-   * Delivers no more records of these partitions until `resume`. A handler finishes the record or batch that it has. A partition
-   * that is revoked and comes back is not paused any more, as in Kafka. Throws RangeError if the member does not have a partition.
+   * Suspends delivery from these partitions until `resume`. A running handler finishes its record or batch. A partition that is revoked and
+   * reassigned is no longer paused, as in Kafka. Throws RangeError if a partition is not assigned to the member.
    *
-   * Without `partitions`, the whole consumer pauses, also for partitions that it gets later. While everything is paused, the
-   * processing time-out rests: a handler may call this, wait for a database, and call `resume`.
+   * Without `partitions`, the whole consumer is paused, including partitions that are assigned later. While everything is paused, the
+   * processing timeout is suspended: a handler may call this, wait for a database, and call `resume`.
    */
   pause(partitions?: readonly GroupPartition[]): void {
     this.#member.partitions.pause(partitions === undefined ? null : this.#owned(partitions, 'pause'))
   }
 
-  /** Ends `pause` for these partitions, or for all. Partitions that the member does not have any more are ignored. */
+  /** Resumes these partitions, or all. Partitions that are no longer assigned are ignored. */
   resume(partitions?: readonly GroupPartition[]): void {
     const { partitions: owned } = this.#member
     owned.resume(partitions === undefined ? null : owned.find(partitions))
   }
 
   /**
-   * Continues to read these partitions, or all that the member has, from there on, and commits that position as usual. In a
-   * handler, the record or batch that it has does not count as processed, and does not come again. Can be called in
-   * `onAssigned`. Without `partitions`, a member that has none yet first waits for them, as `ready` does. Rejects with RangeError if the
-   * member does not have a partition, or for a negative offset, and with the error that has ended the member.
+   * Moves the position of these partitions, or of all assigned partitions. The new position is committed as usual. When called in a
+   * handler, the current record or batch is neither treated as processed nor redelivered. May be called in `onAssigned`. Without
+   * `partitions`, a member with no assignment first waits for one, like `ready`. Rejects with RangeError for an unassigned partition or a
+   * negative offset, and with the error that ended the member.
    */
   async seek(to: SeekTarget, partitions?: readonly GroupPartition[]): Promise<void> {
     if (typeof to === 'number' && (!Number.isSafeInteger(to) || to < 0))
@@ -256,9 +253,9 @@ export class GroupConsumer {
   }
 
   /**
-   * Commits these offsets, or those of everything that is processed. That includes the record or batch that a loop has received. That of a
-   * running handler is included only if the handler itself is the caller, and never with `concurrency: { keys }`; `context.commit()` says
-   * this explicitly. Rejects with ProtocolError. UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that the group has removed the member.
+   * Commits these offsets, or those of all processed records. That includes the record or batch that a loop has received. A running
+   * handler's record is included only if that handler is the caller, and never with `concurrency: { keys }`; `context.commit()` includes it
+   * explicitly. Rejects with ProtocolError, where UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that the group has removed the member.
    * Rejects with RangeError for a negative offset.
    */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
@@ -272,11 +269,10 @@ export class GroupConsumer {
   }
 
   /**
-   * Commits what was processed, unless autoCommit is false, and leaves the group. If a handler of `forEach` or
-   * `forEachBatch` is running, waits for it first, so that no other member gets its record as well. If it takes longer,
-   * its partition is lost, not revoked. Each step has a timeout of 5 seconds. Idempotent. A call within one of the
-   * consumer's callbacks only starts this, and it continues after the callback. A call within a handler does not wait for
-   * the handler.
+   * Commits the processed records, unless autoCommit is false, and leaves the group. First waits for a running handler of `forEach` or
+   * `forEachBatch`, so that no other member receives its record as well. If that wait times out, the handler's partition is lost, not
+   * revoked. Each step has a timeout of 5 seconds. Idempotent. Within one of the consumer's callbacks, the call only starts leaving, which
+   * continues after the callback. Within a handler, the call does not wait for that handler.
    */
   async leave(): Promise<void> {
     this.#hasLeft = true
@@ -291,13 +287,13 @@ export class GroupConsumer {
     const { client, options, atStart } = this.#joining
     const { topics: before, isolation = 'read_uncommitted' } = options
     const added = topics.filter((topic) => before?.includes(topic) !== true)
-    // A topic counts as subscribed only when its end is known. Otherwise it would be read from its beginning.
+    // A topic is subscribed only once its end offsets are known. Otherwise it would be read from its beginning.
     if (added.length > 0) await atStart?.learn(client, { topics: added }, { isolation })
     this.#joining = { ...this.#joining, options: { ...options, topics } }
     this.#member.subscribe(topics)
   }
 
-  /** The member that reads. If an error has ended the last one, another one joins, as in Kafka with the next `poll`. */
+  /** Returns the current member. If an error ended the previous one, a new member joins, as on the next `poll` in Kafka. */
   async #present(): Promise<GroupMember> {
     const last = this.#member
     if (!last.isReplaceable || last.deliveries.areRead || this.#hasLeft) return last
@@ -312,7 +308,7 @@ export class GroupConsumer {
     return partitions.map(({ topic, partition }) => {
       const owned = this.#member.partitions.get({ topic, partition })
       if (owned !== undefined) return owned
-      throw new RangeError(`Cannot ${what} "${topic}-${partition}": the member does not have this partition`)
+      throw new RangeError(`Cannot ${what} "${topic}-${partition}": the partition is not assigned to this member`)
     })
   }
 
@@ -321,7 +317,7 @@ export class GroupConsumer {
     return this.#hasLeft || this.#member.end instanceof DisposedError
   }
 
-  /** Throws the error that has ended a reader, unless it only says that the application has closed the consumer meanwhile. */
+  /** Rethrows the error that ended a reader, unless it only means that the application closed the consumer meanwhile. */
   async #endReading(error: unknown, { wasClosed }: { wasClosed: boolean }): Promise<void> {
     if (wasClosed || !this.#isClosed || !(error instanceof DisposedError)) throw error
     await this.#member.leave()
@@ -370,7 +366,7 @@ export class GroupConsumer {
     }
   }
 
-  /** For a program that works on one batch at a time, in a loop of its own. */
+  /** For an application that processes one batch at a time in its own loop. */
   async *#deliveries(
     { signal = new AbortController().signal }: { signal?: AbortSignal },
     recordsMax: () => number,
@@ -410,10 +406,10 @@ function checkedCount(count: number): number {
 }
 
 /**
- * Decides how many records a member hands out as one batch, where small batches wait. Programs that send records one by one
- * make batches of one record. A consumer with a transaction, or a call of a database, for each of them would fall
- * behind. So batches are joined, more and more of them while the program is quick with them. A program that needs long
- * for a record gets each batch alone, as it must ask for more within `processingTimeoutMs`.
+ * Decides how many records of small buffered batches are joined into one. Applications that send records one at a time produce
+ * single-record batches, and a consumer that runs a transaction or a database call per batch would fall behind. So batches are joined,
+ * increasingly so while the application processes them quickly. A slow application receives each batch alone, because it must request more
+ * within `processingTimeoutMs`.
  */
 class BatchSize {
   readonly #quickMs: number
@@ -428,7 +424,7 @@ class BatchSize {
     return this.#recordsMax
   }
 
-  /** The program has processed so many records, in this time. */
+  /** Records how long the application took to process this many records. */
   learn(recordCount: number, tookMs: number): void {
     const isQuick = tookMs <= this.#quickMs
     const fitting = isQuick ? Math.max(this.#recordsMax, recordCount * 2) : (recordCount * this.#quickMs) / tookMs

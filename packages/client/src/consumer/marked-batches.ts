@@ -1,8 +1,8 @@
 /**
- * Reads ranges of partitions as they are, and tells of each batch whether its transaction was aborted, or is still open.
+ * Reads raw ranges of partitions, and reports for each batch whether its transaction was aborted or is still open.
  *
- * Up to the first open transaction of a partition the broker names the aborted ones. Behind it only their end markers tell, and a
- * marker comes after the records. So that part is read twice: first for the markers.
+ * Up to the last stable offset, the broker lists the aborted transactions. After it, only the transaction markers show the outcome, and a
+ * marker follows its records. So that part is read twice, first for the markers.
  */
 import { getOrInsert } from '@ottla/base'
 import {
@@ -26,7 +26,7 @@ export interface OffsetRange {
   readonly until: number
 }
 
-/** Null: not in a transaction, or in one that is committed. */
+/** Null if the batch is non-transactional or committed. */
 export type UnfinishedState = 'aborted' | 'open' | null
 
 export interface MarkedBatch {
@@ -39,8 +39,8 @@ export interface MarkedOptions extends Pick<FetchOptions, 'rack'> {
 }
 
 /**
- * In order for each partition. Rejects as AssignedConsumer does. Behind the current end of a partition it waits for records, and
- * for the end of their transactions.
+ * Yields batches in order within each partition. Rejects like AssignedConsumer. Beyond the current end of a partition, waits for records
+ * and for the end of their transactions.
  */
 export async function* markedBatches(
   client: Client,
@@ -111,7 +111,7 @@ interface End {
 
 /** The end markers of a part of the log. Its size grows with the changes between commit and abort, not with the transactions. */
 class TransactionEnds {
-  /** For each partition and producer, in the order of the offsets. Of neighbours that end in the same way only the last is kept. */
+  /** The markers of each partition and producer, in offset order. Of consecutive markers with the same outcome, only the last is kept. */
   readonly #ends = new Map<string, End[]>()
 
   add(control: FetchedBatch): void {

@@ -26,7 +26,7 @@ export interface AbortedTransaction {
   readonly firstOffset: number
 }
 
-/** What is delivered besides valid records. The options of a fetcher have these names. */
+/** What to deliver besides ordinary records. The fetcher's options have the same names. */
 interface ShownBatches {
   readonly marksAborted?: boolean
   readonly showsControl?: boolean
@@ -52,7 +52,7 @@ export class CorruptBatchError extends Error {
   }
 }
 
-/** Takes less than a millisecond. */
+/** This many batches take less than a millisecond. */
 const BATCHES_A_STEP = 256
 
 export class PartitionPosition {
@@ -64,28 +64,28 @@ export class PartitionPosition {
   topicId: string = ZERO_UUID
   /** The next offset to fetch. */
   offset: number
-  /** The leader epoch of the newest record; −1 before the first. A new leader gets it in the next request (KIP-320). */
+  /** The leader epoch of the last fetched record, or −1 before the first. It is sent to a new leader in the next request (KIP-320). */
   lastEpoch = -1
   /** The epoch of the leader that sent the newest record. */
   leaderEpoch = -1
   /** −1 until the first response. */
   highWatermark = -1
-  /** How often the leader has answered a fetch of this partition. */
+  /** The number of fetch responses from the leader for this partition. */
   answerCount = 0
   lastStableOffset = -1
   logStartOffset = -1
-  /** No fetch before this time, after an error, in ms. */
+  /** The end of the backoff after an error, in ms. */
   notBeforeMs = 0
   failures = 0
   failingSinceMs = 0
   isFetching = false
   /** Nothing of the partition is fetched or given to the reader. */
   isPaused = false
-  /** How often the program has chosen another offset. A response to an earlier request is dropped. */
+  /** The number of seeks. A response to a request from before a seek is dropped. */
   moves = 0
-  /** The replica in the consumer's rack that the leader has named, and until when to use it (KIP-392). */
+  /** The preferred read replica, and when it expires (KIP-392). */
   #nearest: { readonly brokerId: number; readonly untilMs: number } | null = null
-  /** The partition is not read any more. A response that still comes is dropped. */
+  /** Whether the partition was removed. A late response is dropped. */
   isRemoved = false
 
   constructor(place: { topic: string; partition: number; offset: number; untilOffset: number }) {
@@ -121,13 +121,13 @@ export class PartitionPosition {
     this.lastEpoch = -1
   }
 
-  /** Batches that were accepted, the given one first, were dropped. They are fetched again. */
+  /** Rewinds to this batch, because it and the following accepted batches were dropped. */
   fetchAgain(first: FetchedBatch): void {
     this.offset = first.fromOffset
     this.lastEpoch = first.leaderEpoch
   }
 
-  /** The leader of this epoch has nothing new for the partition of this topic. */
+  /** Records that the leader of this epoch has no new records for the partition. */
   confirm({ topicId, leaderEpoch }: { readonly topicId: string; readonly leaderEpoch: number }): void {
     this.topicId = topicId
     this.answerCount++
@@ -144,7 +144,7 @@ export class PartitionPosition {
     this.#nearest = { brokerId, untilMs }
   }
 
-  /** Reads from the leader again, which may name a replica again. Returns false if the consumer already did. */
+  /** Switches back to the leader, which may select a replica again. Returns false if the consumer was already reading from the leader. */
   readFromLeader(): boolean {
     const wasElsewhere = this.#nearest !== null
     this.#nearest = null
@@ -210,7 +210,7 @@ export class PartitionPosition {
         'formats before Kafka 0.11 are not supported',
       )
     }
-    return new CorruptBatchError(where, isBatch ? 'its checksum is wrong' : 'it is no batch of format 2')
+    return new CorruptBatchError(where, isBatch ? 'its checksum is wrong' : 'it is not a batch of format 2')
   }
 }
 
@@ -218,7 +218,7 @@ type Fate = 'visible' | 'aborted' | 'control'
 
 /** Follows the batches in order, and knows which producers are in a transaction that was aborted. */
 class AbortedProducers {
-  /** Thousands, if a program aborts one small transaction after another. */
+  /** May hold thousands of entries, if an application aborts many small transactions. */
   readonly #transactions: readonly AbortedTransaction[]
   /** How many of them have begun. */
   #begunCount = 0

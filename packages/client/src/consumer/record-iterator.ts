@@ -1,17 +1,17 @@
 /**
- * Owns the loop over single records that a program writes with `for await`. An async generator takes longer for its step than the
- * consumer for a small record. So here only each batch is a step of a generator, and a record of the current batch is one promise.
+ * The iterator behind `for await` over single records. A step of an async generator costs more than consuming a small record, so only
+ * batches are generator steps here, and a record of the current batch costs one promise.
  *
- * It behaves as the async generator that it replaces: calls take their turns, an error ends it, and a loop that ends early ends the
+ * It behaves like the async generator that it replaces: calls are serialized, an error ends it, and a loop that exits early ends the
  * generator of the batches.
  */
 import type { ConsumerRecord } from './fetched-batch.ts'
 
 /** The records of a batch. */
 export interface RecordSource {
-  /** The program has finished with the last one. Returns null at the end. */
+  /** Confirms the previous record and returns the next, or null at the end. */
   nextRecord(): ConsumerRecord | null
-  /** The program has finished with the last one, and has to wait for the next. */
+  /** Confirms the previous record when the application has to wait for the next. */
   confirm?(): void
 }
 

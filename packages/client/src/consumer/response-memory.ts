@@ -1,9 +1,9 @@
 /**
- * Owns the memory of fetched responses. When the program has read all batches of a response record by record, which gives it copies,
- * the next response gets the same memory. Fresh memory costs the system more time than the records, because it clears each page.
- * Left to V8, this memory also brings a collection of the whole heap for every 60 MB (packages/base/src/free-buffer.ts).
+ * Pools the buffers of fetch responses. When the application has read all batches of a response record by record, which yields copies, the
+ * buffer is reused for the next response. Fresh memory costs more time than the records, because the OS zeroes each page. If left to V8,
+ * this memory also triggers a full garbage collection every 60 MB (packages/base/src/free-buffer.ts).
  *
- * A response that the program may have a view of is left to V8. So is one with batches that were dropped.
+ * A response is left to the garbage collector if the application may hold a view of it, or if some of its batches were dropped.
  */
 import { allocateForReads, freeBuffer, readMemoryIn } from '@ottla/base'
 import type { FetchedBatch } from './fetched-batch.ts'
@@ -12,11 +12,11 @@ import type { FetchedBatch } from './fetched-batch.ts'
 const OWN_BYTES_MIN = 256 * 1024
 /** One for the response that comes next, and one for the response after it. */
 const SPARES_MAX = 2
-/** Responses of a busy reader differ a little in size. So memory has one of few sizes: two between a power of two and the next. */
+/** A busy reader's responses vary slightly in size, so buffers come in a few size classes: two per power of two. */
 const SIZES_FOR_EACH_DOUBLING = 2
 
 export class ResponseMemory {
-  /** How many batches of each response are not read. While the response is taken, there is one more. */
+  /** The number of unread batches of each response, plus one while the response is being parsed. */
   readonly #uses = new WeakMap<ArrayBufferLike, number>()
   /** Memory that nothing uses. */
   #spares: Buffer[] = []
@@ -27,7 +27,7 @@ export class ResponseMemory {
       const index = this.#spares.findIndex(({ length }) => length >= bytes && length <= 2 * bytes)
       if (index >= 0) return this.#spares.splice(index, 1)[0]!
     }
-    // Responses have another size now. After a small one the reader has caught up.
+    // The response size has changed. A small response means that the reader has caught up.
     this.freeSpares()
     return bytes >= OWN_BYTES_MIN ? allocateForReads(sizeFor(bytes)) : Buffer.allocUnsafe(bytes)
   }
@@ -37,7 +37,7 @@ export class ResponseMemory {
     this.#spares = []
   }
 
-  /** A response has come, with these bytes. Returns the function to call when all of its batches have been added. */
+  /** Registers a response with these bytes. Returns the function to call when all its batches have been added. */
   begin(bytes: Buffer | null | undefined): () => void {
     if (bytes == null || bytes.buffer.byteLength < OWN_BYTES_MIN) return () => {}
     this.#uses.set(bytes.buffer, 1)
@@ -58,7 +58,7 @@ export class ResponseMemory {
     for (const { buffer } of parts) this.#uses.delete(buffer)
   }
 
-  /** The program has got copies of all records of the batch. Nothing uses the batch any more. */
+  /** Releases a batch whose records were all copied for the application. */
   free({ parts }: FetchedBatch): void {
     for (const part of parts) this.#release(part)
   }
@@ -76,7 +76,7 @@ export class ResponseMemory {
   }
 }
 
-/** The system gives memory only to the part of it that is written. */
+/** The OS allocates physical memory only for the pages that are written. */
 function sizeFor(bytes: number): number {
   const step = 2 ** Math.floor(Math.log2(bytes)) / SIZES_FOR_EACH_DOUBLING
   return Math.ceil(bytes / step) * step

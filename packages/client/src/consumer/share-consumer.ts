@@ -1,6 +1,6 @@
 /**
- * Owns reading as a member of a share group (KIP-932), as programs see it: a queue, from which each record goes to one member. The member
- * itself is in share/share-membership.ts, the requests to the brokers in share/share-session.ts.
+ * The share consumer's public API (KIP-932): queue semantics, in which each record goes to one member. The membership is in
+ * share/share-membership.ts, and the requests to the brokers in share/share-session.ts.
  */
 import { pause, type Timer } from '@ottla/base/time'
 import { blameOf } from '../blame.ts'
@@ -18,31 +18,33 @@ import { type Delivery, ShareSession } from './share/share-session.ts'
 
 export interface ShareConsumerOptions {
   readonly group: string
-  /** A topic that does not exist yet is read when it does. */
+  /** The topics to subscribe to. A topic that does not exist yet is consumed once it is created. */
   readonly topics: readonly string[]
   /**
-   * The most records that the consumer takes from a broker in one request. 100 when left out. It takes only as many as its handlers can
-   * start at once, or within 20 ms if they are fast.
+   * The maximum number of records to acquire from a broker in one request. Default: 100. The consumer acquires only as many as its handlers
+   * can start immediately, or within 20 ms if they are fast.
    */
   readonly recordsMax?: number
 }
 
 export interface ShareForEachOptions {
-  /** Ends the call with the signal's reason, once the running handlers have ended. */
+  /** Rejects the call with the signal's reason, once the running handlers have finished. */
   readonly signal?: AbortSignal
   /** How many handlers run at the same time. 1 when left out. */
   readonly concurrency?: number
   /**
-   * The pause in ms before a record whose handler has thrown is released, by its `deliveryCount`. When left out: 500 ms, doubling with each
-   * delivery up to 30 s. The consumer keeps the lock meanwhile, and the handler is free for other records.
+   * Returns the backoff in ms before a record whose handler has thrown is released, given its `deliveryCount`. Default: 500 ms, doubling
+   * with each delivery up to 30 s. The consumer holds the lock meanwhile, and the handler is free for other records.
    */
   readonly backoffMs?: (deliveryCount: number) => number
 }
 
 const RECORDS_MAX = 100
-/** For the end of the requests, and for each step of leaving, in ms. */
+/** The timeout for pending requests to finish, and for each step of leaving, in ms. */
 const LEAVE_MS_MAX = 5_000
-/** For the start offsets, in ms. Apache Kafka assigns partitions to a new group with the second heartbeat, after 5 seconds. */
+/**
+ * How long to wait for the start offsets, in ms. Apache Kafka assigns partitions to a new group with the second heartbeat, after 5 seconds.
+ */
 const START_MS_MAX = 15_000
 const START_CHECK_MS_MAX = 200
 /** A lock is no shorter than a second. */
@@ -63,7 +65,7 @@ export class ShareConsumer {
   readonly #ready: ReadyRecords
   /** Records whose handler has thrown, until they are released. */
   readonly #backingOff = new Map<Delivery, { readonly timer: Timer; readonly isRepeated: boolean }>()
-  /** How often a delivery was repeated, because its record was not to blame for the error. */
+  /** How often a delivery was retried because its error was not caused by the record. */
   readonly #repeats = new WeakMap<Delivery, number>()
   /** The topics that `topic-denied` has reported since the last records. */
   readonly #denied = new Set<string>()
@@ -75,7 +77,7 @@ export class ShareConsumer {
   /** The calls of `forEach` in progress. Without one, no lock is renewed. */
   #forEachCount = 0
 
-  /** Begins to join. If the group cannot be joined, the calls that read reject. */
+  /** Starts joining the group. If joining fails, `forEach` and `records` reject. */
   static join(client: Client, options: ShareConsumerOptions): ShareConsumer {
     checkOptions('ShareConsumer.join', options)
     const { group, topics, recordsMax = RECORDS_MAX } = options
@@ -141,12 +143,13 @@ export class ShareConsumer {
   }
 
   /**
-   * Calls the handler for each record. When it has ended, the record is accepted; if it throws, the event `record-released` reports the
-   * error, and the record is released after `backoffMs`. A handler may also call `accept`, `release` or `reject` itself. However long a
-   * handler takes, the consumer renews its lock. If the lock is lost all the same, `record.signal` aborts.
+   * Calls the handler for each record, and accepts the record when the handler returns. If it throws, the event `record-released` reports
+   * the error, and the record is released after `backoffMs`. A handler may also call `accept`, `release` or `reject` itself. The consumer
+   * renews the lock for as long as the handler runs. If the lock is lost anyway, `record.signal` aborts.
    *
    * Resolves when the consumer has left because of `leave` or `kafka.close`; a later call rejects with DisposedError. Rejects with the
-   * signal's reason, or if the consumer cannot be a member of the group. The event `topic-denied` reports a topic that it may not read.
+   * signal's reason, or if the consumer cannot be a member of the group. The event `topic-denied` reports a topic that it is not authorized
+   * to read.
    */
   async forEach(handler: (record: ShareRecord) => unknown, options: ShareForEachOptions = {}): Promise<void> {
     checkOptions('ShareConsumer.forEach', options)
@@ -166,8 +169,8 @@ export class ShareConsumer {
   }
 
   /**
-   * Gives the records one after another. The program accepts, releases or rejects each of them, before its lock ends. Ends and rejects as
-   * `forEach` does.
+   * Yields records one at a time. The application must accept, release or reject each before its lock expires. Ends and rejects like
+   * `forEach`.
    */
   async *records({
     signal = new AbortController().signal,
@@ -187,8 +190,8 @@ export class ShareConsumer {
   }
 
   /**
-   * Resolves when the brokers have stored what the program has said of its records since the last commit. Rejects with ProtocolError if a
-   * part of it was too late, or with another error if the answer of a broker is missing: then the group may deliver these records again.
+   * Resolves when the brokers have stored all acknowledgements since the last commit. Rejects with ProtocolError if some were too late, or
+   * with another error if a broker's response is lost. The group may then redeliver these records.
    */
   async commit(): Promise<void> {
     const flushed = await Promise.allSettled(
@@ -199,8 +202,8 @@ export class ShareConsumer {
   }
 
   /**
-   * Stores what the program has said of its records, gives the others back, and leaves the group. Takes a few seconds at most. Idempotent.
-   * Let `forEach` end first: the records of running handlers go to other members.
+   * Commits the acknowledgements, releases the other records, and leaves the group. Takes a few seconds at most. Idempotent. Let `forEach`
+   * finish first, or the records of running handlers go to other members.
    */
   async leave(): Promise<void> {
     this.#leaving ??= this.#leave()
@@ -242,13 +245,13 @@ export class ShareConsumer {
     this.#client.parts.delete(this)
   }
 
-  /** Throws the error that has ended a reader, unless it only says that the application has closed the consumer meanwhile. */
+  /** Rethrows the error that ended a reader, unless it only means that the application closed the consumer meanwhile. */
   async #endReading(error: unknown, { wasLeaving }: { wasLeaving: boolean }): Promise<undefined> {
     if (wasLeaving || this.#leaving === null || !(error instanceof DisposedError)) throw error
     await this.#leaving
   }
 
-  /** Ends the calls that read. */
+  /** Rejects the pending reads. */
   #fail(error: Error): void {
     const isFirst = this.#ready.fail(error)
     // The client is disposed, so no request can succeed any more.
@@ -345,7 +348,7 @@ export class ShareConsumer {
       const isRepeated = this.#isWorker && blameOf(cause) !== 'record' && !record.signal.aborted
       if (isRepeated) this.#repeats.set(delivery, (this.#repeats.get(delivery) ?? 0) + 1)
       const delayMs = this.#pauseMsOf(delivery, { backoffMs, isRepeated })
-      // A repeat always waits for a timer, or a handler that keeps failing would block the event loop.
+      // A retry always waits for a timer, or a handler that keeps failing would block the event loop.
       if (delayMs > 0 || (isRepeated && !this.#stopping.signal.aborted)) {
         const timer = this.#client.ports.timers.after(delayMs, () => this.#endBackoff(delivery))
         this.#backingOff.set(delivery, { timer, isRepeated })
@@ -355,7 +358,7 @@ export class ShareConsumer {
     }
   }
 
-  /** 0 if the record does not come again, or cannot wait here. An error of `backoffMs` ends the calls that read. */
+  /** Returns 0 if the record will not be redelivered, or cannot wait here. An error from `backoffMs` rejects the pending reads. */
   #pauseMsOf(
     delivery: Delivery,
     { backoffMs, isRepeated }: { backoffMs: (deliveryCount: number) => number; isRepeated: boolean },
@@ -371,7 +374,7 @@ export class ShareConsumer {
     }
   }
 
-  /** A repeated delivery goes to a free handler, or back to its broker without being counted. */
+  /** A retried delivery goes to a free handler, or back to its broker without increasing the delivery count. */
   #endBackoff(delivery: Delivery): void {
     const { timer, isRepeated } = this.#backingOff.get(delivery)!
     timer.cancel()

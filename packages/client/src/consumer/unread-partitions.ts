@@ -1,7 +1,4 @@
-/**
- * Owns what becomes of a partition that cannot be read where the reader is: another attempt later, another offset, or an error that
- * ends reading it.
- */
+/** Handles a partition that cannot be read at its position: retries later, resets the offset, or fails the partition. */
 import { assert } from '@ottla/base'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../client.ts'
@@ -13,7 +10,7 @@ import type { PartitionPosition } from './partition-position.ts'
 
 export interface UnreadPartitionsOptions {
   readonly settings: FetcherSettings
-  /** Reading the partition ends with this error. */
+  /** Fails the partition with this error. */
   readonly end: (position: PartitionPosition, error: Error) => void
   /** The partition may be fetched again at this time. */
   readonly wakeAt: (atMs: number) => void
@@ -30,7 +27,7 @@ export class UnreadPartitions {
     this.#options = options
   }
 
-  /** A request for all of these has failed. */
+  /** Handles a failed request for all these positions. */
   failed(positions: readonly PartitionPosition[], error: unknown): void {
     const reason = error instanceof Error ? error : new Error(String(error))
     const isPassing = error instanceof ProtocolError ? isWorthRetrying(error) : isRetriable(error)
@@ -40,7 +37,7 @@ export class UnreadPartitions {
     }
   }
 
-  /** The broker has answered with an error for the partition. */
+  /** Handles a partition-level error in a response. */
   async refused(position: PartitionPosition, name: ErrorName): Promise<void> {
     if (name === 'OFFSET_OUT_OF_RANGE') return await this.#onOutOfRange(position, `it is not in the log`)
     const { topic, partition, offset } = position
@@ -50,26 +47,26 @@ export class UnreadPartitions {
   }
 
   /**
-   * A leader was elected that lacks records which this consumer has read (KIP-320). It names the last epoch that both know. Without that
-   * epoch the next leader could not tell that it lacks even more.
+   * Handles log truncation: the new leader lacks records that this consumer has read (KIP-320). It returns the last epoch that both have.
+   * Without that epoch, the next leader could not detect that it lacks even more.
    */
   async truncated(position: PartitionPosition, { epoch, endOffset }: { epoch: number; endOffset: number }) {
     if (endOffset >= position.offset) {
-      // All records that were read are still there. With the leader's own epoch in the request, it answers with records.
+      // All records that were read still exist. With its own epoch in the request, the leader returns records.
       position.lastEpoch = epoch
       this.retryLater(position, new ProtocolError('UNKNOWN_LEADER_EPOCH'))
       return
     }
     if (this.#options.settings.onOutOfRange === 'error')
-      return await this.#onOutOfRange(position, `the log was cut back to ${endOffset}`)
+      return await this.#onOutOfRange(position, `the log was truncated to ${endOffset}`)
     position.offset = endOffset
     position.lastEpoch = epoch
   }
 
   /**
-   * The leader compares epochs first (KIP-320). So if the offset is out of range, the log begins after it. The replica
-   * that then answers with the log's beginning may not have deleted as much yet. So the position never moves back. The
-   * next request has no epoch, because an older broker may have meant that its log ends before the offset.
+   * The leader compares epochs first (KIP-320), so an out-of-range offset means that the log starts after it. The replica that then returns
+   * the log start offset may not have deleted as much yet, so the position never moves back. The next request has no epoch, because an
+   * older broker may have meant that its log ends before the offset.
    */
   async #onOutOfRange(position: PartitionPosition, reason: string): Promise<void> {
     const { moves } = position
@@ -80,7 +77,7 @@ export class UnreadPartitions {
     position.lastEpoch = -1
   }
 
-  /** Where to continue, as `onOutOfRange` says. Returns null if reading ends with an error. */
+  /** Returns the offset to reset to according to `onOutOfRange`, or null if the partition fails. */
   async offsetByPolicy(position: PartitionPosition, reason: string): Promise<number | null> {
     const { topic, partition, offset } = position
     const { settings, signal } = this.#options
@@ -94,12 +91,12 @@ export class UnreadPartitions {
     }
     const query = { topic, partition, at: onOutOfRange }
     const [found] = await listOffsets(this.#client, [query], { isolation, signal })
-    assert(found !== undefined, 'There are as many answers as queries')
+    assert(found !== undefined, 'There is one result for each query')
     this.#client.events.tell({ type: 'offset-reset', topic, partition, offset, newOffset: found.offset })
     return found.offset
   }
 
-  /** Tries again later with new metadata, unless the error counts as permanent. */
+  /** Retries later with fresh metadata, unless the error is considered permanent. */
   retryLater(position: PartitionPosition, error: Error): void {
     if (position.isRemoved) return
     // The error may come from the replica. The leader is asked next.
@@ -120,7 +117,7 @@ export class UnreadPartitions {
     this.#options.wakeAt(position.notBeforeMs)
   }
 
-  /** Requests the metadata of a topic that the client has forgotten. A refresh does not include it. */
+  /** Requests the metadata of an evicted topic, which a refresh does not include. */
   #findTopic(topic: string): void {
     const options = { timeoutMs: 0, autoCreate: false, signal: this.#options.signal }
     this.#client.metadata.find(topic, options).catch(() => {})

@@ -45,7 +45,7 @@ export interface SenderOptions {
   readonly requestBytesMax: number
   readonly requestTimeoutMs: number
   readonly deliveryTimeoutMs: number
-  /** Whether callers wait until batches have left. */
+  /** Whether callers are waiting for buffer space. */
   readonly isFull: () => boolean
   /** Called for each batch that has its outcome. */
   readonly onSettled: (batch: ProducerBatch) => void
@@ -58,9 +58,9 @@ export interface SenderTransactions extends ProduceTransactions {
   admits(queue: PartitionQueue): boolean
 }
 
-/** In flight to one broker. */
+/** The maximum number of requests in flight to one broker. */
 const REQUESTS_MAX = 5
-/** Between two checks for batches that have run out of time, in ms. */
+/** The interval between checks for expired batches, in ms. */
 const SWEEP_INTERVAL_MS = 1000
 
 /** The first wait if the producer's last transaction has not reached the partition yet, in ms. */
@@ -71,7 +71,7 @@ interface Target {
   readonly connection: BrokerConnection
 }
 
-/** The broker that has answered, and the brokers that its response names. */
+/** The broker that responded, and the endpoints in its response. */
 type Answerer = Omit<ToldLeader, 'leader'>
 
 export class Sender {
@@ -133,7 +133,7 @@ export class Sender {
     while (!signal.aborted && this.#isUnderWay) await this.#idle.wait({ signal })
   }
 
-  /** Fails all batches without an outcome, for good. */
+  /** Permanently fails all pending batches. */
   dispose(error: Error): void {
     this.#disposing.abort(error)
     this.#timer?.cancel()
@@ -186,7 +186,7 @@ export class Sender {
     return groups.size > 0
   }
 
-  /** Returns the broker to send to. If something is missing for that, returns null and starts to get it. */
+  /** Returns the broker to send to. If a prerequisite is missing, starts obtaining it and returns null. */
   #leaderOf(queue: PartitionQueue): number | null {
     if (queue.isEmpty) {
       this.#active.delete(queue)
@@ -213,7 +213,7 @@ export class Sender {
     }
   }
 
-  /** Tries until it succeeds. Meanwhile batches may run out of their delivery time. */
+  /** Retries until it succeeds. Batches may expire meanwhile. */
   async #obtainIdentity(): Promise<void> {
     const { signal } = this.#disposing
     try {
@@ -292,7 +292,7 @@ export class Sender {
   ): void {
     const { queue, topicId } = sent
     const reason = answer?.recordErrors[0]?.batchIndexErrorMessage ?? answer?.errorMessage ?? null
-    const failure = produceError(sent, error, answer === undefined ? 'the broker left it out' : reason)
+    const failure = produceError(sent, error, answer === undefined ? 'the partition is missing from the response' : reason)
     if (failure.retriable && !isBusy(failure)) this.#leaders.refresh()
     const place = { topic: queue.topic, topicId, partition: queue.partition }
     const told = answer && { ...from, leader: answer.currentLeader }
@@ -307,7 +307,7 @@ export class Sender {
     this.#settle(batch, () => queue.succeeded(batch, { topic, partition, baseOffset, logAppendTimeMs }))
   }
 
-  /** Sends the batch again if that may help, and fails it otherwise. */
+  /** Retries the batch if the error is retriable, and fails it otherwise. */
   #onFailure({ queue, batch }: SentBatch, error: Error, { atOnce } = { atOnce: false }): void {
     if (batch.isSettled) return
     if (isTooLarge(error) && batch.recordCount > 1) return queue.replace(batch, this.#options.split(batch))
@@ -355,7 +355,7 @@ export class Sender {
     this.#options.onSettled(batch)
   }
 
-  /** Fails batches that have run out of their delivery time. */
+  /** Fails batches whose delivery timeout has expired. */
   #sweep(nowMs: number): void {
     this.#sweptMs = nowMs
     for (const queue of this.#active) {
@@ -370,7 +370,7 @@ export class Sender {
     const cause = this.#unreachable.get(leaderId) ?? lastError
     const error = this.#client.metadata.topic(queue.topic)?.error ?? 'NONE'
     const reason =
-      cause?.message ?? (error === 'NONE' ? 'its leader could not be reached' : `the topic answers ${error}`)
+      cause?.message ?? (error === 'NONE' ? 'its leader could not be reached' : `the topic's metadata has the error ${error}`)
     const where = `"${queue.topic}-${queue.partition}"`
     const text = `Cannot deliver to ${where} in ${this.#options.deliveryTimeoutMs} ms: ${reason}`
     return new DeliveryTimeoutError(text, cause === null ? {} : { cause })

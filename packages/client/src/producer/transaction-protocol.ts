@@ -31,11 +31,11 @@ import type { ProducerIdentity } from './producer-batch.ts'
 
 export interface TransactionProtocolOptions {
   readonly client: Client
-  /** Its connections carry the requests. */
+  /** The lane whose connections carry the requests. */
   readonly lane: Lane
   readonly transactionalId: string
   readonly transactionTimeoutMs: number
-  /** For all attempts of one request together, in ms. */
+  /** The timeout for all attempts of one request together, in ms. */
   readonly timeoutMs: number
   /** Ends all waits. */
   readonly signal: AbortSignal
@@ -46,9 +46,9 @@ export interface TransactionProtocolOptions {
 }
 
 /**
- * The coordinator answers CONCURRENT_TRANSACTIONS until all partitions of the last transaction have its marker. That
- * takes a few milliseconds. The pause does not grow: if another producer with this transactional id is still active, it
- * begins its next transaction at once, and this one has to come before that.
+ * The coordinator returns CONCURRENT_TRANSACTIONS until the previous transaction's markers are written, which takes a few milliseconds. The
+ * backoff does not grow: if another producer with this transactional id is still active, it begins its next transaction immediately, and
+ * this producer must get in before that.
  */
 const BUSY_RETRY_MS = 20
 /** The last versions for a producer that adds partitions and groups itself. */
@@ -60,7 +60,7 @@ const COMMIT_OFFSETS_VERSION_1_MAX = 4
 const PRODUCE_VERSION_2_MIN = 12
 const END_VERSION_2_MIN = 5
 const COMMIT_OFFSETS_VERSION_2_MIN = 5
-/** Newer versions have ids of topics in place of names. */
+/** Newer versions identify topics by id. */
 const COMMIT_OFFSETS_BY_NAME_VERSION_MAX = 5
 /** The first version that can name the member. */
 const MEMBER_VERSION_MIN = 3
@@ -70,7 +70,7 @@ const MEMBER_VERSION_MIN = 3
  */
 const KEEP_IDENTITY_VERSION_MIN = 3
 
-/** For the abort when the producer is closed, in ms. */
+/** The timeout for the abort when the producer is closed, in ms. */
 const LEAVE_TIMEOUT_MS = 5_000
 
 const FENCED: readonly ErrorName[] = ['PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH']
@@ -84,7 +84,7 @@ const WITHOUT_REASON: readonly ErrorName[] = ['NONE', 'OPERATION_NOT_ATTEMPTED']
 
 const ADVICE: Partial<Record<ErrorName, string>> = {
   INVALID_TRANSACTION_TIMEOUT: "transactionTimeoutMs is above the broker's transaction.max.timeout.ms",
-  TRANSACTIONAL_ID_AUTHORIZATION_FAILED: 'ask for the right to write with this transactional id',
+  TRANSACTIONAL_ID_AUTHORIZATION_FAILED: 'grant the Write ACL on this transactional id',
   INVALID_TXN_STATE: 'the coordinator has aborted the transaction, probably after transactionTimeoutMs',
 }
 
@@ -100,8 +100,8 @@ export class TransactionProtocol {
   readonly #added = new Set<PartitionQueue>()
   readonly #toAdd = new Set<PartitionQueue>()
   /**
-   * The transaction is aborted, and the next epoch is missing. The coordinator may have it already, and would take another request to abort
-   * for that of an old producer.
+   * The transaction is aborted, but the next epoch has not been received. The coordinator may have bumped it already, and would treat
+   * another abort request as coming from a fenced producer.
    */
   #isAborted = false
   #isAdding = false
@@ -143,8 +143,8 @@ export class TransactionProtocol {
   }
 
   /**
-   * As `begin`, again and again while it is needed and brokers are away. Never rejects. After transactionTimeoutMs the
-   * coordinator ends the transaction by itself.
+   * Like `begin`, retried while it is needed and brokers are unavailable. Never rejects. After transactionTimeoutMs the coordinator ends
+   * the transaction itself.
    */
   async prepare({ isNeeded }: { isNeeded: () => boolean }): Promise<void> {
     const { client, signal, transactionTimeoutMs } = this.#options
@@ -223,21 +223,21 @@ export class TransactionProtocol {
       if (!isRetriable(error)) throw error
       const { transactionalId, timeoutMs } = this.#options
       const reason = error instanceof Error ? error.message : String(error)
-      const text = `Cannot tell whether the transaction of "${transactionalId}" was committed, after ${timeoutMs} ms: ${reason}`
+      const text = `Cannot determine whether the transaction of "${transactionalId}" was committed, after ${timeoutMs} ms: ${reason}`
       throw new DeliveryTimeoutError(text, { cause: error })
     }
   }
 
   /**
-   * With version 2 a commit is refused as fenced in two cases: another producer has taken over, or the coordinator has aborted the
-   * transaction after transactionTimeoutMs. An abort tells which: in the first case it rejects with ProducerFencedError.
+   * With version 2, a commit is rejected as fenced in two cases: another producer has taken over, or the coordinator has aborted the
+   * transaction after transactionTimeoutMs. An abort distinguishes them: in the first case it rejects with ProducerFencedError.
    */
   async #timedOut(): Promise<ProtocolError> {
     await this.abort()
     return new ProtocolError('INVALID_TXN_STATE', this.#text('commit the transaction', 'INVALID_TXN_STATE'))
   }
 
-  /** Aborts the open transaction. If it is not known how a transaction has ended, this settles it. */
+  /** Aborts the open transaction. Also resolves a transaction whose outcome is unknown. */
   async abort(): Promise<void> {
     if (!this.#isStarted) return
     this.#adding.abort(new Error('The transaction is aborted'))

@@ -1,4 +1,4 @@
-/** Owns the types for all assignors of the classic protocol, and the orders that they share. Pure. */
+/** The types and sort orders that the assignors of the classic protocol share. Pure. */
 import type { GroupPartition } from './membership.ts'
 
 export interface AssignorMember {
@@ -7,7 +7,7 @@ export interface AssignorMember {
   readonly topics: readonly string[]
   readonly owned: readonly GroupPartition[]
   readonly generation: number
-  /** Where the member runs, as in the brokers' `broker.rack`; null if it does not say. */
+  /** The member's rack, matching the brokers' `broker.rack`, or null if it has none. */
   readonly rack: string | null
 }
 
@@ -20,8 +20,8 @@ export type PartitionRacks = ReadonlyMap<string, readonly ReadonlySet<string>[]>
 export type Assignment = ReadonlyMap<string, readonly GroupPartition[]>
 
 /**
- * Returns an entry for every member, also for one without partitions. With `racks`, members get partitions that have a
- * replica in their rack, as far as the shares stay equal (KIP-881).
+ * Returns an entry for every member, even one without partitions. With `racks`, members are assigned partitions that have a replica in
+ * their rack, as long as the assignment stays balanced (KIP-881).
  */
 export type Assignor = (
   members: readonly AssignorMember[],
@@ -29,15 +29,15 @@ export type Assignor = (
   options?: { readonly racks?: PartitionRacks },
 ) => Assignment
 
-/** In the order of topics, then partitions. */
+/** Returns all partitions, sorted by topic and partition. */
 export function allPartitions(counts: PartitionCounts): GroupPartition[] {
   const topics = [...counts].sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0))
   return topics.flatMap(([topic, count]) => Array.from({ length: count }, (_, partition) => ({ topic, partition })))
 }
 
 /**
- * Static members by instance id, so that they get the same partitions after a restart. Then the others, whose ids are
- * new after each start, so that they change nothing for the static ones.
+ * Sorts static members first, by instance id, so that they get the same partitions after a restart. Dynamic members come last, so that
+ * their changing ids do not affect the static ones.
  */
 export function inOrder(members: readonly AssignorMember[]): AssignorMember[] {
   const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)
@@ -48,7 +48,7 @@ export function inOrder(members: readonly AssignorMember[]): AssignorMember[] {
   })
 }
 
-/** Whether it makes a difference which of these members reads which of these partitions. */
+/** Whether rack-aware assignment can make a difference for these members and partitions. */
 export function racksMatter(
   members: readonly AssignorMember[],
   partitions: readonly ReadonlySet<string>[] | undefined,

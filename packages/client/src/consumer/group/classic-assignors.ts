@@ -16,7 +16,7 @@ import { rangeAssignor } from './range-assignor.ts'
 import { cooperativeStickyAssignor, stickyAssignor } from './sticky-assignor.ts'
 import { Subscribers } from './subscribers.ts'
 
-/** How the classic protocol spreads partitions over the members of a group. */
+/** The partition assignment strategy for the classic protocol. */
 export type AssignorName = 'range' | 'roundrobin' | 'sticky' | 'cooperative-sticky' | 'RoundRobinAssigner'
 
 export const ASSIGNORS: Readonly<Record<AssignorName, Assignor>> = {
@@ -27,7 +27,7 @@ export const ASSIGNORS: Readonly<Record<AssignorName, Assignor>> = {
   RoundRobinAssigner: roundRobinAssignor,
 }
 
-/** Assigns the partitions of all topics in turn, and passes over members that do not subscribe to the topic. */
+/** Assigns the partitions of all topics round-robin, skipping members that do not subscribe to the topic. */
 function roundRobinAssignor(members: readonly AssignorMember[], counts: PartitionCounts): Assignment {
   const shares = new Map<string, GroupPartition[]>(members.map(({ memberId }) => [memberId, []]))
   const ordered = inOrder(members)

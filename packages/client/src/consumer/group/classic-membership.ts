@@ -37,7 +37,7 @@ import {
 import { SubscribedTopics } from './subscribed-topics.ts'
 import { WakeableSleep } from './wakeable-sleep.ts'
 
-/** The time for a response to JoinGroup beyond the rebalance timeout, in ms. It covers the group's initial delay. */
+/** The JoinGroup timeout beyond the rebalance timeout, in ms. It covers the group's initial delay. */
 const REBALANCE_MARGIN_MS = 10_000
 /** Between two checks of the subscribed topics, in ms. */
 const WATCH_INTERVAL_MS = 1_000
@@ -45,7 +45,7 @@ const WATCH_INTERVAL_MS = 1_000
 const LEAVE_LIST_VERSION_MIN = 3
 
 export interface ClassicOptions extends MembershipOptions {
-  /** The preferred one first. */
+  /** In order of preference. */
   readonly assignors: readonly AssignorName[]
   readonly heartbeatIntervalMs: number
 }
@@ -107,7 +107,7 @@ export class ClassicMembership implements Membership {
     this.#askToJoin()
   }
 
-  /** A static member does not leave. Within its session it can come back to the same partitions. */
+  /** A static member does not leave, so that it can return to the same partitions within its session timeout. */
   async leave({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     const memberId = this.#memberId
     const { coordinator, groupInstanceId } = this.#options
@@ -128,7 +128,7 @@ export class ClassicMembership implements Membership {
     })
   }
 
-  /** From one join to the next. If it fails half-way, it has already asked for another join. */
+  /** Runs one generation, from one join to the next. If it fails partway, it has already requested a rejoin. */
   async #round(): Promise<void> {
     if (this.#isEager && this.#owned.length > 0) await this.#revoke(this.#owned)
     this.#beating.abort()
@@ -191,8 +191,7 @@ export class ClassicMembership implements Membership {
       protocolName: joined.protocolName,
       assignments: await this.#share(joined),
     }
-    // As for heartbeats. If the group's leader is slow, the member joins again and waits here again, without a
-    // rebalance.
+    // The same timeout as for heartbeats. If the group's leader is slow, the member rejoins and waits here again, without a rebalance.
     const timeoutMs = sessionTimeoutMs / 2
     const codes = ({ errorCode }: { errorCode: number }): number[] => [errorCode]
     const answer = await this.#attempt(
@@ -204,10 +203,7 @@ export class ClassicMembership implements Membership {
     return error === 'NONE' ? decodeAssignment(answer.assignment) : null
   }
 
-  /**
-   * Returns the assignment of all members. It is empty if this member is not the leader, or if a leader has come back
-   * to a stable group.
-   */
+  /** Returns the assignment of all members. It is empty if this member is not the leader, or if a leader has rejoined a stable group. */
   async #share(joined: Joined): Promise<{ memberId: string; assignment: Buffer }[]> {
     this.#shared = null
     if (joined.leader !== this.#memberId) return []
@@ -355,7 +351,7 @@ export class ClassicMembership implements Membership {
   }
 }
 
-/** A member whose subscription cannot be read gets no partitions. Otherwise it would end each leader of the group. */
+/** A member with an unreadable subscription gets no partitions. Otherwise it would crash every leader of the group. */
 function readSubscription(metadata: Buffer, assignor: string): MemberSubscription {
   try {
     return decodeSubscription(metadata, assignor)

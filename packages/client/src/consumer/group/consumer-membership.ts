@@ -1,17 +1,16 @@
 /**
- * Owns one member of a group with the consumer protocol (KIP-848): the heartbeats that join, stay and leave, and the
- * way from its current partitions to those that the coordinator has assigned.
+ * One member of a group with the consumer protocol (KIP-848): the heartbeats that join, stay and leave, and the reconciliation of its
+ * current partitions with the target assignment.
  *
- * 1. Partitions that go are revoked: the program has processed their records, and the offsets are committed.
- * 2. A heartbeat with the remaining partitions is sent at once, so that other members get the revoked ones.
- * 3. New partitions are read from then on, and acknowledged in the same way.
+ * 1. Removed partitions are revoked: the application finishes their records, and the offsets are committed.
+ * 2. A heartbeat with the remaining partitions is sent immediately, so that other members get the revoked ones.
+ * 3. New partitions are consumed from then on, and acknowledged in the same way.
  *
- * Other heartbeats do not list partitions. After an error the next heartbeat contains everything again, because the
- * coordinator may not have received the last one.
+ * Other heartbeats do not list partitions. After an error the next heartbeat is a full one, because the coordinator may not have received
+ * the previous one.
  *
- * Kafka's coordinator refuses a member with a group instance id that a live member holds. It also refuses the holder
- * itself, if that was fenced or does not know that it had joined. So a refused member releases the instance id, which
- * only its holder can do, and joins again.
+ * Kafka's coordinator rejects a member with a group instance id that a live member holds. It also rejects the holder itself, if that was
+ * fenced or does not know that it had joined. So a rejected member releases the instance id, which only its holder can do, and rejoins.
  */
 
 import { getOrInsert, randomUuid } from '@ottla/base'
@@ -37,7 +36,7 @@ interface IdentifiedPartition extends GroupPartition {
 
 const JOIN_EPOCH = 0
 const LEAVE_EPOCH = -1
-/** A static member leaves and will be back. */
+/** The epoch with which a static member leaves temporarily. */
 const LEAVE_FOR_A_WHILE_EPOCH = -2
 /** Until the coordinator sends its own interval, in ms. */
 const HEARTBEAT_INTERVAL_MS = 3_000
@@ -159,7 +158,7 @@ export class ConsumerMembership implements Membership {
       topicPartitions: saidOwned === null ? null : byId(saidOwned),
       ...(isAll ? { rebalanceTimeoutMs, serverAssignor, rackId } : {}),
       ...(isAll && !isPattern ? { subscribedTopicNames: subscription.topics } : {}),
-      // For the coordinator null means "unchanged". So an empty list says that there are no names.
+      // To the coordinator, null means "unchanged", so an empty list is needed to clear the topic names.
       ...(isAll && isPattern
         ? { subscribedTopicRegex: subscription.pattern, subscribedTopicNames: [] as string[] }
         : {}),
@@ -171,7 +170,7 @@ export class ConsumerMembership implements Membership {
     const target: IdentifiedPartition[] = []
     for (const { topicId, partitions } of topicPartitions) {
       const topic = await this.#nameOf(topicId)
-      // The next heartbeat contains everything, and the coordinator answers it with the assignment.
+      // The next heartbeat is a full one, and its response contains the assignment.
       if (topic === null) this.#saysAll = true
       else target.push(...partitions.map((partition) => ({ topicId, topic, partition })))
     }

@@ -40,7 +40,7 @@ export interface MemberSubscription {
   readonly owned: readonly GroupPartition[]
   /** The generation of the assignment with these partitions; −1 when unknown. */
   readonly generation: number
-  /** Null if the member does not say where it runs. */
+  /** Null if the member has no rack. */
   readonly rack: string | null
 }
 
@@ -58,10 +58,10 @@ export function encodeSubscription(subscription: MemberSubscription, options: { 
 }
 
 /**
- * Reads what a member has sent for this assignor. Throws DecodeError.
+ * Decodes a member's subscription for this assignor. Throws DecodeError.
  *
- * Only `sticky` reads the user data. For `cooperative-sticky` they would be partitions that the member still has, and has
- * to revoke before another one gets them. But an eager member has revoked them already: nobody would get them.
+ * Only `sticky` reads the user data. `cooperative-sticky` would treat them as partitions that the member still owns and must revoke before
+ * they are reassigned. But an eager member has already revoked them, so they would stay unassigned.
  */
 export function decodeSubscription(bytes: Buffer, assignor: string): MemberSubscription {
   const { topics, userData, ownedPartitions, generationId, rackId } = decodeVersioned(
@@ -72,7 +72,7 @@ export function decodeSubscription(bytes: Buffer, assignor: string): MemberSubsc
   const rack = rackId === '' ? null : rackId
   if (ownedPartitions.length > 0 || userData === null || assignor !== 'sticky')
     return { topics, owned: fromTopics(ownedPartitions), generation: generationId, rack }
-  // In another format they are ignored.
+  // User data in another format is ignored.
   const sticky = decodeSticky(userData)
   return { topics, owned: fromTopics(sticky.previousAssignment), generation: sticky.generation, rack }
 }

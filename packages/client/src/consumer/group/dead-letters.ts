@@ -1,14 +1,13 @@
 /**
- * Owns the records of a dead-letter topic: a record whose handler has failed for good, with headers that say where it was and
- * why it failed. Names and encodings are those of Spring's DeadLetterPublishingRecoverer, so that its tools can read them:
- * numbers are big-endian integers, everything else is text.
+ * Builds dead letters: records whose last attempt has failed, with headers for their origin and the error. Names and encodings are those of
+ * Spring's DeadLetterPublishingRecoverer, so that its tools can read them: numbers are big-endian integers, and everything else is text.
  */
 import { inspect } from 'node:util'
 import type { ProducerRecord } from '../../producer/producer-record.ts'
 import type { ConsumerRecord } from '../fetched-batch.ts'
 
 export interface DeadLetterOptions {
-  /** Stores the records, such as a `Producer`. Offsets are committed after its `send` has resolved. */
+  /** Sends the dead letters; usually a `Producer`. Offsets are committed after its `send` has resolved. */
   readonly producer: { send(topic: string, record: ProducerRecord): Promise<unknown> }
   /** The topic, or a function that returns it. */
   readonly topic: string | ((record: ConsumerRecord, error: unknown) => string)
@@ -17,13 +16,15 @@ export interface DeadLetterOptions {
 export interface Failure {
   readonly error: unknown
   readonly group: string
-  /** Whether the broker has set the timestamps of the topic, and not the producer. */
+  /** Whether the topic uses LogAppendTime. */
   readonly isLogAppendTime: boolean
 }
 
 const PREFIX = 'kafka_dlt-'
 const EXCEPTION = `${PREFIX}exception-`
-/** Of each header about the error, in characters. An error that quotes its record must not make the dead letter too large to store. */
+/**
+ * The maximum length of each error header, in characters. An error that quotes its record must not make the dead letter too large to store.
+ */
 const ERROR_TEXT_LENGTH_MAX = 8192
 
 /** The headers of an earlier error are replaced. Those of an earlier topic stay in front of the new ones. */
@@ -45,7 +46,7 @@ export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppend
   return { key, value, headers }
 }
 
-/** In place of the name of a Java class there is the name of the error. */
+/** The error's name takes the place of the Java class name. */
 export function described(error: unknown): Record<string, unknown> {
   if (!(error instanceof Error)) return { fqcn: typeof error, message: messageOf(error) }
   const { name, message, stack = '', cause } = error
@@ -53,14 +54,14 @@ export function described(error: unknown): Record<string, unknown> {
   return { fqcn: name, ...reason, message, stacktrace: stack }
 }
 
-/** Libraries set the properties of an error to anything, such as a list of messages. The end of a long stack has its frames. */
+/** Libraries set an error's properties to arbitrary values, such as a list of messages. The end of a long stack contains its frames. */
 export function errorText(property: unknown): string {
   const text = messageOf(property)
   if (text.length <= ERROR_TEXT_LENGTH_MAX) return text
   return `${text.slice(0, ERROR_TEXT_LENGTH_MAX / 2 - 1)}…${text.slice(-ERROR_TEXT_LENGTH_MAX / 2)}`
 }
 
-/** For what a handler throws that is no Error, as NestJS does with `{ status, message }`. */
+/** Returns a message for a thrown value that is not an Error, such as NestJS's `{ status, message }`. */
 export function messageOf(thrown: unknown): string {
   if (typeof thrown !== 'object' || thrown === null) return String(thrown)
   const { message } = thrown as { readonly message?: unknown }

@@ -43,7 +43,7 @@ export class Deliveries {
   readonly #partitions: OwnedPartitions
   readonly #current = new Set<Delivery>()
   readonly #timers: Timers
-  /** What the application does while nothing reads. */
+  /** Tracks the application's processing time while no reader is active. */
   #elsewhere = new Work()
   /** The partition of a batch that a loop did not finish. */
   #left: OwnedPartition | null = null
@@ -76,7 +76,7 @@ export class Deliveries {
     return this.#reader !== NO_READER
   }
 
-  /** What can take too long. */
+  /** The work that is subject to the processing timeout. */
   get works(): Iterable<Work> {
     if (this.#partitions.areAllPaused) return []
     return this.areRead ? this.#current : [this.#elsewhere]
@@ -103,7 +103,7 @@ export class Deliveries {
     this.#reader = NO_READER
   }
 
-  /** The call that may be waiting for the caller; null if the caller is no handler. */
+  /** The call that may be waiting for the caller, or null if the caller is not a handler. */
   get ofCaller(): HandlerCall | null {
     return this.callers.value?.call ?? null
   }
@@ -132,7 +132,7 @@ export class Deliveries {
     }
   }
 
-  /** The application does not work on the batch any more. If it has not finished it, the rest is the partition's next batch. */
+  /** Ends a delivery. If the batch is unfinished, its rest becomes the partition's next batch. */
   end(delivery: Delivery): void {
     const { owned, batch, isExhausted } = delivery
     delivery.hasEnded = true

@@ -1,4 +1,4 @@
-/** Owns the records of one leased batch while the application works on them. What counts as processed is up to partition-progress.ts. */
+/** The records of one leased batch while the application processes them. partition-progress.ts decides which are processed. */
 import { Notifier } from '@ottla/base'
 import type { ConsumerRecord, FetchedBatch, SingleRecords } from '../fetched-batch.ts'
 import type { OwnedPartition } from './owned-partition.ts'
@@ -10,21 +10,21 @@ export class Delivery extends Work {
   readonly progress: PartitionProgress
   readonly lease: Lease
   readonly batch: FetchedBatch
-  /** Of the progress when the delivery began. */
+  /** The generation of the progress when the delivery began. */
   readonly generation: number
   #records: SingleRecords | null = null
   /** The application may have views of the batch. */
   #isShown = false
   #isExhausted = false
   #abortReason: Error | null = null
-  /** Of the running handler calls that have asked for their signal. */
+  /** The controllers of the running handler calls that have accessed their signal. */
   #controllers: Set<AbortController> | null = null
   /** Running handler calls that have not called `leave`. */
   #busyCount = 0
   #hasLeavingCall = false
   readonly #blocked = new Notifier()
   hasEnded = false
-  /** The rest of the batch comes again after this time, in ms. */
+  /** The rest of the batch is redelivered after this time, in ms. */
   pauseMs = 0
 
   /** Returns null if the batch has nothing to deliver. */

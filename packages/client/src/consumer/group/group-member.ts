@@ -1,9 +1,9 @@
 /**
- * Owns one stay of a consumer in its group, from the first heartbeat until it has left: it reads the partitions that the
- * membership (…-membership.ts) gets from the group, commits what the program has processed, and releases partitions.
+ * One membership of a consumer in its group, from the first heartbeat until it leaves: consumes the partitions that the group protocol
+ * (…-membership.ts) assigns, commits what the application has processed, and releases partitions.
  *
- * A partition that is revoked waits until the program has processed its current record or batch, so that the next member
- * begins after it. Heartbeats continue meanwhile. If the program is too slow with a record or batch, the member leaves.
+ * A revocation waits until the application has processed its current record or batch, so that the next owner starts after it. Heartbeats
+ * continue meanwhile. If the application exceeds the processing timeout, the member leaves.
  */
 
 import { randomUuid } from '@ottla/base'
@@ -36,7 +36,7 @@ const SESSION_TIMEOUT_MS = 45_000
 const HEARTBEAT_INTERVAL_MS_MAX = 3_000
 export const PROCESSING_TIMEOUT_MS = 300_000
 const COMMIT_INTERVAL_MS = 5_000
-/** For handlers to end, for the last commit, and for leaving the group, in ms each. */
+/** The timeout for each step of leaving, in ms: finishing the handlers, the last commit, and the leave request. */
 const LEAVE_TIMEOUT_MS = 5_000
 
 export interface GroupMemberOptions {
@@ -63,7 +63,7 @@ export class GroupMember implements CallHost {
   readonly #callbacks = new RebalanceCallbacks((error) => void this.#end(error))
   #leaving: Promise<void> | null = null
   #endReason: Error | null = null
-  /** Whether a reader has got the error that ended the member. */
+  /** Whether a reader has received the error that ended the member. */
   #hasToldError = false
 
   /** Begins to join. */
@@ -118,9 +118,9 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Whether the next reader may join again: an error has ended this member, and the program knows of it. A program that reads
-   * nothing for too long need not have been told. Nothing replaces a member whose client has ended, or whose instance id another
-   * program has taken: the two would throw each other out for ever.
+   * Whether the next reader may rejoin: an error ended this member, and the application has received it. An application that exceeded the
+   * processing timeout without reading need not have received it. A member is not replaced if its client is closed, or if another instance
+   * has taken its instance id: the two would fence each other indefinitely.
    */
   get isReplaceable(): boolean {
     const error = this.#endReason
@@ -258,8 +258,8 @@ export class GroupMember implements CallHost {
     this.partitions.leaveBehind(left)
     // Earlier commits may still be retried. They must end before the next member of the partition commits.
     await this.#commits.underWay
-    // An async handler counts as processed some microtasks after it has returned. The callback may commit, and must not run in between.
-    // Only a timer has a task of its own: `soon` and `endOfTurn` may resume a handler together with the callback.
+    // An async handler is marked as processed a few microtasks after it returns. The callback may commit, and must not run in between. Only
+    // a timer has a task of its own: `soon` and `endOfTurn` may resume a handler together with the callback.
     if (this.#options.onRevoked !== undefined && this.#options.autoCommit === false)
       await this.#client.ports.timers.sleep(0)
     await this.#callbacks.call(this.#options.onRevoked, () => left.filter((owned) => owned.revoke()))
@@ -308,7 +308,7 @@ export class GroupMember implements CallHost {
   #onSlow(timeoutMs: number): void {
     void this.#end(
       new ProcessingTimeoutError(
-        `Left group "${this.#options.group}": the program asked for no records in ${timeoutMs} ms; ` +
+        `Left group "${this.#options.group}": the application requested no records in ${timeoutMs} ms; ` +
           'do less between two batches, or raise processingTimeoutMs',
       ),
     )
@@ -348,7 +348,7 @@ export class GroupMember implements CallHost {
     this.#ending.abort(error)
     for (const owned of going) owned.lose()
     await this.#bounded(async () => await this.#running)
-    // If the group cannot be told, it removes the member when its session ends.
+    // If the request fails, the group removes the member when its session expires.
     await this.#bounded(async (signal) => await this.#membership.leave({ signal }))
     this.partitions.remove(going)
     this.deliveries.callers.disable()
@@ -356,11 +356,11 @@ export class GroupMember implements CallHost {
     this.#client.connections.closeLane(this.#lane)
   }
 
-  /** Gives up after LEAVE_TIMEOUT_MS. */
+  /** Times out after LEAVE_TIMEOUT_MS. */
   async #bounded(act: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const late = new AbortController()
     const timer = this.#client.ports.timers.after(LEAVE_TIMEOUT_MS, () =>
-      late.abort(new Error('Leaving took too long')),
+      late.abort(new Error('Timed out leaving the group')),
     )
     try {
       await unlessAborted(act(late.signal), late.signal)
@@ -397,8 +397,8 @@ class RebalanceCallbacks {
   }
 
   /**
-   * Resolves when the callback has ended. `partitions` is called when the callback's turn comes. If it returns none,
-   * the callback is left out.
+   * Resolves when the callback has finished. `partitions` is evaluated when the callback's turn comes. If it returns none, the callback is
+   * skipped.
    */
   async call(callback: Callback | undefined, partitions: () => readonly GroupPartition[]): Promise<void> {
     if (callback === undefined) return

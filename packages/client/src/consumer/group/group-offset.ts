@@ -7,7 +7,7 @@ export interface StoredOffset {
 }
 
 interface Doubt {
-  /** What the group had before the commit in doubt. */
+  /** The group's offset before the in-doubt commit. */
   readonly before: StoredOffset | null
   /** The largest offset of such a commit. A lower one must not replace it. */
   floor: number | null
@@ -27,12 +27,12 @@ export class GroupOffset {
     return this.#committed?.offset ?? null
   }
 
-  /** A commit has failed, and may be stored all the same. */
+  /** Whether a commit has failed but may still have been stored. */
   get isInDoubt(): boolean {
     return this.#doubt !== null
   }
 
-  /** Whether a commit of this offset could change the group's, and would not move it back behind a commit in doubt. */
+  /** Whether committing this offset could change the group's offset, without moving it below an in-doubt commit. */
   needs(offset: number): boolean {
     if (offset === this.#committed?.offset && this.#sentOffset === null) return false
     return offset >= (this.#doubt?.floor ?? 0)
@@ -58,7 +58,7 @@ export class GroupOffset {
     this.#committed = null
   }
 
-  /** The log was truncated, so lower offsets are right. */
+  /** Allows lower offsets again, after the log was truncated. */
   dropFloor(): void {
     if (this.#doubt !== null) this.#doubt.floor = null
   }
@@ -68,8 +68,8 @@ export class GroupOffset {
   }
 
   /**
-   * Ends the doubt with what the group has. Returns whether that comes from a commit in doubt. An earlier offset may be above those in
-   * doubt, after a seek or a truncation. After a truncation it may also be the same, with another leader epoch.
+   * Resolves the doubt with the group's committed offset. Returns whether that offset comes from an in-doubt commit. An earlier offset may
+   * be higher than those in doubt, after a seek or a truncation. After a truncation it may also be equal, with another leader epoch.
    */
   resolve(committed: StoredOffset | undefined): boolean {
     const doubt = this.#doubt

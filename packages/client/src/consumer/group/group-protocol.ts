@@ -8,7 +8,7 @@ import type { Coordinator } from '../../coordinator.ts'
 import { UnsupportedVersionError } from '../../errors.ts'
 import { retryRequest } from '../../retry.ts'
 
-/** For finding the coordinator, in ms. */
+/** The timeout for finding the coordinator, in ms. */
 const JOIN_TIMEOUT_MS = 60_000
 
 /** Also finds the coordinator, so that errors of the group are reported before the member joins. */

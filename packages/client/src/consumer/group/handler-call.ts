@@ -1,7 +1,4 @@
-/**
- * Owns one call of a handler, and the context that the handler gets. A record in progress counts for a commit or a transaction only through
- * its own call.
- */
+/** One handler invocation and its context. Only its own call can include a record in progress in a commit or a transaction. */
 import { UsageError } from '../../errors.ts'
 import type { Delivery } from './delivery.ts'
 import type { NewOffset } from './offset-requests.ts'
@@ -12,7 +9,7 @@ import type { OffsetSource, PendingCommit, SendOffsets } from './pending-commit.
  * the call's record or batch with the transaction.
  */
 export interface HandlerContext {
-  /** 1 at first, and one more after each failure for which the record was to blame. */
+  /** The attempt number, starting at 1. Only failures caused by the record increase it. */
   readonly attempt: number
   /**
    * Aborts when the call should end early: the partition is revoked or lost, the application has called `seek`, or `forEach` stops. If the
@@ -20,9 +17,9 @@ export interface HandlerContext {
    */
   readonly signal: AbortSignal
   /**
-   * Counts the call's record or batch as processed, and commits the offset of its partition. With `concurrency: { keys }` that offset stays
-   * below the first record that is not processed. After the call has ended, it commits only what is processed. Rejects with ProtocolError,
-   * for example if the member no longer has the partition.
+   * Marks the call's record or batch as processed, and commits the offset of its partition. With `concurrency: { keys }`, that offset does
+   * not pass the first unprocessed record. After the call has ended, commits only what is processed. Rejects with ProtocolError, for
+   * example if the partition is no longer assigned to the member.
    */
   readonly commit: () => Promise<void>
 }
@@ -91,7 +88,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     return this.#isProcessed
   }
 
-  /** The handler has used its signal, and was asked to end. */
+  /** Whether the handler has accessed its signal, and the signal has aborted. */
   get wasAborted(): boolean {
     return this.#controller !== null && this.#delivery.isAborted
   }

@@ -6,7 +6,7 @@ import type { Delivery } from './delivery.ts'
 import { type CallSettings, HandlerCall, type HandlerContext } from './handler-call.ts'
 import type { Retries } from './retries.ts'
 
-/** So many calls have an async context of their own in any case. Most applications that call `consumer.commit()` have done so by then. */
+/** The first this many calls always have their own async context. Most applications that call `consumer.commit()` have done so by then. */
 const EXCLUSIVE_CALLS_MIN = 10_000
 
 export type Handler<Item> = (item: Item, context: HandlerContext) => unknown
@@ -15,7 +15,7 @@ export interface HandlersOptions extends CallSettings {
   readonly deliveries: Deliveries
   readonly retries: Retries
   readonly timers: Timers
-  /** Whether the consumer commits by itself. */
+  /** Whether the consumer commits automatically. */
   readonly isAutoCommitted: boolean
   /** Called after each record. Returns a promise if the event loop needs a turn. */
   readonly turn: () => Promise<void> | null
@@ -47,7 +47,7 @@ export class Handlers {
       caller.isExact = true
       try {
         const waiting = handler(record, call)
-        // Awaiting nothing would cost as much as the record.
+        // An unconditional await would cost as much as processing the record.
         if (typeof (waiting as PromiseLike<unknown> | undefined)?.then === 'function') {
           caller.isExact = !isShared
           await waiting
@@ -87,7 +87,7 @@ export class Handlers {
     }
   }
 
-  /** For the record at this offset. */
+  /** Creates the call for the record at this offset. */
   newCall(delivery: Delivery, offset: number): HandlerCall {
     const attempt = this.options.retries.attemptAt(delivery, offset)
     return new HandlerCall(delivery, { settings: this.options, nextOffset: offset + 1, attempt })

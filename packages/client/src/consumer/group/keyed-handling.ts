@@ -1,7 +1,7 @@
 /**
- * Owns the calls of a handler for the records of one batch: those with different keys at the same time, those with one key one after
- * another. Records without a key have no order. When a handler fails, no further records are claimed; those that are claimed are handled,
- * except later ones with the same key. After an interrupt no call begins.
+ * Calls a handler for the records of one batch: concurrently for different keys, and in order for the same key. Records without a key are
+ * unordered. When a handler fails, no further records are claimed. Claimed records are still handled, except later ones with the same key.
+ * No call starts after an interrupt.
  */
 import { Notifier } from '@ottla/base'
 import type { ConsumerRecord } from '../fetched-batch.ts'

@@ -1,6 +1,6 @@
 /**
- * Owns the interface between a consumer and the two group protocols. A membership keeps the member in its group, and
- * says which partitions come and go. The consumer reads them. The file also has the errors that end a consumer.
+ * The interface between a consumer and the two group protocols. A membership keeps the member in its group, and reports assigned and
+ * revoked partitions, which the consumer reads. This file also defines the errors that are fatal to a consumer.
  */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
@@ -23,8 +23,8 @@ export interface MemberIdentity {
 /** What a membership asks of its consumer. */
 export interface MembershipHost {
   /**
-   * Stops to deliver records of these partitions. Resolves when the program has processed what it got and the offsets
-   * are committed, so that another member may get them. A call of `lose` ends the wait.
+   * Stops delivering records of these partitions. Resolves when the application has processed what it received and the offsets are
+   * committed, so that the partitions can be reassigned. A call of `lose` ends the wait.
    */
   revoke(partitions: readonly GroupPartition[]): Promise<void>
   /** Other members may already read all of our partitions. Stops to deliver records, and commits nothing. */
@@ -42,7 +42,7 @@ export interface MembershipOptions {
   /** For joins and heartbeats, so that they do not delay other requests. */
   readonly lane: Lane
   readonly subscription: Subscription
-  /** Where the program runs; null if it does not say. */
+  /** The client's rack, or null if it has none. */
   readonly rack: string | null
   readonly groupInstanceId: string | null
   readonly sessionTimeoutMs: number
@@ -56,25 +56,24 @@ export interface Membership {
   readonly identity: MemberIdentity
   /** Stays in the group until the signal aborts, or until `fail` was called. Never rejects. */
   run(signal: AbortSignal): Promise<void>
-  /** Tells the group that the member reads these topics from now on, and no others. */
+  /** Replaces the member's subscription. */
   subscribe(topics: readonly string[]): void
   /**
-   * Called after `run` has ended. Tells the group that the member leaves, so that the group need not wait for the end
-   * of the session.
+   * Called after `run` has ended. Notifies the group that the member is leaving, so that the group need not wait for the session timeout.
    */
   leave(options: { readonly signal: AbortSignal }): Promise<void>
 }
 
-/** Errors that the member cannot overcome, and what to do about them. */
+/** Errors that are fatal to the member, and what to do about them. */
 const ADVICE: Partial<Record<ErrorName, string>> = {
   FENCED_INSTANCE_ID: 'another member has taken over this group.instance.id: give each member one of its own',
   UNRELEASED_INSTANCE_ID:
     'a live member holds this group.instance.id: stop it, wait for its session to end, or give each member one of its own',
-  GROUP_MAX_SIZE_REACHED: 'the group has as many members as the broker lets it have',
+  GROUP_MAX_SIZE_REACHED: 'the group has reached the broker\'s maximum group size',
   INCONSISTENT_GROUP_PROTOCOL:
     "the group's other members share no assignor with this one, or use another protocol type",
   INVALID_SESSION_TIMEOUT: "sessionTimeoutMs lies outside the broker's group.min/max.session.timeout.ms",
-  UNSUPPORTED_ASSIGNOR: "the broker's group.consumer.assignors does not have the assignor",
+  UNSUPPORTED_ASSIGNOR: "the broker's group.consumer.assignors does not list the assignor",
   GROUP_ID_NOT_FOUND:
     'the id belongs to a group of another kind with members in it: use the classic protocol, or another id',
   UNSUPPORTED_VERSION: 'the broker does not serve this group protocol: use the classic protocol',

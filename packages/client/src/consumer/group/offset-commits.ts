@@ -24,10 +24,10 @@ interface CommitOptions {
   readonly signal?: AbortSignal
 }
 
-/** For all attempts together, in ms. */
+/** The timeout for all attempts together, in ms. */
 const COMMIT_TIMEOUT_MS = 60_000
 
-/** These errors pass when the rebalance is over and the member knows its new generation or epoch. */
+/** These errors clear when the rebalance is over and the member knows its new generation or epoch. */
 const REBALANCING: readonly ErrorName[] = ['REBALANCE_IN_PROGRESS', 'STALE_MEMBER_EPOCH']
 /** The group has removed the member, unless the member has joined again during the request. */
 const THROWN_OUT: readonly ErrorName[] = [
@@ -56,7 +56,7 @@ export class OffsetCommits {
     this.#losses++
   }
 
-  /** Rejects with ProtocolError, as a lost connection does if it lasts, or with the signal's reason. */
+  /** Rejects with ProtocolError, with a persistent connection error, or with the signal's reason. */
   async commit(offsets: readonly NewOffset[], options: CommitOptions): Promise<void> {
     if (offsets.length === 0) return
     const before = this.#turn
@@ -123,7 +123,7 @@ export class OffsetCommits {
   }
 }
 
-/** Whether a regular commit can ignore the error: it passes, or the membership reports it. */
+/** Whether a periodic commit can ignore the error, because it is transient or the membership reports it. */
 export function isPassing(error: unknown): boolean {
   if (!(error instanceof ProtocolError)) return isRetriable(error)
   const { error: name } = error

@@ -14,11 +14,11 @@ export interface CommittedOffset extends GroupPartition {
   /** −1 when unknown. */
   readonly leaderEpoch: number
   readonly metadata: string
-  /** The topic that the offset belongs to. Left out if it was asked for by its name. @internal */
+  /** The id of the topic that the offset belongs to. Absent if the offset was requested by topic name. @internal */
   readonly topicId?: string
 }
 
-/** A partition whose offset is asked for. With the id of its topic, the answer has no offset of an earlier topic of that name. */
+/** A partition whose offset is requested. With a topic id, the response excludes offsets of an earlier topic of the same name. */
 export interface AskedPartition extends GroupPartition {
   readonly topicId?: string
 }
@@ -27,7 +27,7 @@ export interface NewOffset extends GroupPartition {
   readonly offset: number
   readonly leaderEpoch?: number
   readonly metadata?: string
-  /** The topic that was read. A commit with it is refused if the topic was deleted and created again. @internal */
+  /** The id of the topic that was read. The commit is rejected if the topic has been recreated. @internal */
   readonly topicId?: string
 }
 
@@ -38,16 +38,14 @@ export interface OffsetOutcome extends GroupPartition {
 /** The offsets of a group that a transaction commits, and the member that has processed the records before them. */
 export interface GroupOffsets {
   readonly group: string
-  /**
-   * The member's id and its generation or epoch. With them, the group refuses the offsets if it has removed the member.
-   */
+  /** The member's id and its generation or epoch. With them, the group rejects the offsets if it has removed the member. */
   readonly memberId?: string
   readonly generation?: number
   readonly groupInstanceId?: string | null
   readonly offsets: readonly NewOffset[]
 }
 
-/** Newer versions have ids of topics in place of names. */
+/** Newer versions identify topics by id. */
 const BY_NAME_VERSION_MAX = 9
 /** From this version on a request can have several groups. */
 const GROUPS_VERSION_MIN = 8
@@ -83,7 +81,7 @@ export async function commitOnce(
   return answer.topics.flatMap(({ name, topicId, partitions }) =>
     partitions.map(({ partitionIndex: partition, errorCode }) => {
       const error = errorName(errorCode)
-      // For the callers it is the same whether the topic is unknown by its name or by its id.
+      // Callers do not distinguish an unknown topic name from an unknown topic id.
       const known = error === 'UNKNOWN_TOPIC_ID' ? 'UNKNOWN_TOPIC_OR_PARTITION' : error
       return { topic: name || names.get(topicId)!, partition, error: known }
     }),
@@ -98,7 +96,7 @@ export function checkOffsets(offsets: readonly NewOffset[], group: string): void
   throw new RangeError(`Cannot commit offset ${wrong.offset} of ${where}: give a whole number from 0 on`)
 }
 
-/** The offsets as OffsetCommit and TxnOffsetCommit name them: newer versions by the ids of topics. */
+/** Converts offsets to the form of OffsetCommit and TxnOffsetCommit, whose newer versions identify topics by id. */
 export function topicsOf(offsets: readonly NewOffset[], { byId }: { byId: boolean }) {
   return byId ? topicsById(offsets) : topicsByName(offsets)
 }
@@ -128,12 +126,12 @@ function topicsById(offsets: readonly NewOffset[]) {
 }
 
 /**
- * Makes one attempt. Partitions without a committed offset are left out. With `partitions` null, returns all offsets of
- * the group. Rejects with ProtocolError.
+ * Makes one attempt. Omits partitions without a committed offset. If `partitions` is null, returns all offsets of the group. Rejects with
+ * ProtocolError.
  *
- * A member must not begin before records that an open transaction is about to commit. So for a member the coordinator
- * answers UNSTABLE_OFFSET_COMMIT until the transaction has ended. Without an identity it answers at once, with what is
- * committed: a busy group is hardly ever without a transaction, and an operator wants to see its lag.
+ * A member must not start before records that an open transaction is about to commit, so for a member the coordinator returns
+ * UNSTABLE_OFFSET_COMMIT until the transaction has ended. Without an identity, it returns the committed offsets immediately: a busy group
+ * almost always has an open transaction, and an operator wants to see its lag.
  */
 export async function fetchOnce(
   coordinator: Coordinator,

@@ -1,6 +1,6 @@
 /**
- * Owns one partition of a member: it connects the progress (partition-progress.ts), which decides, with the fetch position, the running
- * handlers and those who wait for them.
+ * One assigned partition. Connects its progress state machine (partition-progress.ts) to the fetch position, the running handlers and their
+ * waiters.
  */
 import { Notifier } from '@ottla/base'
 import { ZERO_UUID } from '@ottla/protocol'
@@ -19,7 +19,7 @@ interface Holder {
 export class OwnedPartition implements GroupPartition {
   readonly topic: string
   readonly partition: number
-  /** Null until it is known where to begin. */
+  /** Null until the start position is known. */
   position: PartitionPosition | null = null
   /** Identifies the latest call of `seek`. An earlier one whose lookup ends later has no effect. */
   latestSeek: object | null = null
@@ -38,7 +38,7 @@ export class OwnedPartition implements GroupPartition {
     this.#fetcher = fetcher
   }
 
-  /** In the topic that is read now: the fetcher may have found that it was recreated. */
+  /** The progress in the current topic. The fetcher may have detected that the topic was recreated. */
   get progress(): PartitionProgress {
     const topicId = this.position?.topicId ?? ZERO_UUID
     if (topicId !== this.#topicId) {
@@ -77,7 +77,7 @@ export class OwnedPartition implements GroupPartition {
     if (this.#delivery !== null) await this.#released.wait()
   }
 
-  /** For the pause before a retry. It aborts when the record will not be retried. */
+  /** Returns the signal for a retry backoff. It aborts if the record will not be retried. */
   beginBackoff(): AbortSignal {
     this.#backoff = new AbortController()
     return this.#backoff.signal
@@ -94,7 +94,7 @@ export class OwnedPartition implements GroupPartition {
   }
 
   /**
-   * Continues at this offset, also if it was not known yet where to begin. In a partition that is being revoked it only sets the offset to
+   * Moves to this offset, even if the start position was not known yet. In a partition that is being revoked, only sets the offset to
    * commit: a handler that seeks back to its record has not processed it.
    */
   seek(offset: number): void {
@@ -109,7 +109,7 @@ export class OwnedPartition implements GroupPartition {
   stop(): void {
     this.#catchUp()
     this.progress.stop()
-    this.#cancel('the member gives up the partition')
+    this.#cancel('the partition is being revoked')
   }
 
   lose(): void {

@@ -1,6 +1,6 @@
 /**
- * Owns which partitions a member has, and where it begins to read each one: at the group's committed offset, or as `from`
- * says. A single partition is in owned-partition.ts.
+ * A member's assigned partitions and their start positions: the group's committed offset, or according to `from`. A single partition is in
+ * owned-partition.ts.
  */
 import { assert, Notifier } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -23,24 +23,21 @@ export interface OwnedPartitionsOptions {
   readonly identity: () => MemberIdentity
   readonly isolation: Isolation
   readonly from: 'beginning' | 'end' | 'error'
-  /** If `from` is the end: where that was when the consumer joined. */
+  /** If `from` is `end`, the end offsets at the time the consumer joined. */
   readonly atStart: PartitionsAtStart | null
   readonly onError: (error: Error) => void
   readonly signal: AbortSignal
 }
 
-/**
- * These errors pass when the member knows its new epoch. If the group has removed the member, it will lose the
- * partition.
- */
+/** These errors clear when the member knows its new epoch. If the group has removed the member, it will lose the partition. */
 const REBALANCING: readonly ErrorName[] = ['STALE_MEMBER_EPOCH', 'UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION']
 
 export class OwnedPartitions {
   readonly #options: OwnedPartitionsOptions
   readonly #byKey = new Map<string, OwnedPartition>()
-  /** A partition that went to another member, with records that the program got and did not commit. */
+  /** A partition that was reassigned while the application had received but not committed some of its records. */
   leftBehind: OwnedPartition | null = null
-  /** Partitions that the member gets are paused, too. */
+  /** Whether newly assigned partitions start paused. */
   isPaused = false
   /** Notified when partitions are added, get their positions, or are removed. */
   readonly changes = new Notifier()
@@ -78,7 +75,7 @@ export class OwnedPartitions {
     return added
   }
 
-  /** Whether the member has partitions that it is not giving up. */
+  /** Whether the member has partitions that are not being revoked. */
   get areAssigned(): boolean {
     return this.#byKey.values().some(({ progress }) => progress.isReadable)
   }
@@ -89,7 +86,7 @@ export class OwnedPartitions {
     return true
   }
 
-  /** Stops to deliver records of these partitions, or of all, also of those that the member gets later. */
+  /** Pauses these partitions, or all, including those that are assigned later. */
   pause(some: readonly OwnedPartition[] | null): void {
     if (some === null) this.isPaused = true
     for (const owned of some ?? this.all) owned.pause()
@@ -100,7 +97,7 @@ export class OwnedPartitions {
     for (const owned of some ?? this.all) owned.resume()
   }
 
-  /** Continues to read the partitions at the target. Of calls at the same time, the last one takes effect. */
+  /** Moves the partitions to the target. Among concurrent calls, the last one takes effect. */
   async seek(some: readonly OwnedPartition[], to: SeekTarget): Promise<void> {
     const { client, isolation } = this.#options
     const mine = {}
@@ -135,16 +132,13 @@ export class OwnedPartitions {
     this.changes.notifyAll()
   }
 
-  /** What is to be committed of these partitions. An offset that an open transaction contains is left to that. */
+  /** Returns the offsets to commit for these partitions, except those that an open transaction contains. */
   uncommitted(partitions: readonly OwnedPartition[] = this.all): NewOffset[] {
     const free = partitions.filter(({ progress }) => progress.group.transactionCount === 0)
     return free.map((owned) => owned.uncommitted()).filter((offset) => offset !== null)
   }
 
-  /**
-   * Finds out where to begin in each partition, and starts to read it. Tries until this succeeds or the partition is
-   * revoked.
-   */
+  /** Determines the start position of each partition, and starts reading it. Retries until this succeeds or the partition is revoked. */
   async begin(added: readonly OwnedPartition[]): Promise<void> {
     await this.#untilKnown({
       open: () => added.filter((owned) => owned.progress.isReadable && owned.position === null),
@@ -153,8 +147,8 @@ export class OwnedPartitions {
   }
 
   /**
-   * Asks the group what it has committed in a partition that is in doubt. A transaction that is not over could still
-   * change that, so this waits for its end. Tries until it succeeds or the partition is revoked.
+   * Fetches the group's committed offset for an in-doubt partition. Waits for any open transaction, which could still change it. Retries
+   * until this succeeds or the partition is revoked.
    */
   async resolve(doubted: OwnedPartition): Promise<void> {
     const { progress } = doubted
@@ -214,12 +208,12 @@ export class OwnedPartitions {
     this.changes.notifyAll()
   }
 
-  /** Asks each leader separately, so that a missing one does not delay the partitions of the others. */
+  /** Queries each leader separately, so that a missing leader does not delay the partitions of the others. */
   async #startByPolicy(open: readonly OwnedPartition[]): Promise<void> {
     const { from, coordinator } = this.#options
     if (from === 'error') {
       const where = `"${open[0]!.topic}-${open[0]!.partition}"`
-      const text = `Group "${coordinator.key}" has no committed offset of ${where}: commit one, or say where to begin`
+      const text = `Group "${coordinator.key}" has no committed offset of ${where}: commit one, or set the option from`
       throw new ProtocolError('OFFSET_OUT_OF_RANGE', text)
     }
     const leaders = await this.#leadersOf(open)

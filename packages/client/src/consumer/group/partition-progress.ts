@@ -78,7 +78,7 @@ export class PartitionProgress {
     return this.#hasRest
   }
 
-  /** The next batch was delivered before, and a failed commit may have covered it. The group has to be asked first. */
+  /** Whether the next batch is a redelivery that a failed commit may have covered. The group's offset must be fetched first. */
   get needsLookup(): boolean {
     return this.#hasRest && this.group.isInDoubt
   }
@@ -95,7 +95,10 @@ export class PartitionProgress {
     this.group.stored(committed)
   }
 
-  /** Continues at this offset, or with null wherever the next batch begins. The current batch neither counts nor comes again. */
+  /**
+   * Moves to this offset or, with null, to wherever the next batch begins. The current batch is neither marked as processed nor
+   * redelivered.
+   */
   seek(offset: number | null): void {
     if (this.#lease !== null) this.#lease.state = 'void'
     this.#generation++
@@ -124,7 +127,7 @@ export class PartitionProgress {
     this.#isPaused = false
   }
 
-  /** No further record is delivered. Those in progress still count. */
+  /** Stops delivering records. Records in progress can still be marked as processed. */
   stop(): void {
     if (this.#ownership === 'owned') this.#ownership = 'stopped'
     this.interrupt()
@@ -153,7 +156,7 @@ export class PartitionProgress {
       this.#skipTo(batch.nextOffset)
       return null
     }
-    // The log was truncated, or the topic recreated. With the higher offset, a batch that fails would count as processed.
+    // The log was truncated, or the topic recreated. With the higher offset, a failed batch would be treated as processed.
     if (this.#doneOffset === null || fromOffset < this.#doneOffset) {
       this.#skipTo(fromOffset)
       this.group.dropFloor()
@@ -219,8 +222,8 @@ export class PartitionProgress {
   }
 
   /**
-   * Nothing that was fetched is waiting, and the next fetch begins here. What lies between is not shown to consumers, such as transaction
-   * markers, or is no longer in the log.
+   * Records that the buffer is empty and the next fetch starts here. The offsets in between are hidden from consumers, like transaction
+   * markers, or are no longer in the log.
    */
   drained({ offset, leaderEpoch }: StoredOffset): void {
     if (this.#lease !== null || !this.isReadable) return
@@ -239,7 +242,7 @@ export class PartitionProgress {
     if (sent.isDeclared && this.#doneOffset !== null) this.#doneOffset = Math.max(this.#doneOffset, stored.offset)
   }
 
-  /** The commit of an offset that was sent in this generation has failed, and may be stored all the same. */
+  /** Records that a commit sent in this generation has failed, but may still have been stored. */
   doubt(offset: number, { generation }: { readonly generation: number }): void {
     if (generation === this.#generation) this.group.doubt(offset)
     else this.group.forget()

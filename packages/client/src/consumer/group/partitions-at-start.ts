@@ -1,6 +1,6 @@
 /**
- * Owns where partitions ended when a consumer joined. A consumer that reads from the end gets all records that are written from then on,
- * however long the group takes to assign their partition. For a partition that is added later, these are all of its records.
+ * Remembers the end offsets at the time a consumer joined. A consumer that starts at the end receives all records written from then on,
+ * however long the assignment takes. For a partition that is added later, these are all its records.
  */
 import { ZERO_UUID } from '@ottla/protocol'
 import { abortOf } from '../../abort.ts'
@@ -16,7 +16,7 @@ const END_OFFSETS_WAIT_MS_MAX = 5_000
 interface Known {
   readonly topicId: string
   readonly count: number
-  /** Stands for the end of a partition whose leader did not respond. */
+  /** The fallback for the end offset of a partition whose leader did not respond. */
   readonly time: { readonly timestampMs: number }
 }
 
@@ -45,7 +45,7 @@ export class PartitionsAtStart {
       : listTopics(client, abort))
     const existing = topics.filter(({ error }) => error?.error !== 'UNKNOWN_TOPIC_OR_PARTITION')
     for (const { name, topicId, error, partitions } of existing) {
-      // If a topic cannot be described now, none of its partitions counts as added.
+      // If a topic cannot be described now, none of its partitions is treated as added.
       const count = error === null ? partitions.length : Number.POSITIVE_INFINITY
       this.#known.set(name, { topicId, count, time })
     }
@@ -67,8 +67,8 @@ export class PartitionsAtStart {
   }
 
   /**
-   * The member gives up the partition with this committed offset. If the group loses it, reading continues there. Records that are only
-   * processed have to come again: the application may have discarded its work on them, or aborted their transaction.
+   * Records the committed offset of a revoked partition. If the group loses that offset, reading resumes there. Processed but uncommitted
+   * records must be redelivered: the application may have discarded its work on them, or aborted their transaction.
    */
   advance(place: GroupPartition, offset: number | null): void {
     if (offset !== null) this.#offsets.set(partitionKey(place), offset)
@@ -88,14 +88,17 @@ export class PartitionsAtStart {
       const ends = await listOffsets(client, queries, { ...options, signal })
       for (const end of ends) this.#offsets.set(partitionKey(end), end.offset)
     })
-    // An error that lasts comes again when the partition is assigned.
+    // A persistent error recurs when the partition is assigned.
     await Promise.allSettled(asking)
     timer.cancel()
     options.signal?.throwIfAborted()
   }
 }
 
-/** With the consumer protocol the coordinator applies a pattern, in a dialect that JavaScript may reject. Then all topics are asked. */
+/**
+ * With the consumer protocol, the coordinator applies the pattern, in a dialect that JavaScript may reject. In that case all topics are
+ * queried.
+ */
 function matcherOf(subscription: Subscription): (topic: string) => boolean {
   if ('topics' in subscription) return () => true
   try {

@@ -13,7 +13,7 @@ export type CommitKind = 'processed' | 'given' | 'transaction'
 export interface SendOffsets {
   /** Adds the offsets to the transaction. */
   readonly send: (group: GroupOffsets) => Promise<void>
-  /** The application's own choice. */
+  /** The offsets that the application passed explicitly. */
   readonly given: readonly NewOffset[] | undefined
 }
 
@@ -49,7 +49,7 @@ export class PendingCommit {
     }
   }
 
-  /** The commit has failed. The remaining offsets may be stored all the same. */
+  /** Records that the commit has failed. The remaining offsets may still have been stored. */
   doubted(): void {
     for (const [{ offset }, sent] of this.#sent) sent.progress.doubt(offset, sent)
     this.aborted()

@@ -1,13 +1,13 @@
 /**
- * Owns the longest time that a program may take for a record or batch. The time is counted for each batch that the program
- * works on, so a handler that hangs is found while others make progress. A few checks in that time replace exact timers, so
- * that a record costs only a counter. A slow program may be found up to a quarter of the time late.
+ * Enforces the processing timeout for a record or batch. Time is measured per batch in progress, so a hung handler is detected while others
+ * make progress. A few periodic checks replace exact timers, so that a record costs only a counter. Detection may be late by up to a
+ * quarter of the timeout.
  */
 import type { Timer, Timers } from '@ottla/base/time'
 
 const LOOKS = 8
 
-/** Something that the program does. */
+/** A unit of the application's work. */
 export class Work {
   #progress = 0
   #seen = -1
@@ -17,7 +17,7 @@ export class Work {
     this.#progress++
   }
 
-  /** Whether it has taken too long, as of the last look. */
+  /** Whether the work had exceeded the timeout at the last check. */
   get isOverdue(): boolean {
     return this.#idleLooks >= LOOKS
   }
@@ -30,7 +30,7 @@ export class Work {
 
 export interface ProcessingTimeoutOptions {
   readonly timeoutMs: number
-  /** What the program does now. While it waits for records there is nothing, so it cannot be late. */
+  /** The work in progress. There is none while the application waits for records, so waiting cannot time out. */
   readonly works: () => Iterable<Work>
   readonly onExceeded: () => void
 }
@@ -40,7 +40,7 @@ export class ProcessingTimeout {
   readonly #options: ProcessingTimeoutOptions
   #timer: Timer | null = null
 
-  /** Starts the time. */
+  /** Starts the periodic checks. */
   constructor(timers: Timers, options: ProcessingTimeoutOptions) {
     this.#timers = timers
     this.#options = options

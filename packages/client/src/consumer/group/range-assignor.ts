@@ -69,7 +69,7 @@ class TopicRanges {
   readonly #shares: Shares
   readonly #sizes = new Map<AssignorMember, number>()
   readonly #share: number
-  /** So many members get one partition more. */
+  /** The number of members that get one extra partition. */
   #extra: number
   #open: readonly number[]
 
@@ -93,7 +93,7 @@ class TopicRanges {
     this.#open = Array.from({ length: of.count }, (_, partition) => partition)
   }
 
-  /** Whether the member may read the partition in its own rack, or does not care. */
+  /** Whether the partition has a replica in the member's rack, or the member has no rack. */
   isNear({ rack }: AssignorMember, partition: number): boolean {
     return rack === null || this.#racks?.[partition]?.has(rack) === true
   }

@@ -3,20 +3,22 @@ import type { ClientPorts } from '../../client.ts'
 import type { GroupMember } from './group-member.ts'
 
 /**
- * How long a member in the group waits for partitions, in ms. No response says that it will get none: other members may still be revoking
- * them, which they learn with their next heartbeat.
+ * How long a joined member waits for an assignment, in ms. No response indicates that it will get none: other members may still have to
+ * revoke the partitions, which they learn with their next heartbeat.
  */
 const UNASSIGNED_MS_MAX = 15_000
 const CHECK_INTERVAL_MS = 1_000
 
 export interface ReadinessOptions {
   readonly ports: Pick<ClientPorts, 'clock' | 'timers'>
-  /** Whether it must also be known where to begin in each partition. */
+  /** Whether each partition's start position must also be known. */
   readonly needsPositions: boolean
   readonly signal?: AbortSignal
 }
 
-/** Resolves when the member has partitions, or is unlikely to get any. Rejects with the member's end, or the signal's reason. */
+/**
+ * Resolves when the member has partitions, or is unlikely to get any. Rejects with the error that ended the member, or the signal's reason.
+ */
 export async function untilAssigned(member: GroupMember, options: ReadinessOptions): Promise<void> {
   const { partitions } = member
   const { clock, timers } = options.ports

@@ -1,8 +1,7 @@
 /**
- * Owns what happens to a record or batch whose handler has failed: further attempts, with pauses between them, and after the last
- * one the dead-letter topic. Only an error for which the record is to blame uses up an attempt or makes a dead letter (blame.ts). During a
- * pause no handler has the record. So the time does not count as processing time, other partitions are processed, and the partition can be
- * revoked.
+ * Handles a failed record or batch: retries with backoff, and the dead-letter topic after the last attempt. Only an error caused by the
+ * record uses up an attempt or produces a dead letter (blame.ts). No handler holds the record during a backoff, so the time is not
+ * processing time, other partitions are processed, and the partition can be revoked.
  */
 import { getOrInsert } from '@ottla/base'
 import { isLogAppendTime } from '@ottla/protocol/records'
@@ -46,7 +45,7 @@ export class Retries {
   /** Null until a handler fails. */
   #failures: WeakMap<PartitionProgress, Failures> | null = null
 
-  /** Throws RangeError if `attempts` is no number of attempts. */
+  /** Throws RangeError if `attempts` is invalid. */
   constructor(client: Client, { group, ...options }: RetryOptions & { readonly group: string }) {
     const { attempts = 1 } = options
     if (attempts !== Number.POSITIVE_INFINITY && (!Number.isSafeInteger(attempts) || attempts < 1))
@@ -63,8 +62,8 @@ export class Retries {
   }
 
   /**
-   * Returns true if the delivery has to end: what is not processed comes again, after a pause. Returns false if the record has become a
-   * dead letter. Throws the error if it ends `forEach`.
+   * Returns true if the delivery must end, so that its unprocessed records are redelivered after a backoff. Returns false if the record has
+   * become a dead letter. Throws the error if it ends `forEach`.
    */
   async comesAgain(failed: FailedCall): Promise<boolean> {
     const { call, error } = failed
@@ -73,10 +72,10 @@ export class Retries {
     if (call.wasAborted) return true
     const blame = blameOf(error)
     if (blame === 'fatal' || (attempts === 1 && deadLetters === undefined)) throw error
-    // After a seek the record is not wanted any more. That of a lost partition goes to another member.
+    // After a seek the record is no longer wanted. A record of a lost partition goes to another member.
     if (delivery.lease.state === 'void') return true
     const count = ++this.#countsOf(failed)[blame]
-    // A transaction that has failed may be committed all the same: the group is asked before the record is delivered again.
+    // A failed transaction may still have been committed, so the group's offset is fetched before the record is redelivered.
     const mayBeProcessed = delivery.progress.group.isInDoubt && deadLetters !== undefined
     if (blame === 'transient' || count < attempts || mayBeProcessed) {
       delivery.pauseMs = Math.max(delivery.pauseMs, backoffMs(count, { backoff, random: this.#client.ports.random }))

@@ -30,7 +30,7 @@ interface Share {
   readonly memberId: string
   readonly topics: readonly string[]
   readonly rack: string | null
-  /** First those that the member had before. */
+  /** Previously owned partitions come first. */
   readonly partitions: GroupPartition[]
   keptCount: number
 }
@@ -145,7 +145,7 @@ function balanceOnce(shares: readonly Share[], rules: Rules): boolean {
   return moved
 }
 
-/** Prefers a partition that the member did not have before, and then one that is near the new member alone. */
+/** Prefers a partition that the member did not own before, and then one that is rack-local only to the new member. */
 function indexToMove(rich: Share, poor: Share, { subscribers, near }: Rules): number {
   const { partitions, keptCount } = rich
   const newest = partitions.findLastIndex(({ topic }) => subscribers.has(poor, topic))

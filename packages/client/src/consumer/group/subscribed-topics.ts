@@ -1,6 +1,6 @@
 /**
- * Owns the topics that a subscription means at the moment, with their partition counts and ids: the named topics that
- * exist, or all topics whose name fits the pattern. Missing topics are looked for again.
+ * Resolves a subscription to topics, with their partition counts and ids: the listed topics that exist, or all topics that match the
+ * pattern. Missing topics are checked again later.
  */
 import { ProtocolError } from '@ottla/protocol'
 import { listTopics } from '../../admin/topics.ts'
@@ -31,8 +31,8 @@ export class SubscribedTopics {
   }
 
   /**
-   * Looks for topics that are new or fit the pattern now, unless the last look-up was a short time ago. The group's
-   * leader passes the topics of all members as `also`, and learns which of them are gone or have more partitions.
+   * Looks for new or newly matching topics, unless the last lookup was recent. The group's leader passes the topics of all members as
+   * `also`, to learn which were deleted or have more partitions.
    */
   async look(options: { now?: boolean; also?: readonly string[]; signal: AbortSignal }): Promise<void> {
     const nowMs = this.#client.ports.clock.monotonicMs()
@@ -75,7 +75,7 @@ export class SubscribedTopics {
     return counts
   }
 
-  /** As of the last look-up, also for replicas that are not in sync: they will be soon. */
+  /** As of the last lookup. Includes out-of-sync replicas, which are expected to catch up. */
   racks(names: Iterable<string>): PartitionRacks {
     const { brokers } = this.#client.connections
     const racks = new Map<string, ReadonlySet<string>[]>()

@@ -1,6 +1,6 @@
 /**
- * Owns the question which members subscribe to which topic. Groups with thousands of topics mostly have members with one
- * and the same list, so equal lists are stored and searched once. Pure.
+ * Indexes which members subscribe to which topic. In groups with thousands of topics, most members have identical lists, so equal lists are
+ * stored and searched once. Pure.
  */
 import { getOrInsert } from '@ottla/base'
 
@@ -19,9 +19,9 @@ export class Subscribers<Member extends Subscriber> {
   readonly #kinds: Kind[] = []
   /** The index of each member's kind. */
   readonly #kindOf = new Map<Member, number>()
-  /** By topic: the indexes of the kinds that subscribe to it, rising. */
+  /** For each topic, the indexes of the kinds that subscribe to it, in ascending order. */
   readonly #kindsOf = new Map<string, number[]>()
-  /** By such indexes. */
+  /** Member lists, keyed by the indexes of their kinds. */
   readonly #lists = new Map<string, readonly Member[]>()
 
   constructor(members: readonly Member[]) {

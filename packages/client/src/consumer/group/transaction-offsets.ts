@@ -16,7 +16,7 @@ import type { NewOffset } from './offset-requests.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
 import { PendingCommit, type SendOffsets } from './pending-commit.ts'
 
-/** Attempts to commit offsets that the group refuses because of the member's generation, or of a deleted topic. */
+/** The maximum number of attempts for a commit that the group rejects because of a stale generation or a deleted topic. */
 const STALE_COMMITS_MAX = 5
 
 export interface TransactionOffsetsOptions {
@@ -60,7 +60,7 @@ export class TransactionOffsets {
     this.#checkUsage({ isKeyed: reader.isKeyed, ...sending })
     if (call === null && sending.given === undefined && reader.concurrency === 1) this.#checkNoHandlerRuns()
     if (sending.given === undefined) this.#checkNoneIsDiscarded()
-    // A rebalance callback runs beside a loop's body as it does beside a handler.
+    // A rebalance callback may run concurrently with a loop body, as with a handler.
     const inProgress = isInCallback() ? deliveries.inProgress : []
     // Handlers may continue between two attempts. The transaction lacks the output of their records.
     const atCall = partitions.all.map((owned) => ({
@@ -104,8 +104,9 @@ export class TransactionOffsets {
   }
 
   /**
-   * A worker that the handler waits for has sent the output of its record, and a timer has not. The two cannot be distinguished, and a wrong
-   * guess would repeat or lose the record. A rebalance callback is no such worker, and a member that has left fails with its own error.
+   * A worker that the handler awaits has sent the output of its record, but a timer has not. The two cannot be distinguished, and a wrong
+   * guess would duplicate or lose the record. A rebalance callback is not such a worker, and a member that has left fails with its own
+   * error.
    */
   #checkNoHandlerRuns(): void {
     const { group, deliveries, isInCallback, signal } = this.#options
@@ -129,9 +130,9 @@ export class TransactionOffsets {
   }
 
   /**
-   * After a rebalance the group may know the member's new generation or epoch a moment before the member does. So a refused
-   * commit is tried again with the new one, if the member still has its partitions. If a topic was deleted, its partitions
-   * without processed records must not hold up the others.
+   * After a rebalance the group may know the member's new generation or epoch before the member does. So a rejected commit is retried with
+   * the new one, if the member still owns its partitions. If a topic was deleted, its partitions without processed records must not block
+   * the others.
    */
   async #commit({ send, given }: SendOffsets, choose: Choose): Promise<PendingCommit> {
     const { client, group, partitions, commits, identity, signal } = this.#options
@@ -175,7 +176,7 @@ export class TransactionOffsets {
   }
 }
 
-/** For a commit of a partition that the member no longer has. Null stands for all. */
+/** The error for committing a partition that the member no longer owns. Null means all partitions. */
 export function lostError(group: string, place: GroupPartition | null): ProtocolError {
   const where = place === null ? 'its partitions' : `"${place.topic}-${place.partition}"`
   return groupError(`commit offsets of group "${group}"`, 'ILLEGAL_GENERATION', `the member has lost ${where}`)

@@ -1,4 +1,4 @@
-/** Owns a sleep that ends after its time, or earlier when another part of the program wakes it. */
+/** A sleep that can be woken early. */
 import { pause, type Timers } from '@ottla/base/time'
 
 export class WakeableSleep {

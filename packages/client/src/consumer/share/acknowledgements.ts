@@ -7,7 +7,7 @@
 import { type Deferred, deferred } from '@ottla/base'
 import type { HeldRecord } from './held-record.ts'
 
-/** Kafka's numbers. `unprocessed` is Ottla's own: a release that does not count as a delivery. */
+/** Kafka's acknowledge types. `unprocessed` is Ottla's own: a release that does not increase the delivery count. */
 const TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4, unprocessed: 100 } as const
 
 export type AcknowledgeType = keyof typeof TYPES
@@ -53,7 +53,7 @@ export class Acknowledgements {
     if (type !== 'renew') this.#open.add(held)
   }
 
-  /** Unless the record has a newer acknowledgement. */
+  /** Queues the acknowledgement again, unless the record has a newer one. */
   retry(one: Acknowledgement): void {
     if (!one.held.isLost) this.#unsent.set(one.held, { ...one, type: this.#unsent.get(one.held)?.type ?? one.type })
   }
@@ -70,7 +70,7 @@ export class Acknowledgements {
     return taken
   }
 
-  /** Nothing more is sent about the record. `error` is null if the broker has stored its acknowledgement. */
+  /** Completes the record: nothing more is sent for it. `error` is null if the broker has stored its acknowledgement. */
   end(held: HeldRecord, error: Error | null): void {
     this.#unsent.delete(held)
     if (this.#open.delete(held)) this.#error ??= error
@@ -101,7 +101,7 @@ export class Acknowledgements {
   }
 }
 
-/** The acknowledgements of one partition as the protocol has them. Consecutive offsets with the same type are one batch. */
+/** Converts one partition's acknowledgements to their wire form. Consecutive offsets with the same type form one batch. */
 export function batchesOf(acknowledgements: readonly Acknowledgement[]) {
   const batches: { firstOffset: number; lastOffset: number; acknowledgeTypes: number[] }[] = []
   for (const { held, type } of acknowledgements.toSorted((a, b) => a.held.offset - b.held.offset)) {

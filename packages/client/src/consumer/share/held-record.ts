@@ -1,10 +1,10 @@
 /** Owns the state of one delivery to this member: its lock, and whether that is lost. held-records.ts changes it. */
 import type { SharedPartition } from './share-membership.ts'
 
-/** How long a member has a record for itself. Records that got it in the same response share the object. */
+/** An acquisition lock. Records that were acquired in the same response share the object. */
 export interface Lock {
   readonly lockMs: number
-  /** By the client's monotonic clock. It is not later than at the broker. */
+  /** When the lock expires, on the client's monotonic clock. Never later than on the broker. */
   readonly endMs: number
 }
 
@@ -14,13 +14,13 @@ export class HeldRecord {
   readonly key: string
   readonly offset: number
   lock: Lock
-  /** When a renewal was last requested, in monotonic ms. Infinity: the broker has rejected it. */
+  /** When a renewal was last requested, in monotonic ms. Infinity if the broker has rejected it. */
   renewalMs = Number.NEGATIVE_INFINITY
   /** Whether the consumer renews the lock. Otherwise that is up to the application. */
   isRenewed = true
-  /** Whether it has its last acknowledgement, which may not be sent yet. */
+  /** Whether the record has its final acknowledgement, which may not be sent yet. */
   isSettled = false
-  /** Why the broker does not have the record locked for this member any more. */
+  /** The reason why the lock was lost, or null. */
   loss: Error | null = null
   /** Few handlers use the signal, so it is created on demand. */
   #aborting: AbortController | null = null

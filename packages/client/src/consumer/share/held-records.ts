@@ -10,13 +10,13 @@ import type { HeldRecord, Lock } from './held-record.ts'
 
 export interface HeldRecordsOptions {
   readonly clock: Clock
-  /** There is something to send. */
+  /** Called when there are acknowledgements to send. */
   readonly onUnsent: () => void
-  /** The application has settled these records, but the broker may not have stored that: the group delivers them again. */
+  /** Called for records that the application has acknowledged, if the broker may not have stored that. The group redelivers them. */
   readonly onFailed: (records: readonly HeldRecord[], error: Error) => void
 }
 
-/** Of the duration of a lock. A second attempt is possible when the first one fails. */
+/** The fraction of a lock's duration after which it is renewed. This leaves time for a second attempt. */
 const RENEWED_AFTER = 1 / 3
 
 /** The broker does not lead the partition any more, or has dropped its locks. */
@@ -53,7 +53,7 @@ export class HeldRecords {
     else this.#end([held], held.loss)
   }
 
-  /** Requests the renewals that are due, and gives up the locks that have expired. Call it several times a second. */
+  /** Requests the renewals that are due, and drops expired locks. Call it several times a second. */
   checkLocks({ renews }: { readonly renews: boolean }): void {
     const nowMs = this.#options.clock.monotonicMs()
     const expired: HeldRecord[] = []

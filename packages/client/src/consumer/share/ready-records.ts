@@ -1,10 +1,10 @@
 /**
- * Owns the hand-over of delivered records to free handlers. A record that finds none waits for a moment: it was prefetched, or several
- * brokers have responded at once. Then it goes back to its broker for other members, without counting as a delivery. Kafka's brokers cannot
- * take it back like that, so their records wait for a handler of this member.
+ * Dispatches delivered records to free handlers. A record that finds none, because it was prefetched or several brokers responded at once,
+ * waits briefly. It is then returned to its broker for other members, without increasing the delivery count. Apache Kafka does not support
+ * that, so its records wait for a handler of this member.
  *
  * The broker that responds first would always fill the free handlers, and starve the partitions of the others. So a broker whose records
- * went back gets a head start the next time that a handler is free.
+ * were returned gets a head start the next time a handler is free.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -14,7 +14,7 @@ import type { Delivery, ShareSession } from './share-session.ts'
 const HORIZON_MS = 20
 /** A handler that takes longer ends the prefetching. */
 const SLOW_MS = 50
-/** So many fast handlers in a row come before any prefetching. */
+/** Prefetching starts after this many fast handlers in a row. */
 const WARM_UP_COUNT = 8
 /** Older durations lose their weight. */
 const SAMPLES_MAX = 4_000
@@ -97,7 +97,7 @@ export class ReadyRecords {
     }
   }
 
-  /** Ends the calls of `next`. Returns false if that has happened before. */
+  /** Rejects the calls of `next`. Returns false if this has already happened. */
   fail(error: Error): boolean {
     if (this.#failure !== null) return false
     this.#failure = error
@@ -150,7 +150,7 @@ export class ReadyRecords {
  * each record would limit fast ones to a few thousand a second, so they get what they can start within a moment. Pure.
  */
 class Prefetch {
-  /** Of the handlers that have ended since the last slow one. */
+  /** The number of handlers that have finished since the last slow one. */
   #count = 0
   #totalMs = 0
 
@@ -164,7 +164,7 @@ class Prefetch {
     this.handled(Number.MAX_SAFE_INTEGER)
   }
 
-  /** No more than fast handlers have ended in a row, so that a few of them do not cause a large fetch. */
+  /** The result never exceeds the number of consecutive fast handlers, so that a few of them do not cause a large fetch. */
   count(freeHandlers: number): number {
     const perHandler =
       this.#totalMs === 0 ? Number.POSITIVE_INFINITY : Math.floor((HORIZON_MS * this.#count) / this.#totalMs)

@@ -1,6 +1,6 @@
 /**
- * Owns one member of a share group (KIP-932): the heartbeats that join, stay and leave. A member may read its partitions at once, and give
- * them up at once, because others may have the same.
+ * One member of a share group (KIP-932): the heartbeats that join, stay and leave. Assignments and revocations take effect immediately,
+ * because partitions are not owned exclusively.
  */
 import { randomUuid } from '@ottla/base'
 import { type ErrorName, errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
@@ -62,7 +62,7 @@ export class ShareMembership {
     return this.#topics.counts(this.#topics.names).size > 0
   }
 
-  /** Resolves when the signal aborts. Rejects with an error that retries cannot overcome. */
+  /** Resolves when the signal aborts. Rejects with a non-retriable error. */
   async run(signal: AbortSignal): Promise<void> {
     const { backoff, ports } = this.#options.client
     while (!signal.aborted) {
@@ -121,7 +121,7 @@ export class ShareMembership {
     const assigned: SharedPartition[] = []
     for (const { topicId, partitions } of answer.assignment.topicPartitions) {
       const topic = await this.#topics.nameOf(topicId, { signal })
-      // The next heartbeat names the topics again, and the coordinator answers it with the assignment.
+      // The next heartbeat includes the topics again, and its response contains the assignment.
       if (topic === null) this.#saysTopics = true
       else assigned.push(...partitions.map((partition) => ({ topicId, topic, partition })))
     }

@@ -1,4 +1,4 @@
-/** Owns a record that a share group has given to this member, and what the program says about it. */
+/** A record that this member has acquired from a share group, and its acknowledgement. */
 import type { RecordHeader } from '@ottla/protocol/records'
 import type { ConsumerRecord } from '../fetched-batch.ts'
 import type { HeldRecord } from './held-record.ts'
@@ -12,8 +12,9 @@ export interface Delivered {
 }
 
 /**
- * A record of a share group. No other member has it until its lock ends, 30 seconds after the delivery by default. The first of `accept`,
- * `release` and `reject` counts. What was said is sent with the next request to the broker: `ShareConsumer.commit` waits for that.
+ * A record of a share group. No other member receives it until its lock expires, by default 30 seconds after the delivery. Only the first
+ * call of `accept`, `release` or `reject` takes effect. The acknowledgement is sent with the next request to the broker;
+ * `ShareConsumer.commit` waits for it.
  */
 export class ShareRecord implements ConsumerRecord {
   readonly topic: string
@@ -23,7 +24,7 @@ export class ShareRecord implements ConsumerRecord {
   readonly key: Buffer | null
   readonly value: Buffer | null
   readonly headers: readonly RecordHeader[]
-  /** How often the group has delivered the record, with this time. */
+  /** How many times the group has delivered the record, including this delivery. */
   readonly deliveryCount: number
   readonly #held: HeldRecord
   readonly #records: HeldRecords
@@ -55,22 +56,22 @@ export class ShareRecord implements ConsumerRecord {
     return this.#held.isSettled
   }
 
-  /** The record is processed. No member gets it again. */
+  /** Acknowledges the record as processed. It is not redelivered. */
   accept(): void {
     this.#records.acknowledge(this.#held, 'accept')
   }
 
-  /** Another member may try, or this one again. After too many deliveries, 5 by default, the group gives the record up. */
+  /** Releases the record for redelivery to any member. At the delivery limit, 5 by default, the group archives the record. */
   release(): void {
     this.#records.acknowledge(this.#held, 'release')
   }
 
-  /** Nobody can process the record. No member gets it again. */
+  /** Rejects the record as unprocessable. It is not redelivered. */
   reject(): void {
     this.#records.acknowledge(this.#held, 'reject')
   }
 
-  /** Begins the time of the lock anew. Needs Kafka 4.2. */
+  /** Renews the acquisition lock. Requires Kafka 4.2. */
   renew(): void {
     this.#records.acknowledge(this.#held, 'renew')
   }

@@ -46,7 +46,7 @@ export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'
   /** How many records to fetch now. */
   readonly wantedCount: (session: ShareSession) => number
   readonly onRecords: (deliveries: readonly Delivery[]) => void
-  /** The metadata names another leader, or has to be requested. */
+  /** Called when the leader has changed, or the metadata must be refreshed. */
   readonly onMoved: () => void
   /** The member may not read one of its topics. Heartbeats do not report that, because they need only Describe. */
   readonly onDenied: (topic: string) => void
@@ -104,8 +104,8 @@ export class ShareSession {
   }
 
   /**
-   * Resolves after the request during which `stop` aborts. `cut` ends also that. Rejects with DecompressionError, or with DisposedError if
-   * the client is disposed. It overcomes other errors.
+   * Resolves after the request during which `stop` aborts; `cut` also aborts that request. Rejects with DecompressionError, or with
+   * DisposedError if the client is disposed. Other errors are retried.
    */
   async run({ stop: signal, cut }: { readonly stop: AbortSignal; readonly cut: AbortSignal }): Promise<void> {
     const { backoff, ports } = this.#options.client
@@ -342,7 +342,7 @@ function* acquiredOffsets(
   }
 }
 
-/** The batches with records of producers, up to the first damaged one. `endOffset`: Infinity if none is damaged. */
+/** Returns the data batches up to the first corrupt one. `endOffset` is Infinity if none is corrupt. */
 function dataBatches(bytes: Buffer): { readonly batches: Buffer[]; readonly endOffset: number } {
   const batches: Buffer[] = []
   let endOffset = 0
