@@ -1,8 +1,8 @@
 /**
  * Peak shaving: `scripts/node26 examples/peak-shaving.ts [--bootstrap HOST:PORT] [--rate N] [--seconds N]`.
  *
- * A service can handle somewhat more changes than usual. Then a burst has ten times as many. The burst waits in the log, and the
- * service continues at its own speed until its lag is 0 again. No change is lost or refused.
+ * A service can handle slightly more than the usual rate of changes. Then a burst arrives at ten times that rate. The log buffers the
+ * burst, and the service continues at its own speed until its lag is 0 again. No change is lost or rejected.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'

@@ -1,6 +1,6 @@
 /**
- * Orders whose schema is in a registry. The schema gets a new field, and one reader understands the orders of before and after. A record
- * that is no order stops nobody.
+ * Orders whose schema is in a registry. The schema gains a field, and one consumer reads both old and new orders. An invalid record does
+ * not stop the consumer.
  *
  *     scripts/node26 examples/schemas.ts --registry http://127.0.0.1:8081 [--bootstrap HOST:PORT]
  */

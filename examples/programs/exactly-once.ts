@@ -1,9 +1,9 @@
-/** Makes an invoice of each order: exactly one, also if this program or a broker fails in between. */
+/** Creates exactly one invoice for each order, even if this application or a broker fails in between. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Kafka, ProducerFencedError } from 'ottla'
 
 const kafka = new Kafka({ brokers: process.env['BROKERS'] ?? '127.0.0.1:9092' })
-// Each running instance needs an id of its own, which stays the same when it starts again.
+// Each running instance needs its own id, which must be stable across restarts.
 const producer = await kafka.producer({ transactionalId: `billing-${process.env['INSTANCE'] ?? '1'}` })
 const consumer = await kafka.consumer({
   group: 'billing',

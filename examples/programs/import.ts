@@ -1,4 +1,4 @@
-/** Sends each line of a file: `node import.ts lines.txt`. The memory stays small, however large the file is. */
+/** Sends each line of a file: `node import.ts lines.txt`. Memory use is bounded, however large the file is. */
 import { createReadStream } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { Kafka } from 'ottla'

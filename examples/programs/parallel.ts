@@ -1,4 +1,4 @@
-/** Handles the records of four partitions at the same time. Those that fail three times go to another topic. */
+/** Handles the records of four partitions concurrently. Records that fail three times go to a dead-letter topic. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type ConsumerRecord, Kafka } from 'ottla'
 

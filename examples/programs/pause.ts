@@ -1,4 +1,4 @@
-/** Waits while the database is away. The consumer stays in its group for as long as that takes. */
+/** Pauses while the database is unavailable. The consumer stays in its group for as long as that takes. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Kafka } from 'ottla'
 
@@ -11,9 +11,9 @@ const consumer = await kafka.consumer({
 })
 
 let failures = 0
-/** Stands for a database that is away for three seconds. */
+/** Simulates a database that is unavailable for three seconds. */
 async function store(order: string): Promise<void> {
-  if (failures < 3) throw new Error(`The database is away: ${++failures}`)
+  if (failures < 3) throw new Error(`The database is unavailable: ${++failures}`)
   console.log('stored', order)
 }
 

@@ -1,4 +1,4 @@
-/** Lets a group without members read a topic again, from a time on: `node replay.ts orders billing 2026-05-01`. */
+/** Resets an empty group to a timestamp, so that it rereads a topic: `node replay.ts orders billing 2026-05-01`. */
 import { Kafka } from 'ottla'
 
 const [topic = 'orders', group = 'billing', since = '1970-01-01'] = process.argv.slice(2)

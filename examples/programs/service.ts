@@ -1,4 +1,4 @@
-/** A part of a larger application, with a start and an end. It may start before the brokers do, and goes on after errors. */
+/** A component of a larger application, with startup and shutdown. It may start before the brokers, and recovers from errors. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type ConsumerRecord, type GroupConsumer, Kafka } from 'ottla'
 
@@ -12,7 +12,7 @@ export class Orders {
     this.#reading = this.#read(consumer)
   }
 
-  /** Finishes the record in hand. */
+  /** Finishes the record in progress. */
   async end(): Promise<void> {
     this.#stop.abort()
     await this.#reading

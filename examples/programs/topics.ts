@@ -1,4 +1,4 @@
-/** Creates a topic, changes a setting, and shows what there is. */
+/** Creates a topic, changes a setting, and prints the state of the cluster. */
 import { Kafka } from 'ottla'
 
 const kafka = new Kafka({ brokers: process.env['BROKERS'] ?? '127.0.0.1:9092' })

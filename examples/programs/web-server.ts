@@ -1,4 +1,4 @@
-/** Takes orders over HTTP, and answers when they are stored. While the brokers cannot keep up, it refuses them. */
+/** Accepts orders over HTTP, and responds when they are stored. Rejects orders while the brokers cannot keep up. */
 import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { Kafka } from 'ottla'
@@ -19,6 +19,6 @@ const server = createServer(async (request, response) => {
 server.listen(Number(process.env['PORT'] ?? 8080), '127.0.0.1', () => console.log(JSON.stringify(server.address())))
 
 process.once('SIGTERM', () => {
-  // Requests that have begun are answered before the producer closes.
+  // Requests in progress complete before the producer closes.
   server.close(() => void kafka.close())
 })

@@ -3,10 +3,10 @@
  * bundled packages. npm runs it before it packs (scripts/prepare).
  *
  * The code is CommonJS. ES modules can import it by name, and CommonJS, Jest and bundlers can load nothing else without a setting. A
- * second build for ES modules would bring a second class of each error into programs that use both.
+ * second build for ES modules would bring a second class of each error into applications that use both.
  *
  * The code is bundled, because a broker starts from a few files in half the time that it needs for 400 files. Packages with native code,
- * and those that are loaded on first use, stay dependencies. Comments are left out, and other characters than ASCII are escaped: one of
+ * and those that are loaded on first use, stay dependencies. Comments are omitted, and other characters than ASCII are escaped: one of
  * them would double the memory that Node needs for the text of a file.
  */
 import { chmodSync, copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -68,8 +68,8 @@ const LAZY_ENTRY_IMPORT = /(const \{([^}]*)\} = await import\()'(@ottla\/[^']+)'
 const RE_EXPORT = /^export (?:\{([^}]*)\}|\*) from '(\.[^']+)'$/gm
 
 /**
- * Replaces imports of a package's `index.ts` with imports of the files that it re-exports. Otherwise each chunk that needs one function
- * of an entry point would depend on all of its files.
+ * Replaces imports of a package's `index.ts` with imports of the files that it re-exports. Otherwise each chunk that needs one function of
+ * an entry point would depend on all its files.
  */
 const directImports: Rolldown.Plugin = {
   name: 'direct-imports',
@@ -103,12 +103,12 @@ function sourceOf(name: string, specifier: string): string {
   return JSON.stringify(found === undefined ? entry : join(dirname(entry), found[2]!))
 }
 
-/** These modules of Node take long to load, and a client needs none of them. Node 22 also warns of the first. */
+/** These Node modules are slow to load, and a client needs neither. Node 22 also prints a warning for the first. */
 const LATE = ['node:sqlite', 'node:worker_threads']
 
 /**
- * Loads the modules of Node without `require`, which has no meaning in a program that a bundler has made into one ES module. There
- * `__filename` is missing as well: files that lie beside this one cannot be found then, but packages can.
+ * Loads Node's built-in modules without `require`, which is undefined in an application bundled into one ES module. `__filename` is missing
+ * there as well, so sibling files cannot be found, but packages can.
  */
 const nodeModules: Rolldown.Plugin = {
   name: 'node-modules',
@@ -123,7 +123,7 @@ const nodeModules: Rolldown.Plugin = {
   }),
 }
 
-/** Each use of the module asks for it. */
+/** Rewrites the code so that the module is loaded lazily, on first use. */
 function loadedLate(code: string, module: string): string {
   const [declaration, name] = new RegExp(`^let (\\w+) = require\\("${module}"\\);\n`, 'm').exec(code) ?? []
   if (declaration === undefined) return code
@@ -131,8 +131,8 @@ function loadedLate(code: string, module: string): string {
 }
 
 /**
- * Reads what a file takes from another one when it is loaded. The bundler reads it at each use, by a function of the other file. That is
- * only necessary where files import each other, so this refuses such files.
+ * Binds a chunk's imports once, at load time. The bundler reads them on each use, through a getter of the other chunk. That is only
+ * necessary for circular imports, so this plugin rejects them.
  */
 const importsOnce: Rolldown.Plugin = {
   name: 'imports-once',
@@ -154,7 +154,7 @@ const importsOnce: Rolldown.Plugin = {
 const GETTER =
   /Object\.defineProperty\(exports, ["']([\w$]+)["'], \{\s*enumerable: true,\s*get: function ?\(\) \{\s*return ([\w$]+);\s*\}\s*\}\);/g
 
-/** A name that the file has elsewhere, if only for a property, gets two `$` and a number, which no name of the bundler has. */
+/** A name that occurs elsewhere in the file, even as a property, gets `$$` and a number, which the bundler never generates. */
 function readOnce(code: string, [line, name, source]: RegExpExecArray, index: number): string {
   const uses = new RegExp(`\\b${name}\\.([\\w$]+)`, 'g')
   const members = new Set(Array.from(code.matchAll(uses), ([, member]) => member!))
@@ -176,15 +176,15 @@ const STARTED = [
   join(SOURCES, 'storage/src/journal/journal.ts'),
 ]
 
-/** The thread that each broker starts for its metadata store. It loads one file beside its own, because its memory is the broker's. */
+/** The thread that each broker starts for its metadata store. It loads only one other file, because it adds to the broker's memory. */
 const STORE_THREAD = join(SOURCES, 'metadata/src/store/thread/store-thread.ts')
 
 const INSPECTION_JOB = join(BROKER, 'partition/leader/inspection-job.ts')
 
 /**
- * Puts what a start loads into five files, because each file costs a start almost a millisecond. The thread of the metadata store loads
- * the first, which is also enough to start that thread, which then gets ready while the others are loaded. A process that starts
- * other brokers does not load the last. Each file takes what its modules import, unless an earlier file has it.
+ * Groups the startup code into five files, because each file adds almost a millisecond to startup. The metadata store's thread loads the
+ * first, which also suffices to start that thread, so it initializes while the others load. A process that only starts other brokers does
+ * not load the last. Each file includes what its modules import, unless an earlier file does.
  */
 const START_FILES = [
   { name: 'store', entries: [STORE_THREAD, COMMAND.start], holds: () => true },
@@ -216,10 +216,7 @@ function importedBy(ids: readonly string[], graph: Rolldown.ChunkingContext): Re
   return found
 }
 
-/**
- * Files that hold only packages of others are half as large without blanks and with short names. Names of classes stay, because some of the
- * packages read them.
- */
+/** Minification halves the files that contain only third-party packages. Class names are preserved, because some packages read them. */
 const smallPackages: Rolldown.Plugin = {
   name: 'small-packages',
   generateBundle(_options, bundle) {
@@ -252,7 +249,7 @@ function nameOf(folder: string): string {
 function licenseOf(folder: string): string {
   const file = readdirSync(folder).find((entry) => /^licen[cs]e/i.test(entry))
   if (file !== undefined) return readFileSync(join(folder, file), 'utf8')
-  // This license has the same text for all.
+  // This license has the same text for every package.
   const { license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
   if (license === 'Apache-2.0') return readFileSync(join(ROOT, 'LICENSE'), 'utf8')
   throw new Error(`Cannot bundle ${nameOf(folder)}: it has no license file`)

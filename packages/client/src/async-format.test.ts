@@ -53,7 +53,7 @@ test('a record whose schema is known does not overtake one whose schema is not',
       [0, 1, 2, 3],
     ],
   )
-  // A record that cannot be encoded holds up no other one.
+  // A record that cannot be encoded blocks no other one.
   const failed = topic.send(to, { value: '?' })
   const next = topic.send(to, { value: 'e' })
   format.waiting[2]!.reject(new Error('No schema'))
@@ -100,7 +100,7 @@ test('a transaction fails with a record that cannot be encoded, and leaves none 
   assert.deepEqual(id.committed, ['next'])
 })
 
-test('a late format decodes with promises, and only a registry that does not answer rejects', async () => {
+test('a late format decodes with promises, and only a registry that does not respond rejects', async () => {
   const { topic } = slowTopic()
   const record = (value: string | null): ConsumerRecord => {
     const bytes = value === null ? null : Buffer.from(value)

@@ -21,7 +21,7 @@ test('addresses are taken as a broker prints them, and as it is configured with 
   assert.deepEqual(parseBootstrap('PLAINTEXT://a:1,PLAINTEXT://[::1]:2'), addresses)
 })
 
-test('a text that is not an address is refused with the right form', () => {
+test('a text that is not an address is rejected with the right form', () => {
   for (const text of [
     '',
     ',',

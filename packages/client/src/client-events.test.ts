@@ -41,7 +41,7 @@ async function fixture() {
   }
 }
 
-test('a program learns of connections, retries and throttling, and counters say how much was sent', async () => {
+test('an application learns of connections, retries and throttling, and counters say how much was sent', async () => {
   const { time, producer, broker, events, types, client, refuse, throttle, kafka } = await fixture()
   refuse(2)
   await settled(time, producer.sendBatch('t', [{ value: 'a' }, { value: 'b' }]), 2000)
@@ -62,7 +62,7 @@ test('a program learns of connections, retries and throttling, and counters say 
   assert.equal(events.at(-1), lost)
 })
 
-test('a lost connection with requests under way is a warning', async () => {
+test('a lost connection with requests in flight is a warning', async () => {
   const { time, producer, broker, events } = await fixture()
   broker.on(Produce, () => 'hang-up')
   const failure = assert.rejects(producer.send('t', { value: 'a' }))

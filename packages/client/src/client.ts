@@ -19,9 +19,9 @@ import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 import type { SslOptions } from './ssl.ts'
 
 export interface ClientOptions {
-  /** `host:port[,host:port…]`, IPv6 in brackets. `127.0.0.1:9092` when left out. */
+  /** `host:port[,host:port…]`, IPv6 in brackets. Default: `127.0.0.1:9092`. */
   readonly bootstrap?: string
-  /** The name of this client in the broker's logs and quotas. `ottla-client` when left out. */
+  /** The name of this client in the broker's logs and quotas. Default: `ottla-client`. */
   readonly clientId?: string
   /**
    * How long to retry if no broker responds initially, in ms. Useful if the brokers start at the same time as the application. Default: 0.
@@ -42,7 +42,7 @@ export interface ClientOptions {
    * console[level](message)`.
    */
   readonly onEvent?: (event: ClientEvent) => void
-  /** Metadata older than this is refreshed, in ms. 300,000 when left out. */
+  /** Metadata older than this is refreshed, in ms. Default: 300,000. */
   readonly metadataAgeMsMax?: number
   /** The retry backoff. Default: 100 ms, doubling up to 1,000 ms. */
   readonly backoff?: Backoff
@@ -55,7 +55,7 @@ export interface ClientPorts {
   readonly clock: Clock
   readonly timers: Timers
   readonly random: Random
-  /** How producers compress their batches. `compressInThreads` when left out. */
+  /** How producers compress their batches. Default: `compressInThreads`. */
   readonly newCompress?: NewCompress
 }
 

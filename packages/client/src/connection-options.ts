@@ -36,7 +36,7 @@ export interface BrokerConnectionOptions extends Address {
   readonly caller?: Caller
   /** Called with the throttle time, in ms, when the broker throttles this client (KIP-219). */
   readonly onThrottled?: (throttleMs: number) => void
-  /** 0 when left out. */
+  /** Default: 0. */
   readonly firstCorrelationId?: number
   /** Whether to close the connection with a TCP reset, so that a failed request cannot reach the broker later. Default: false. */
   readonly resetsOnClose?: boolean

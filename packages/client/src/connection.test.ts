@@ -69,7 +69,7 @@ test('pipelined requests get their own answers, also where correlation ids wrap 
   )
 })
 
-test('no more requests are under way than inFlightMax, and one beyond waitingMax is refused', async () => {
+test('no more requests are in flight than inFlightMax, and one beyond waitingMax is rejected', async () => {
   const { time, broker, opened } = await fixture()
   broker.on(Metadata, () => null)
   const connection = await opened({ inFlightMax: 2, waitingMax: 1 })
@@ -132,7 +132,7 @@ test('a request without an answer in its time fails by name and closes the conne
   assert.equal(time.pendingTimers, 0)
 })
 
-test('a request that has no answer is waited for in the same way until its bytes are taken', async () => {
+test('a request that has no response is waited for in the same way until its bytes are taken', async () => {
   const { time, network, broker, opened } = await fixture()
   broker.on(Produce, () => null)
   const connection = await opened({ inFlightMax: 1 })
@@ -153,7 +153,7 @@ test('a request that has no answer is waited for in the same way until its bytes
   assert.equal(time.pendingTimers, 0)
 })
 
-test('an aborted request gives up its answer, and later answers still find their requests', async () => {
+test('an aborted request gives up its response, and later answers still find their requests', async () => {
   const { time, broker, opened } = await fixture()
   broker.on(Metadata, ({ topics }) => metadataAnswer({ names: [topics![0]!.name!], partitions: 1 }))
   const connection = await opened()

@@ -42,7 +42,7 @@ export interface ConnectionsOptions {
   readonly clientId: string
   /** Default: 10,000 ms. If there are several brokers to choose from, each attempt gets a third of this time. */
   readonly connectTimeoutMs?: number
-  /** 30,000 ms when left out. */
+  /** Default: 30,000 ms. */
   readonly requestTimeoutMs?: number
   readonly backoff?: Backoff
   readonly sasl?: SaslOptions | SaslTokenOptions

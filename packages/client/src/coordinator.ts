@@ -88,7 +88,7 @@ export class Coordinator {
     }
   }
 
-  /** As `once`, with retries until `retryForMs` has passed. */
+  /** Like `once`, with retries until `retryForMs` has passed. */
   async ask<A extends AnyApi>(call: LastingCall<A>): Promise<ResponseOf<A>> {
     return (await this.change(call)).answer
   }

@@ -67,7 +67,7 @@ test('a frame larger than what is reserved at once arrives whole', () => {
   assert.ok(readIn(chunks, body.length)[0]!.equals(body))
 })
 
-test('a frame of the maximum is read and one byte more is refused before its body comes', () => {
+test('a frame of the maximum is read and one byte more is rejected before its body comes', () => {
   assert.equal(readIn([framed(Buffer.alloc(10))], 10).length, 1)
   assert.throws(() => readIn([framed(Buffer.alloc(11)).subarray(0, 4)], 10), FrameSizeError)
   assert.throws(() => readIn([Buffer.from([0xff, 0xff, 0xff, 0xff])]), FrameSizeError)

@@ -36,7 +36,7 @@ test('all that one Kafka gives shares a client, which the first call opens', asy
   assert.equal(typeof create, 'function')
 })
 
-test('closing delivers the records of all producers, and then refuses further work', async () => {
+test('closing delivers the records of all producers, and then rejects further work', async () => {
   const { time, kafka } = await fixture()
   const producer = await settled(time, kafka.producer({ lingerMs: 5000 }))
   const sending = producer.send('t', { value: 'x' })
@@ -91,7 +91,7 @@ async function startLate(network: MemoryNetwork): Promise<void> {
   broker.on(Metadata, () => metadataAnswer({ names: ['t'], partitions: 1 }))
 }
 
-test('a Kafka that was never used closes, and one that could not connect tries again', async () => {
+test('a Kafka that was never used closes, and one that could not connect retries', async () => {
   const { time, network, ports } = await fakeCluster()
   const kafka = new Kafka({ brokers: 'late:9092', ports })
   await settled(time, new Kafka({ brokers: 'late:9092', ports }).close())

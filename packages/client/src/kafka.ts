@@ -106,7 +106,7 @@ export class Kafka {
     await client[Symbol.asyncDispose]()
   }
 
-  /** As `close`. */
+  /** Like `close`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
   }

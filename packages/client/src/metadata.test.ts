@@ -157,7 +157,7 @@ test('two queries for one partition go into two requests, as brokers demand', as
   )
 })
 
-test('a partition that the topic does not have is refused by its number', async () => {
+test('a partition that the topic does not have is rejected by its number', async () => {
   const { time, open } = await fakeCluster()
   const client = await open()
   const asking = listOffsets(client, [{ topic: 't', partition: 3, at: 'end' }])

@@ -54,7 +54,7 @@ export interface MetadataOptions {
   readonly connections: Connections
   readonly clock: Clock
   readonly timers: Timers
-  /** Older metadata is refreshed in the background, in ms. 300,000 when left out. */
+  /** Older metadata is refreshed in the background, in ms. Default: 300,000. */
   readonly ageMsMax?: number
 }
 
@@ -121,7 +121,7 @@ export class Metadata {
     return this.#clusterId
   }
 
-  /** A broker that accepts requests for the controller; −1 when unknown. */
+  /** A broker that accepts requests for the controller; −1 if unknown. */
   get controllerId(): number {
     return this.#controllerId
   }
@@ -226,7 +226,7 @@ export class Metadata {
     }
   }
 
-  /** Without this, a program that uses many topics for a short time would reach TOPICS_MAX. */
+  /** Without this, an application that uses many topics for a short time would reach TOPICS_MAX. */
   #forgetGone(): void {
     const nowMs = this.#clock.monotonicMs()
     for (const [name, askedMs] of this.#goneMs) {

@@ -64,7 +64,7 @@ test('a producer that is told the leader sends again there at once', async () =>
   assert.deepEqual(w.asked, ['1 Produce', '2 Produce'])
 })
 
-test('several batches that were refused at one time all go to the leader at once, in order', async () => {
+test('several batches that were rejected at one time all go to the leader at once, in order', async () => {
   const w = await fixture()
   const producer = new Producer(w.client, { batchBytesMax: 100, lingerMs: 1 })
   const sends = Array.from({ length: 4 }, (_, i) => producer.send('t', { value: `${i}`.repeat(60) }))

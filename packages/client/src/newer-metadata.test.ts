@@ -1,4 +1,4 @@
-/** That what has changed since a topic was first asked for is found out where look-ups and admin calls need it. */
+/** That what has changed since a topic was first asked for is found out where lookups and admin calls need it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'

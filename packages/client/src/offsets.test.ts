@@ -5,7 +5,7 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { listOffsets } from './offsets.ts'
 import { FakeBroker, fakeCluster, metadataAnswer, settled } from './testing/fake-broker.ts'
 
-test('a look-up of offsets waits for a broker that is being restarted', async () => {
+test('a lookup of offsets waits for a broker that is being restarted', async () => {
   const { time, network, open } = await fakeCluster()
   const client = await open()
   await settled(time, client.metadata.find('t', { timeoutMs: 0, autoCreate: false }))

@@ -38,7 +38,7 @@ export interface OffsetAnswer {
   readonly partition: number
   /** −1 if all records are older than the requested time. */
   readonly offset: number
-  /** The timestamp of a record that was found by time, in ms since 1970, else −1. */
+  /** The timestamp of a record that was found by time, in ms since the Unix epoch, else −1. */
   readonly timestampMs: number
   /** −1 if the broker does not report it. */
   readonly leaderEpoch: number

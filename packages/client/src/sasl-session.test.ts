@@ -70,7 +70,7 @@ test('a client also logs in again before a request that has waited for a place u
   assert.deepEqual(asked(), ['Metadata', 'SaslHandshake', 'SaslAuthenticate', 'Metadata'])
 })
 
-test('requests that wait for a login fail if the broker refuses it', async () => {
+test('requests that wait for a login fail if the broker rejects it', async () => {
   const { time, state, connection } = await loggedIn()
   state.refuses = true
   await time.run(SESSION_MS)

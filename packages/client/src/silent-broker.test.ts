@@ -14,7 +14,7 @@ import type { ProducerOptions } from './producer/producer-options.ts'
 import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './testing/fake-broker.ts'
 
 const REQUEST_MS = 30_000
-/** A look every second at who has been silent for two, and the way of what was under way. */
+/** A look every second at who has been silent for two, and the way of what was in flight. */
 const NOTICED_MS = 5_000
 
 /** Two brokers with one log, as if replicated; `state` is what both say of the cluster. */
@@ -68,7 +68,7 @@ for (const bootstrap of ['second:9092', 'broker:9092,second:9092', 'broker:9092'
   })
 }
 
-test('a batch that needs no answer, and that its leader does not take, goes to the next one', async () => {
+test('a batch that needs no response, and that its leader does not take, goes to the next one', async () => {
   const { time, network, log, state, producer } = await fixture('second:9092', { acks: 0 })
   await settled(time, producer.send('t', { value: 'before' }))
   network.cut('client', 'broker')
@@ -109,7 +109,7 @@ test('a broker that is slow, and still of the cluster, is waited for', async () 
   assert.equal(first.count(Produce) - answers, 1)
 })
 
-test('metadata is asked of another broker where the first one does not answer', async () => {
+test('metadata is asked of another broker where the first one does not respond', async () => {
   const { time, first, second, client } = await fixture('broker:9092')
   await settled(time, client.metadata.refresh(), 1_000)
   first.standStill()
@@ -118,7 +118,7 @@ test('metadata is asked of another broker where the first one does not answer', 
   assert.ok(second.count(Metadata) > before)
 })
 
-test('a silent broker is not asked again if a timer fires a moment early', async () => {
+test('an unresponsive broker is not asked again if a timer fires a moment early', async () => {
   const { time, first, second, client } = await fixture('broker:9092')
   await settled(time, client.metadata.refresh(), 1_000)
   first.standStill()
@@ -149,7 +149,7 @@ test('a broker that waits for records as long as it was asked to is not silent',
   await reading
 })
 
-test('if every broker is silent, they are not asked again and again', async () => {
+test('if every broker is unresponsive, they are not asked again and again', async () => {
   const { time, first, second, producer } = await fixture('broker:9092,second:9092')
   await settled(time, producer.send('t', { value: 'before' }))
   first.standStill()

@@ -85,7 +85,7 @@ test('a trace goes with a record from the span that sends it to the span that pr
   ])
 })
 
-test('a failure is in the span, and reaches the program', async () => {
+test('a failure is in the span, and reaches the application', async () => {
   const { api, spans } = fakeApi()
   const sending = new Tracing(api).send(producer([]), 'orders', { value: 'bad' })
   await assert.rejects(sending, RangeError)

@@ -51,7 +51,7 @@ export class Tracing<Context = unknown> {
     this.#tracer = api.trace.getTracer('ottla')
   }
 
-  /** As `to.send(topic, record)`, within a span whose trace the record carries. */
+  /** Like `to.send(topic, record)`, within a span whose trace the record carries. */
   async send(to: Sender, topic: string, record: ProducerRecord): Promise<RecordMetadata> {
     const { context, propagation, SpanKind } = this.#api
     const attributes = { ...operation('send', topic), ...keyAttribute(record.key) }

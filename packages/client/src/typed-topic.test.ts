@@ -10,7 +10,7 @@ interface Order {
   readonly count: number
 }
 
-/** Takes counts as text, too, and gives numbers, as schemas that convert do. */
+/** Takes is treated as text, too, and gives numbers, as schemas that convert do. */
 const orderSchema: StandardSchema<{ book: string; count: number | string }, Order> = {
   '~standard': {
     version: 1,
@@ -70,7 +70,7 @@ test('a record that cannot be decoded is an error with its place and its bytes',
   }
 })
 
-test('formats refuse what they cannot store', () => {
+test('formats reject what they cannot store', () => {
   assert.throws(() => formats.json().encode(undefined), /JSON has no form/)
   const slow = { '~standard': { version: 1, vendor: 'test', validate: async (value: unknown) => ({ value }) } } as const
   assert.throws(() => formats.json(slow).encode({}), /answers at once/)

@@ -1,4 +1,4 @@
-/** What programs without types, or with habits from other libraries, are told. */
+/** What applications without types, or with habits from other libraries, are told. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NetworkError } from '@ottla/base/network'
@@ -32,7 +32,7 @@ test('a client that is told its brokers by another name does not connect to this
   }
 })
 
-test('brokers and topics of the wrong type are refused with the form that they have', async () => {
+test('brokers and topics of the wrong type are rejected with the form that they have', async () => {
   const bootstrap = ['kafka:9092'] as unknown as string
   await assert.rejects(openClient({ bootstrap }), /one text, 'HOST:PORT,HOST:PORT'/)
   const { open } = await fakeCluster()
@@ -43,7 +43,7 @@ test('brokers and topics of the wrong type are refused with the form that they h
   }
 })
 
-test('an option that does not exist is refused with the option that was probably meant', async () => {
+test('an option that does not exist is rejected with the option that was probably meant', async () => {
   const { open } = await fakeCluster()
   const client = await open()
   const rows: [options: object, told: RegExp][] = [
@@ -97,14 +97,14 @@ type NamesOfTypes = { [Of in keyof OptionTypes]: Record<keyof OptionTypes[Of], b
 OPTION_NAMES satisfies NamesOfTypes
 OPTION_NAMES as NamesOfTypes satisfies typeof OPTION_NAMES
 
-test('an object that older programs pass may have other fields, and one for Kafka may not', async () => {
+test('an object that older applications pass may have other fields, and one for Kafka may not', async () => {
   const { open } = await fakeCluster()
   checkOptions('sasl', { mechanism: 'PLAIN', username: 'ann', password: 'secret', ca: 'PEM', constructor: 1 })
   new Producer(await open(), { acks: 'all', tenant: 'a' } as object)
   assert.throws(() => new Kafka({ brokers: 'kafka:9092', tenant: 'a' } as never), /its options are .*brokers/)
 })
 
-test('headers in another form are refused with the form that they have', async () => {
+test('headers in another form are rejected with the form that they have', async () => {
   const { time, open } = await fakeCluster()
   const producer = new Producer(await open())
   for (const headers of [{ trace: '1' }, [{ key: 'n', value: 5 }], [['trace', '1']], [null]]) {
@@ -116,7 +116,7 @@ test('headers in another form are refused with the form that they have', async (
   }
 })
 
-test('a key or value that is neither text nor bytes is refused with what to do, and nothing of its batch is stored', async () => {
+test('a key or value that is neither text nor bytes is rejected with what to do, and nothing of its batch is stored', async () => {
   const { time, open } = await fakeCluster()
   const producer = new Producer(await open())
   const rows: [record: object, told: RegExp][] = [

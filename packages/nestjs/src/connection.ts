@@ -10,7 +10,7 @@ import { clientOptions } from './kafkajs-options.ts'
 
 type Brokers = readonly string[] | (() => readonly string[] | Promise<readonly string[]>)
 
-/** As NestJS's Logger. */
+/** A subset of NestJS's Logger. */
 export interface Log {
   log(message: string): void
   warn(message: string): void
@@ -20,16 +20,16 @@ export interface Log {
 export interface ConnectionOptions {
   readonly brokers: Brokers
   readonly clientId: string
-  /** With kafkajs's names. */
+  /** Client options, with kafkajs's names. */
   readonly client: Readonly<Record<string, unknown>>
-  /** With the names of Ottla's client. */
+  /** Client options, with Ottla's names. */
   readonly own: Partial<Omit<KafkaOptions, 'brokers'>>
   readonly log: Log
 }
 
 /** As long as a cluster may take to start, for example with `docker compose up`. */
 const WAIT_FOR_BROKERS_MS = 30_000
-/** kafkajs's levels: a program that sets `logLevel` wants no more than these. */
+/** kafkajs's log levels. Messages above the application's `logLevel` are suppressed. */
 const LEVELS = { error: 1, warn: 2, info: 4 }
 
 export class Connection {
@@ -45,7 +45,7 @@ export class Connection {
   /** Throws if nothing is connected. */
   get kafka(): Kafka {
     if (this.#kafka !== null) return this.#kafka
-    throw new Error('There is no connection: the server does not listen yet, or the client has not connected')
+    throw new Error('Not connected: the server is not listening yet, or the client has not connected')
   }
 
   get log(): Log {
@@ -56,7 +56,7 @@ export class Connection {
     return new Events(names, { nowMs: () => systemClock.wallMs(), onError: (error) => this.log.error(error) })
   }
 
-  /** Connects, if nothing has yet. Each call needs one of `leave`, unless it rejects. */
+  /** Connects if not yet connected. Each successful call must be paired with `leave`. */
   async enter(): Promise<{ readonly kafka: Kafka; readonly client: Client }> {
     this.#users++
     this.#opening ??= this.#newKafka()

@@ -1,7 +1,7 @@
 /**
- * Owns the consumer of a NestJS server, as NestJS and its handlers see it: kafkajs's calls, carried out by a member of a group.
+ * The consumer of a NestJS server: kafkajs's API, implemented by an Ottla group consumer.
  *
- * A message whose handler has failed is delivered again after a pause, as with kafkajs. The other partitions go on meanwhile.
+ * A message whose handler has failed is redelivered after a backoff, as with kafkajs. Other partitions continue meanwhile.
  */
 import { pause } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -33,7 +33,7 @@ export interface Payload {
   readonly topic: string
   readonly partition: number
   readonly message: ReceivedMessage
-  /** Does nothing: heartbeats go on while a handler works. */
+  /** Does nothing: heartbeats continue in the background while a handler runs. */
   readonly heartbeat: () => Promise<void>
   /** Pauses the partition, and returns a function that resumes it. */
   readonly pause: () => () => void
@@ -63,7 +63,7 @@ export interface ConsumerSettings {
   readonly createsTopics: boolean
 }
 
-/** After an error that has ended the member, before it joins again. */
+/** The delay before rejoining after an error has ended the member. */
 const RESTART_MS = 1000
 /** How long to wait for a topic that is being created, in ms. The group finds one that comes later. */
 const TOPIC_TIMEOUT_MS = 2000
@@ -132,7 +132,7 @@ export class KafkajsConsumer {
     timer.cancel()
   }
 
-  /** Finishes the messages in hand, commits them, and leaves the group. */
+  /** Finishes the messages in progress, commits them, and leaves the group. */
   async stop(): Promise<void> {
     this.#stopping.abort()
     await this.#running
@@ -192,11 +192,11 @@ export class KafkajsConsumer {
   #onJoined(groupId: string): void {
     const assigned = partitionsByTopic(this.#consumer?.assignment ?? [])
     this.#events.emit(CONSUMER_EVENTS.GROUP_JOIN, { groupId, memberAssignment: Object.fromEntries(assigned) })
-    // NestJS would otherwise tell for ever that the group is rebalancing.
+    // NestJS would otherwise report indefinitely that the group is rebalancing.
     this.#events.emit(CONSUMER_EVENTS.CONNECT)
   }
 
-  /** As with kafkajs, a regular expression stands for the topics that there are at the start. */
+  /** As with kafkajs, a regular expression matches only the topics that exist at startup. */
   async #topicNames(kafka: Kafka, client: Client): Promise<string[]> {
     const names = new Set(this.#topics.filter((topic) => typeof topic === 'string'))
     const patterns = this.#topics.filter((topic) => typeof topic !== 'string')
@@ -257,7 +257,7 @@ export interface Subscription {
   readonly fromBeginning?: boolean
 }
 
-/** Asks for a topic, so that the brokers create it if they do that. Null: it is still missing after `timeoutMs`. */
+/** Requests a topic's metadata, which creates it if the brokers allow that. Returns null if it is still missing after `timeoutMs`. */
 export async function createdTopic(
   client: Client,
   name: string,
@@ -289,11 +289,11 @@ function partitionsByTopic(places: readonly GroupPartition[]): Map<string, numbe
   return new Map(Array.from(grouped, ([topic, some]) => [topic, some.map(({ partition }) => partition)]))
 }
 
-/** Another attempt would end in the same way: see GroupConsumer.forEach. */
+/** Whether a retry would fail in the same way: see GroupConsumer.forEach. */
 function isFinal(error: unknown): boolean {
   return error instanceof DisposedError || (error instanceof ProtocolError && error.error === 'FENCED_INSTANCE_ID')
 }
 
 function notConnected(): never {
-  throw new Error('The consumer is not connected: it is used before its server listens, or after the end')
+  throw new Error('The consumer is not connected: it is used before its server listens, or after shutdown')
 }

@@ -3,7 +3,7 @@
 export interface KafkajsEvent {
   readonly id: number
   readonly type: string
-  /** In ms since 1970. */
+  /** In ms since the Unix epoch. */
   readonly timestamp: number
   readonly payload: unknown
 }
@@ -12,7 +12,7 @@ type Listener = (event: KafkajsEvent) => void
 
 export interface EventsOptions {
   readonly nowMs: () => number
-  /** A listener has thrown. The consumer or producer goes on. */
+  /** Called when a listener throws. The consumer or producer continues. */
   readonly onError: (error: unknown) => void
 }
 

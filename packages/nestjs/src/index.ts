@@ -20,34 +20,34 @@ import { ReplyConsumer } from './reply-consumer.ts'
 
 type NestOptions = NonNullable<NestKafkaOptions['options']>
 
-/** Options with the names of Ottla's client. They count before those of kafkajs. */
+/** Options with the names of Ottla's client. They take precedence over kafkajs options. */
 export interface OttlaOptions {
-  /** Of the connections, such as `waitForBrokersMs`: 30,000 when left out. */
+  /** Connection options, such as `waitForBrokersMs`, which defaults to 30,000 here. */
   readonly client?: Partial<Omit<KafkaOptions, 'brokers' | 'clientId'>>
-  /** Of the member of the group, for a server. */
+  /** Options for a server's group consumer. */
   readonly consumer?: Partial<
     Omit<GroupConsumerOptions, 'group' | 'topics' | 'pattern' | 'onAssigned' | 'onRevoked' | 'onLost'>
   >
-  /** Of the producer that sends requests, events and replies. */
+  /** Options for the producer that sends requests, events and replies. */
   readonly producer?: ProducerOptions
   /**
-   * How often a message is handled before its handler has failed for good. Without end when left out, as with kafkajs. After the
-   * last attempt the message goes to `deadLetters`.
+   * The maximum number of attempts for a message. Default: unlimited, as with kafkajs. After the last attempt the message goes to
+   * `deadLetters`.
    */
   readonly attempts?: number
-  /** The pause before the second attempt, and the longest one, in ms. From 300 to 30,000 when left out. */
+  /** The initial and maximum retry backoff, in ms. Default: 300 to 30,000. */
   readonly backoff?: ForEachOptions['backoff']
-  /** The topic for messages whose handler has failed for good. 5 attempts are made when `attempts` is left out. */
+  /** The topic for messages whose last attempt has failed. With this option, `attempts` defaults to 5. */
   readonly deadLetters?: DeadLetterOptions['topic']
 }
 
 /** The options of NestJS's transport for Kafka, and those of Ottla's client. */
 export interface OttlaTransportOptions extends NestOptions {
-  /** What NestJS's own transport does not have. */
+  /** Additional options that NestJS's own transport does not have. */
   readonly ottla?: OttlaOptions
 }
 
-/** With a topic for dead letters. */
+/** The default number of attempts with a dead-letter topic. */
 const ATTEMPTS = 5
 
 /** The strategy of a microservice. It replaces `transport: Transport.KAFKA`. */
@@ -74,7 +74,7 @@ export class OttlaServer extends ServerKafka {
     return notAwaited({ producer: () => producer, consumer })
   }
 
-  /** NestJS 10 and 11 load kafkajs so. @internal */
+  /** NestJS 10 and 11 load kafkajs through this method. @internal */
   protected override loadPackage<T>(): T {
     return {} as T
   }

@@ -1,6 +1,6 @@
 /**
- * Owns the names of kafkajs's options, which NestJS applications have in their settings, and what they are called in Ottla's
- * client. An option of another name is handed on as it is, and Ottla's client refuses it if it does not know it.
+ * Maps the kafkajs options of NestJS applications to those of Ottla's client. Other options are passed through, and Ottla's client rejects
+ * them if they are unknown.
  */
 
 import type { Backoff, SaslOptions, SaslTokenOptions } from '@ottla/client'
@@ -9,7 +9,7 @@ import type { KafkaOptions } from '@ottla/client/kafka'
 import type { ProducerOptions } from '@ottla/client/producer'
 
 type Given = Readonly<Record<string, unknown>>
-/** Null: there is nothing to set here, because the client does it by itself, or has no such limit. */
+/** Null means that the option is ignored, because the client handles it automatically or has no such limit. */
 type Names = Readonly<Record<string, string | null>>
 
 const CLIENT: Names = {
@@ -31,7 +31,7 @@ const CONSUMER: Names = {
   maxBytes: 'fetchBytesMax',
   maxWaitTimeInMs: 'fetchWaitMs',
   rackId: 'rack',
-  // The broker decides with the consumer protocol. With the classic one, the group's other members may be of kafkajs.
+  // With the consumer protocol, the broker chooses the assignor. With the classic protocol, other members may use kafkajs.
   partitionAssigners: null,
   metadataMaxAge: null,
   maxInFlightRequests: null,
@@ -94,7 +94,7 @@ function renamed(options: Given, names: Names): object {
   return Object.fromEntries(entries)
 }
 
-/** That certificates are checked is the only way here. Everything else that Node knows is refused by name. */
+/** Certificate verification cannot be disabled. Node's other TLS options are rejected by name. */
 function sslOptions(ssl: boolean | Given): boolean | object {
   if (typeof ssl === 'boolean') return ssl
   const { rejectUnauthorized, ...rest } = ssl

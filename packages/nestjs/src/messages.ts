@@ -1,11 +1,11 @@
-/** Owns the two forms of a record: the message of kafkajs, which NestJS and its handlers know, and the record of Ottla's client. */
+/** Converts between kafkajs messages, which NestJS and its handlers use, and the records of Ottla's client. */
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { ProducerRecord } from '@ottla/client/producer'
 import type { NewRecordHeader } from '@ottla/protocol/records'
 
 type Bytes = Buffer | string
 
-/** A message as programs send it. */
+/** An outgoing message. */
 export interface NewMessage {
   readonly key?: Bytes | null
   readonly value: Bytes | null
@@ -14,7 +14,7 @@ export interface NewMessage {
   readonly timestamp?: string
 }
 
-/** A message as programs get it. */
+/** An incoming message. */
 export interface ReceivedMessage {
   readonly key: Buffer | null
   readonly value: Buffer | null

@@ -1,6 +1,6 @@
 /**
- * Owns the producer as NestJS and its handlers see it: kafkajs's calls, carried out by Ottla's producers. In kafkajs each call
- * says how it is acknowledged and compressed. Here a producer does, so there is one for each way that was asked for.
+ * The producer for NestJS: kafkajs's API, implemented by Ottla's producers. kafkajs sets acks and compression per call, and Ottla per
+ * producer, so there is one producer for each combination in use.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Kafka } from '@ottla/client/kafka'
@@ -54,7 +54,7 @@ export class KafkajsProducer {
     this.#events.emit(EVENTS.CONNECT)
   }
 
-  /** Delivers what was sent. */
+  /** Flushes pending messages, and disconnects. */
   async disconnect(): Promise<void> {
     if (this.#kafka === null) return
     this.#kafka = null
@@ -99,7 +99,7 @@ export class KafkajsProducer {
   }
 }
 
-/** One row for each partition, as kafkajs has them. */
+/** Returns one entry per partition, as kafkajs does. */
 function storedAt(topicName: string, { ranges }: BatchResult): Stored[] {
   const first = new Map<number, number>()
   for (const { partition, firstOffset } of ranges) {

@@ -1,7 +1,7 @@
 /**
- * Owns how a NestJS client gets the replies to its requests. A request names the topic and the partition of its reply. So this
- * reads one partition of each reply topic, from the end, and is in no group: there is nothing to commit, and nothing to wait for
- * when another client starts or ends. Clients may share a partition, as NestJS finds the replies of a client by their ids.
+ * Consumes the replies to a NestJS client's requests. A request specifies the topic and partition of its reply, so this consumer reads one
+ * partition of each reply topic, from the end, without a group: there is nothing to commit, and no rebalance when another client starts or
+ * stops. Clients may share a partition, because NestJS matches replies by correlation id.
  */
 import { pause } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -45,7 +45,7 @@ export class ReplyConsumer {
     return Promise.resolve()
   }
 
-  /** Resolves when replies can come. */
+  /** Resolves when replies can be received. */
   async run({ eachMessage }: RunOptions): Promise<void> {
     if (this.#connected === null) throw new Error('The client is not connected')
     if (this.#topics.size === 0) return

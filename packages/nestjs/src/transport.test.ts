@@ -70,7 +70,7 @@ for (const [server, client] of PAIRS) {
   })
 }
 
-test('a message whose handler fails comes again, and goes to the topic for dead letters after the last attempt', async () => {
+test('a message whose handler fails is redelivered, and goes to the topic for dead letters after the last attempt', async () => {
   const seen: string[] = []
   const last = deferred<void>()
   const ottla = { attempts: 3, backoff: { firstMs: 1, maxMs: 2 }, deadLetters: 'failing-dlt' }
@@ -164,7 +164,7 @@ test('a handler commits, pauses and resumes by the consumer of its context, as w
   )
 })
 
-test('options that Ottla cannot obey are refused when the server starts', async () => {
+test('options that Ottla cannot obey are rejected when the server starts', async () => {
   const client = { brokers: [broker.bootstrap], ssl: { rejectUnauthorized: false } }
   await assert.rejects(listening('ottla', options('refused', { client }), {}), /rejectUnauthorized/)
 })

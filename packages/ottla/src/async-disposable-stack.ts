@@ -15,7 +15,7 @@ class Stack implements globalThis.AsyncDisposableStack {
   use<T extends AsyncDisposable | Disposable | null | undefined>(value: T): T {
     if (value === null || value === undefined) return value
     const dispose = Symbol.asyncDispose in value ? value[Symbol.asyncDispose] : value[Symbol.dispose]
-    if (typeof dispose !== 'function') throw new TypeError('The value has no way to be disposed')
+    if (typeof dispose !== 'function') throw new TypeError('The value is not disposable')
     this.defer(() => dispose.call(value))
     return value
   }
@@ -26,12 +26,12 @@ class Stack implements globalThis.AsyncDisposableStack {
   }
 
   defer(onDisposeAsync: Disposal): void {
-    if (this.#disposals === null) throw new ReferenceError('The stack is disposed already')
+    if (this.#disposals === null) throw new ReferenceError('The stack is already disposed')
     this.#disposals.push(onDisposeAsync)
   }
 
   move(): Stack {
-    if (this.#disposals === null) throw new ReferenceError('The stack is disposed already')
+    if (this.#disposals === null) throw new ReferenceError('The stack is already disposed')
     const moved = new Stack()
     moved.#disposals = this.#disposals
     this.#disposals = null

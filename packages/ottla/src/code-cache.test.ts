@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 
-/** A directory with a program that prints a word. Each run is a process of its own. */
+/** A directory with an application that prints a word. Each run is a process of its own. */
 function installed(context: TestContext) {
   const directory = realpathSync(mkdtempSync(join(tmpdir(), 'ottla-code-cache-')))
   context.after(() => rmSync(directory, { recursive: true }))
@@ -30,7 +30,7 @@ test('the second run takes the cache of the first, but not for another source of
   assert.equal(run(), 'two')
 })
 
-test('a cache that is damaged or empty is made anew', (context) => {
+test('a cache that is damaged or empty is recreated', (context) => {
   const { run, cacheFile } = installed(context)
   run()
   const whole = readFileSync(cacheFile())
@@ -43,7 +43,7 @@ test('a cache that is damaged or empty is made anew', (context) => {
   }
 })
 
-test('a program runs where no cache can be written', (context) => {
+test('an application runs where no cache can be written', (context) => {
   const { run, cache } = installed(context)
   writeFileSync(cache, 'a file is in the way')
   assert.equal(run(), 'one')

@@ -11,7 +11,7 @@
  * | …     | V8's data             |
  *
  * Validity: both checksums are right. V8 checks its own version and flags, but of the source only the length, and its data not at all.
- * Crash rule: no file is synced. A torn or missing one is made anew.
+ * Crash rule: no file is synced. A torn or missing one is recreated.
  */
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import Module, { createRequire } from 'node:module'
@@ -19,7 +19,7 @@ import { basename, dirname, join } from 'node:path'
 import { Script } from 'node:vm'
 import { crc32 } from 'node:zlib'
 
-/** By then a broker has started. Much later V8 would have dropped the functions that only a start needs. */
+/** The broker has started by then. Much later, V8 would have flushed the functions that only startup needs. */
 const STORE_AFTER_MS = 1000
 const HEADER_BYTES = 8
 
@@ -93,6 +93,6 @@ function removeQuietly(path: string): void {
   try {
     rmSync(path, { force: true })
   } catch {
-    // The next start does without it.
+    // The next start runs without the cache.
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The modules that the first programs on Ottla import, before there was a package. The check of types fails if one of the names is not
+ * The modules that the first applications on Ottla import, before there was a package. The check of types fails if one of the names is not
  * there any more.
  */
 import assert from 'node:assert/strict'
@@ -34,7 +34,7 @@ export type Names = [
   Assignment,
 ]
 
-test('a program with the imports of the first documentation runs', async () => {
+test('an application with the imports of the first documentation runs', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   await using client = await openClient({ bootstrap: broker.bootstrap })
   const settings: ProducerOptions = { lingerMs: 1 }

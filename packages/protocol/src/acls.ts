@@ -1,6 +1,6 @@
 /**
- * The fields of access control lists: our names, and Kafka's codes in requests and replies. Code 0 (unknown) is valid nowhere.
- * Filters may also say `any`; a filter for patterns may say `match`, which finds every pattern that applies to a name.
+ * The fields of ACLs: Ottla's names, and Kafka's wire codes. Code 0 (unknown) is never valid. Filters may also use `any`, and a pattern
+ * filter may use `match`, which selects every pattern that applies to a name.
  */
 export const ACL_RESOURCE_TYPES = {
   topic: 2,
@@ -40,10 +40,10 @@ export type AclPermission = keyof typeof ACL_PERMISSIONS
 /** One entry of an access control list. */
 export interface Acl {
   readonly resourceType: AclResourceType
-  /** `literal`: the resource of this name, or every resource if the name is `*`. `prefixed`: all whose names begin so. */
+  /** `literal`: the resource with this name, or every resource if the name is `*`. `prefixed`: all resources with this prefix. */
   readonly patternType: AclPatternType
   readonly resourceName: string
-  /** `type:name`; `User:*` is everybody. */
+  /** `type:name`. `User:*` matches all users. */
   readonly principal: string
   /** An address, or `*` for every address. */
   readonly host: string
@@ -51,7 +51,7 @@ export interface Acl {
   readonly permission: AclPermission
 }
 
-/** Finds entries. Null stands for every text. */
+/** Selects ACLs. Null matches any string. */
 export interface AclFilter {
   readonly resourceType: AclResourceType | 'any'
   readonly patternType: AclPatternType | 'any' | 'match'
@@ -70,7 +70,7 @@ export function nameOfCode<Name extends string>(
   return (Object.keys(table) as Name[]).find((name) => table[name] === code)
 }
 
-/** Whether a client can have this principal, or everybody is meant. Only Java classes give clients another type. */
+/** Whether a client can have this principal, or it is the wildcard. Only custom Java classes give clients another principal type. */
 export function isOfClients(principal: string): boolean {
   return /^User:./s.test(principal)
 }

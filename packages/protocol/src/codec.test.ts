@@ -94,7 +94,7 @@ test('unknown tagged fields are skipped, known ones are read', () => {
   assert.deepEqual(read, { ...defaults, inner: { level: 5, names: [] }, note: 'n' })
 })
 
-test('a tagged field with a wrong size is refused', () => {
+test('a tagged field with a wrong size is rejected', () => {
   for (const tags of ['0103036e00', '010303026e00', '0103ff', '010301026e']) {
     assert.throws(() => decode(Sample.at(2), Buffer.from(`0000000101ffffffff${tags}`, 'hex')), DecodeError, tags)
   }
@@ -195,7 +195,7 @@ test('a version that does not exist is a bug of the caller', () => {
   assert.throws(() => Fetch.request.at(3), /FetchRequest has versions 4 to 18, not 3/)
 })
 
-test('a field name that is not an identifier is refused, and not compiled', () => {
+test('a field name that is not an identifier is rejected, and not compiled', () => {
   const Bad = data('Bad', { versions: [0, 0] }, { 'x; evil()': int32 })
   assert.throws(() => Bad.at(0), /is not a valid field name/)
 })

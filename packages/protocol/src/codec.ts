@@ -7,7 +7,7 @@
  * Guarantees of the compiled code:
  * - Reading throws only DecodeError. It checks counts before it allocates memory. Absent fields get new defaults, never shared
  *   objects. All versions of a table give objects with the same fields in the same order, which V8 handles fast.
- * - An int64 beyond 2^53 is a DecodeError. Fields that clients may set to Long.MAX for "for ever" are `int64Saturating` instead.
+ * - An int64 beyond 2^53 is a DecodeError. Fields that clients may set to Long.MAX for "unlimited" are `int64Saturating` instead.
  *   Fields that need all 64 bits are `bigint64` (types.ts).
  * - Writing throws only EncodeError. If the version has no place for a value, the write fails, unless the field is ignorable.
  */
@@ -76,7 +76,7 @@ export interface Api<Q extends Table = Table, S extends Table = Table> {
   readonly flexible: number
   /** The listeners on which Kafka accepts the request. */
   readonly listeners: readonly Listener[]
-  /** ApiVersions does not show the last version, because it is unstable. */
+  /** Whether the last version is unstable, and so not advertised by ApiVersions. */
   readonly unstableLast: boolean
   readonly request: Message<Q>
   readonly response: Message<S>
@@ -107,7 +107,7 @@ export function api<Q extends Table, S extends Table>(
   return { key, name, versions, flexible: request.flexible, listeners, unstableLast, request, response }
 }
 
-/** A message that is stored or part of another message, and no request. `type` is its number in the store; -1: none. */
+/** A message that is stored or embedded in another, and is not a request. `type` is its record type, or -1 if it has none. */
 export class DataMessage<T extends Table> extends Message<T> {
   readonly type: number
 

@@ -193,7 +193,7 @@ export function isRetriable(name: ErrorName): boolean {
 }
 
 /**
- * A broker refuses a request, or a part of it. `error` is Kafka's name of the reason. With `retriable`, another attempt may succeed.
+ * A broker rejects a request, or a part of it. `error` is Kafka's name of the reason. With `retriable`, another attempt may succeed.
  */
 export class ProtocolError extends Error {
   override readonly name: 'ProtocolError' = 'ProtocolError'

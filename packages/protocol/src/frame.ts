@@ -126,7 +126,7 @@ export function decodeRequestBody<A extends AnyApi>(
   return value
 }
 
-/** Reads only the correlation id of a response, which shows its request. `frame` starts after the size. */
+/** Reads only the correlation id of a response, which identifies its request. `frame` starts after the size. */
 export function correlationIdOf(frame: Buffer): number {
   return new Reader(frame).int32()
 }

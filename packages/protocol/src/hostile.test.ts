@@ -82,7 +82,7 @@ function attackVersion(message: AnyMessage, version: number, tools: { reader: Re
 }
 
 test('hostile frames give values or DecodeErrors, in proportion to their bytes', { timeout: 120_000 }, () => {
-  // Making a stack trace costs ten times what it takes to refuse a frame.
+  // Making a stack trace costs ten times what it takes to reject a frame.
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 0
   const tools = { reader: new Reader(Buffer.alloc(0)), writer: new Writer() }
@@ -110,7 +110,7 @@ test('hostile request headers give headers or DecodeErrors', () => {
   }
 })
 
-test('an array longer than the element budget is refused before any element is made', () => {
+test('an array longer than the element budget is rejected before any element is made', () => {
   const writer = new Writer()
   writer.int32(elementsMax + 1)
   const reader = new Reader(Buffer.concat([writer.toBuffer(), Buffer.alloc(3 * (elementsMax + 1))]))
@@ -129,7 +129,7 @@ test('the element budget is for the whole message, not for each of its arrays', 
   assert.throws(() => decode(Fetch.request.at(11), forgetting(4)), /more than 1000000 array elements/)
 })
 
-test('a count beyond the bytes that are left is refused before any element is made', () => {
+test('a count beyond the bytes that are left is rejected before any element is made', () => {
   for (const hex of ['7fffffff', '00000003']) {
     const reader = new Reader(Buffer.from(`${hex}0000`, 'hex'))
     assert.throws(() => Metadata.request.at(1).read(reader), DecodeError)
@@ -137,7 +137,7 @@ test('a count beyond the bytes that are left is refused before any element is ma
   }
 })
 
-test('a negative length in a field that is not nullable is refused', () => {
+test('a negative length in a field that is not nullable is rejected', () => {
   assert.throws(() => decode(Metadata.request.at(0), Buffer.from('ffffffff', 'hex')), DecodeError)
   assert.equal(decode(Metadata.request.at(1), Buffer.from('ffffffff', 'hex')).topics, null)
 })

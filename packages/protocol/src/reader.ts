@@ -9,7 +9,7 @@ export class Reader {
   buffer: Buffer
   at: number
   end: number
-  /** A reader of responses may allow more, because it has asked for them. */
+  /** A reader of responses may raise this limit, because it requested the data. */
   elementsMax = elementsMax
   #elements = 0
 
@@ -87,14 +87,14 @@ export class Reader {
     return value
   }
 
-  /** A number beyond the safe integers becomes the nearest safe integer. So Long.MAX still means "for ever" or "the end". */
+  /** Clamps a value to the safe integers, so Long.MAX still means "unlimited" or "the end". */
   int64Saturating(): number {
     const high = this.int32()
     const value = high * 0x1_0000_0000 + this.uint32()
     return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, value))
   }
 
-  /** The nearest number. */
+  /** Rounds to the nearest number. */
   timestamp64(): number {
     return readTimestamp(this.buffer, this.take(8))
   }
@@ -254,7 +254,7 @@ function notNull(size: number): number {
 }
 
 function stringSize(size: number): number {
-  if (size > stringBytesMax) throw new DecodeError(`Cannot read string of ${size} bytes: ${stringBytesMax} is the most`)
+  if (size > stringBytesMax) throw new DecodeError(`Cannot read string of ${size} bytes: the maximum is ${stringBytesMax}`)
   return size
 }
 

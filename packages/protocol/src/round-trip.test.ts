@@ -60,7 +60,7 @@ function attempt(write: () => Buffer): Buffer | 'refused' {
   }
 }
 
-test('a value made for another version is written, or refused, by compiled and interpreted codecs alike', () => {
+test('a value made for another version is written, or rejected, by compiled and interpreted codecs alike', () => {
   let refused = 0
   forEachVersion((message, version) => {
     const [first, last] = message.versions
@@ -79,7 +79,7 @@ test('a value made for another version is written, or refused, by compiled and i
   assert.ok(refused > 100 * samplesPerVersion, `${refused} values were refused`)
 })
 
-test('a message that is cut off anywhere is refused', () => {
+test('a message that is cut off anywhere is rejected', () => {
   forEachVersion((message, version) => {
     const codec = codecOf(message, version)
     const [value] = fc.sample(arbitraryOf(message.table, version), { numRuns: 1, seed })

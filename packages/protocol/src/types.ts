@@ -119,8 +119,8 @@ export const int32 = new Field<number>({ kind: 'int32' })
 /** For offsets, times, sizes, epochs and producer ids. A value beyond 2^53 is a DecodeError. */
 export const int64 = new Field<number>({ kind: 'int64' })
 /**
- * For fields that clients may set to Long.MAX or Long.MIN, meaning "for ever" or "the end". Such a value is read as the nearest safe
- * integer. Kafka accepts it, and an error would close the connection of the client. Written unchanged.
+ * For fields that clients may set to Long.MAX or Long.MIN, meaning "unlimited" or "the end". Such a value is read as the nearest safe
+ * integer. Kafka accepts it, and an error would close the client's connection. Written unchanged.
  */
 export const int64Saturating = new Field<number>({ kind: 'int64Saturating' })
 /** For the timestamps of records, which may be beyond 2^53 (records/int64.ts). */

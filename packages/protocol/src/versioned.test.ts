@@ -18,7 +18,7 @@ test('keys with their type and values with their version are read back', () => {
   assert.equal(decodeVersioned(OffsetCommitValue, value).offset, 5)
 })
 
-test('an unknown newer version is refused, or read as the newest known one', () => {
+test('an unknown newer version is rejected, or read as the newest known one', () => {
   const bytes = encodeVersioned(ConsumerProtocolSubscription, 3, subscription)
   bytes.writeInt16BE(9, 0)
   const future = Buffer.concat([bytes, Buffer.from([1, 2, 3])])
@@ -26,7 +26,7 @@ test('an unknown newer version is refused, or read as the newest known one', () 
   assert.deepEqual(decodeVersioned(ConsumerProtocolSubscription, future, { newer: 'clamped' }), subscription)
 })
 
-test('a negative version, or none, is refused', () => {
+test('a negative version, or none, is rejected', () => {
   assert.throws(
     () => decodeVersioned(ConsumerProtocolSubscription, Buffer.from('ffff', 'hex'), { newer: 'clamped' }),
     DecodeError,

@@ -22,7 +22,7 @@ export function encodeVersioned<T extends Table>(message: DataMessage<T>, versio
 }
 
 export type VersionedOptions = {
-  /** An unknown newer version is refused, or read as the newest known version. */
+  /** Whether an unknown newer version is rejected, or read as the newest known version. */
   readonly newer: 'refused' | 'clamped'
 }
 

@@ -53,7 +53,7 @@ test('values that do not fit their type are EncodeErrors, missing ones too', () 
   for (const write of wrong) assert.throws(() => hexOf(write), EncodeError, write.toString())
 })
 
-test('an int64 beyond 2^53 is refused, saturated or kept, as the field asks', () => {
+test('an int64 beyond 2^53 is rejected, saturated or kept, as the field asks', () => {
   const [longMax, longMin, justBeyond] = ['7fffffffffffffff', '8000000000000000', '0020000000000000']
   for (const hex of [longMax, longMin, justBeyond, 'ffe0000000000000']) {
     assert.throws(() => readerOf(hex).int64(), DecodeError)
@@ -120,7 +120,7 @@ test('strings of all lengths and scripts are read back', () => {
   }
 })
 
-test('a compact string that Java would refuse is refused', () => {
+test('a compact string that Java would reject is rejected', () => {
   const reader = new Reader(Buffer.concat([Buffer.from('818002', 'hex'), Buffer.alloc(0x8000)]))
   assert.throws(() => reader.compactString(), /32767 is the most/)
 })

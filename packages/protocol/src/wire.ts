@@ -12,11 +12,11 @@
 export type Uuid = string
 export const ZERO_UUID: Uuid = 'AAAAAAAAAAAAAAAAAAAAAA'
 
-/** The most array elements in one message. Otherwise elements of 3 bytes could become objects of 40 times that size. */
+/** The maximum number of array elements in one message. Otherwise elements of 3 bytes could become objects of 40 times that size. */
 export const elementsMax = 1_000_000
 /** The same for responses to our own requests. Metadata has seven elements for each partition of the cluster. */
 export const answerElementsMax = 20_000_000
-/** Kafka's Java code refuses longer strings in both encodings, so Ottla neither reads nor writes them. */
+/** Kafka's Java code rejects longer strings in both encodings, so Ottla neither reads nor writes them. */
 export const stringBytesMax = 0x7fff
 /** Byte fields of at least this size are not copied but referenced. Copying is cheaper for shorter ones. */
 export const byReferenceBytesMin = 1025

@@ -288,7 +288,7 @@ function textSize(value: string): number {
   if (typeof value !== 'string') failValue('string', value)
   const size = isShortAscii(value) ? value.length : Buffer.byteLength(value)
   if (size > stringBytesMax)
-    throw new EncodeError(`Cannot write string of ${size} bytes: ${stringBytesMax} is the most`)
+    throw new EncodeError(`Cannot write string of ${size} bytes: the maximum is ${stringBytesMax}`)
   return size
 }
 

@@ -1,6 +1,6 @@
 /**
- * Reads numbers and texts from the bytes of a record. Anybody may have written them, with another schema or by mistake, so a reader
- * never goes past their end, and a few bytes never become a large value: it throws FormatError.
+ * Reads numbers and strings from a record. The bytes are untrusted, so a reader never reads past their end, and never expands a few bytes
+ * into a large value: it throws FormatError instead.
  */
 import { isUtf8 } from 'node:buffer'
 
@@ -9,7 +9,7 @@ export class FormatError extends Error {
 }
 
 const DEPTH_MAX = 500
-/** Items that need no byte, as nulls, could be as many as a count says. */
+/** Zero-length items, such as nulls, would otherwise be limited only by the declared count. */
 const EMPTY_ITEMS_MAX = 1_000
 
 export class ByteReader {
@@ -42,16 +42,16 @@ export class ByteReader {
     return this.#bytes.toString('utf8', start, start + length)
   }
 
-  /** As `text`, but throws FormatError where that one substitutes U+FFFD. */
+  /** Like `text`, but throws FormatError instead of substituting U+FFFD. */
   validText(length: number): string {
     const text = this.text(length)
     if (text.includes('\ufffd') && !isUtf8(this.#bytes.subarray(this.#at - length, this.#at))) {
-      throw new FormatError('a text is not valid UTF-8')
+      throw new FormatError('a string is not valid UTF-8')
     }
     return text
   }
 
-  /** Little-endian, as the next one. */
+  /** Little-endian, like `double`. */
   float(): number {
     return this.#bytes.readFloatLE(this.skip(4))
   }
@@ -60,7 +60,7 @@ export class ByteReader {
     return this.#bytes.readDoubleLE(this.skip(8))
   }
 
-  /** Returns the place where the skipped bytes begin. */
+  /** Returns the position at which the skipped bytes start. */
   skip(count: number): number {
     if (!(count >= 0)) throw new FormatError('a length is negative')
     if (count > this.left) throw new FormatError('the bytes end too early')
@@ -69,7 +69,7 @@ export class ByteReader {
     return start
   }
 
-  /** A zigzag-encoded integer of at most 64 bits. Exact: a bigint if it is no safe integer. */
+  /** Reads a zigzag-encoded integer of at most 64 bits exactly. Returns a bigint if it is not a safe integer. */
   zigzag(): number | bigint {
     let raw = 0
     for (let scale = 1; scale < 2 ** 49; scale *= 128) {
@@ -94,7 +94,7 @@ export class ByteReader {
     return items
   }
 
-  /** Called before a value is read that holds others, and `leave` behind it. After an error the reader is of no more use. */
+  /** Call this before reading a nested value, and `leave` after it. After an error the reader is unusable. */
   enter(): void {
     if (++this.#depth > DEPTH_MAX) throw new FormatError('the values are nested too deeply')
   }

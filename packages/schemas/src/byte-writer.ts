@@ -1,9 +1,9 @@
-/** Writes the numbers and texts of a value into a buffer that grows. */
+/** Writes numbers and strings into a growing buffer. */
 
 const BYTES_START = 1_024
-/** A larger buffer is given back after its value. */
+/** A larger buffer is released after use. */
 const KEPT_BYTES_MAX = 65_536
-/** Of an integer with 64 bits. */
+/** The maximum encoded size of a 64-bit integer. */
 const INTEGER_BYTES_MAX = 10
 
 export class ByteWriter {
@@ -47,7 +47,7 @@ export class ByteWriter {
     this.#at += value.length
   }
 
-  /** UTF-8, behind its length. */
+  /** Writes the length, then the UTF-8 bytes. */
   text(value: string): void {
     const length = Buffer.byteLength(value)
     this.zigzag(length)
@@ -55,14 +55,14 @@ export class ByteWriter {
     this.#at += this.#buffer.write(value, this.#at)
   }
 
-  /** Returns what was written, and begins anew. */
+  /** Returns the written bytes, and resets the writer. */
   take(): Buffer {
     const written = Buffer.from(this.#buffer.subarray(0, this.#at))
     this.reset()
     return written
   }
 
-  /** Forgets what was written. */
+  /** Discards the written bytes. */
   reset(): void {
     this.#at = 0
     if (this.#buffer.length > KEPT_BYTES_MAX) this.#buffer = Buffer.allocUnsafeSlow(BYTES_START)

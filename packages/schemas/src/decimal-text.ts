@@ -1,4 +1,4 @@
-/** Decimal numbers with all their digits: an integer and the place of the point, as Avro stores them, and a text such as `12.50`. */
+/** Converts exactly between Avro decimals (an unscaled integer and a scale) and strings such as `12.50`. */
 import { FormatError } from './byte-reader.ts'
 
 export function decimalText(unscaled: bigint, scale: number): string {
@@ -8,22 +8,22 @@ export function decimalText(unscaled: bigint, scale: number): string {
   return `${unscaled < 0n ? '-' : ''}${digits.slice(0, point)}${fraction}`
 }
 
-/** Throws FormatError if the text is no decimal number, or has more digits behind the point than can be stored. */
+/** Throws FormatError if the string is not a decimal number, or has more decimal places than the scale. */
 export function decimalFromText(text: string, scale: number): bigint {
   const [, sign, whole, fraction = ''] = /^(-?)(\d{1,1000})(?:\.(\d{1,1000}))?$/.exec(text) ?? []
-  if (whole === undefined) throw new FormatError(`"${text}" is no decimal number like "12.50"`)
+  if (whole === undefined) throw new FormatError(`"${text}" is not a decimal number like "12.50"`)
   const part = fraction.replace(/0+$/, '')
-  if (part.length > scale) throw new FormatError(`${text} has more than ${scale} digits behind the point`)
+  if (part.length > scale) throw new FormatError(`${text} has more than ${scale} decimal places`)
   const unscaled = BigInt(whole + part.padEnd(scale, '0'))
   return sign === '-' ? -unscaled : unscaled
 }
 
-/** The number in big-endian bytes, with a sign. */
+/** Decodes a big-endian two's-complement integer. */
 export function integerFromBytes(bytes: Buffer): bigint {
   return bytes.length === 0 ? 0n : BigInt.asIntN(8 * bytes.length, BigInt(`0x${bytes.toString('hex')}`))
 }
 
-/** As few bytes as hold the number and its sign. */
+/** Encodes an integer in the shortest two's-complement form. */
 export function bytesOfInteger(value: bigint): Buffer {
   let length = 1
   while (BigInt.asIntN(8 * length, value) !== value) length++

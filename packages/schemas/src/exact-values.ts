@@ -3,7 +3,7 @@ import { ValueError, wrongType } from './value-error.ts'
 
 export type Properties = Readonly<Record<string, unknown>>
 
-/** Their content is not in their properties, even if they have some. */
+/** The content of these types is not in their properties, even if they have some. */
 const CONTAINERS = new Set(['Array', 'Map', 'Set', 'Date', 'Error', 'String'])
 
 /** The name of a built-in class, or a `Symbol.toStringTag`. `Object` for other objects. Unlike `instanceof`, it works across realms. */
@@ -30,8 +30,8 @@ export function isInstance(value: object): boolean {
 
 /** UTF-8 cannot encode half of a surrogate pair, which `slice` leaves when it cuts an emoji. */
 export function utf8Text(value: unknown): string {
-  if (typeof value !== 'string') throw wrongType('a text', value)
-  if (!value.isWellFormed()) throw new ValueError('the text has a lone surrogate, which UTF-8 cannot encode')
+  if (typeof value !== 'string') throw wrongType('a string', value)
+  if (!value.isWellFormed()) throw new ValueError('the string has a lone surrogate, which UTF-8 cannot encode')
   return value
 }
 
@@ -40,6 +40,6 @@ export function float32(value: unknown): number {
   if (typeof value !== 'number') throw wrongType('a number', value)
   const rounded = Math.fround(value)
   const isLost = Number.isFinite(value) && value !== 0 && (rounded === 0 || !Number.isFinite(rounded))
-  if (isLost) throw wrongType('a number with 32 bits', value)
+  if (isLost) throw wrongType('a 32-bit float', value)
   return value
 }

@@ -1,4 +1,4 @@
-/** Makes the values that programs get of decoded records. docs/develop/client.md has the table of types. */
+/** Builds the JavaScript values that applications receive for decoded records. docs/develop/client.md has the table of types. */
 import { dateOf } from '@ottla/base/time'
 import { FormatError } from './byte-reader.ts'
 import { decimalText } from './decimal-text.ts'
@@ -6,8 +6,8 @@ import { isInRange, timeText } from './time-text.ts'
 import type { StoredTime, ValueMaker } from './value-maker.ts'
 
 /**
- * What integers of 64 bits are. `number`: a value beyond 2^53 is an error, as it would lose digits. `bigint`: all of them are bigints. So
- * a field has one type, whatever a record holds.
+ * The JavaScript type of 64-bit integers. With `number`, a value beyond 2^53 is an error, because it would lose digits. With `bigint`, all
+ * values are bigints. A field thus has the same type in every record.
  */
 export type Longs = 'number' | 'bigint'
 
@@ -29,7 +29,7 @@ export function plainValues(longs: Longs): ValueMaker<unknown> {
   }
 }
 
-/** A timestamp that is a text can hold any integer: outside the calendar it has the digits. */
+/** A timestamp string can hold any integer: outside the calendar range, it holds the raw digits. */
 function timeOf(value: number | bigint, time: StoredTime): unknown {
   const isDate = time.of === 'instant' && time.digits === 3
   if ((isDate || time.of === 'date' || time.of === 'clock') && !isInRange(value, time)) {
@@ -41,7 +41,7 @@ function timeOf(value: number | bigint, time: StoredTime): unknown {
 
 function safeInteger(value: number | bigint): number {
   if (typeof value === 'number') return value
-  throw new FormatError(`${value} does not fit into a number: take longs: 'bigint'`)
+  throw new FormatError(`${value} does not fit into a number: use longs: 'bigint'`)
 }
 
 function objectOf(names: readonly string[], values: readonly unknown[]): object {

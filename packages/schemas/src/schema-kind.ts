@@ -1,7 +1,4 @@
-/**
- * What a schema of each kind can do: encode and decode the part of a record behind the id of its schema. The kinds are in folders of their
- * own.
- */
+/** The interface of each schema type: encodes and decodes the part of a record after the schema id. Each type has its own folder. */
 import type { ByteReader } from './byte-reader.ts'
 import type { Longs } from './plain-values.ts'
 
@@ -21,33 +18,36 @@ export interface RegisteredSchema {
 }
 
 export interface KindOptions {
-  /** The schema that values are read as. Null: each one as it was written. */
+  /** The reader schema, or null to read each value with its writer schema. */
   readonly wanted: RegisteredSchema | null
   readonly longs: Longs
-  /** The message of a Protobuf file with several ones; null for the first. */
+  /** The message to use from a Protobuf file, or null for the first. */
   readonly message: string | null
 }
 
 export interface SchemaWriter {
-  /** For the names of subjects. Null if the schema has none. */
+  /** The record name, used in subject names. Null if the schema has none. */
   readonly recordName: string | null
-  /** What stands between the id and the value: the place of a message in its Protobuf file. */
+  /** The bytes between the id and the value: the Protobuf message indexes. */
   readonly place: Uint8Array
-  /** Throws an error that says what does not fit. */
+  /** Throws an error that describes the mismatch. */
   encode(value: unknown): Uint8Array
 }
 
-/** `head` is behind the id of the schema, and has the place. It is the same as `body` unless the id is in a header. Throws an error. */
+/**
+ * `head` is positioned after the schema id, at the message indexes. It is the same as `body` unless the id is in a header. Throws for
+ * invalid bytes.
+ */
 export type Decode = (head: ByteReader, body: ByteReader) => unknown
 
 export interface SchemaKind {
   readonly type: SchemaType
   writer(schema: RegisteredSchema): SchemaWriter
-  /** Throws InvalidSchemaError, or FormatError if the schema does not fit the wanted one. */
+  /** Throws InvalidSchemaError, or FormatError if the schema is incompatible with the reader schema. */
   reader(written: RegisteredSchema): Decode
 }
 
-/** A schema of the registry cannot be compiled. Its records are not to blame. */
+/** A registered schema cannot be compiled. Its records are not at fault. */
 export class InvalidSchemaError extends Error {}
 
 /** Returns what `compile` returns. Throws InvalidSchemaError. */

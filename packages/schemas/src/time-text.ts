@@ -1,11 +1,11 @@
-/** Times as texts of ISO 8601, with all digits that they have, and back. */
+/** Converts stored times to and from ISO 8601 strings, at full precision. */
 import { formatIsoTime, parseIsoTime } from '@ottla/base/time'
 import { FormatError } from './byte-reader.ts'
 import type { SecondDigits, StoredTime } from './value-maker.ts'
 
 const SECONDS_PER_DAY = 86_400n
 const MS_PER_SECOND = 1_000
-/** Before and after 1970. */
+/** The range of Date, in days before and after the Unix epoch. */
 const CALENDAR_DAYS_MAX = 100_000_000
 const TEXTS: Readonly<Record<StoredTime['of'], { readonly pattern: RegExp; readonly example: string }>> = {
   instant: { pattern: /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z)$/, example: '2026-05-01T12:00:00.123Z' },
@@ -15,8 +15,8 @@ const TEXTS: Readonly<Record<StoredTime['of'], { readonly pattern: RegExp; reado
 }
 
 /**
- * A time since 1970 as `2026-03-01T12:00:00.123456Z`, with all digits that it has. `digits` says how many of them are parts of a
- * second. A time outside of the calendar stays a number.
+ * Formats a time since the Unix epoch as `2026-03-01T12:00:00.123456Z`, at full precision. `digits` is the number of fractional digits. A
+ * time outside the calendar range stays a number.
  */
 export function instantText(time: number | bigint, digits: SecondDigits): string {
   // The usual case needs no bigint.
@@ -29,7 +29,7 @@ export function instantText(time: number | bigint, digits: SecondDigits): string
   return digits === 0 ? text.replace('.000Z', 'Z') : text.replace('.000Z', `.${String(part).padStart(digits, '0')}Z`)
 }
 
-/** A value that is no date or no time of day stays a number, as in `instantText`. */
+/** A value that is not a valid date or time of day stays a number, as in `instantText`. */
 export function timeText(value: number | bigint, time: StoredTime): string {
   const { of, digits } = time
   if (!isInRange(value, time)) return String(value)
@@ -45,7 +45,7 @@ export function isInRange(value: number | bigint, { of, digits }: StoredTime): b
   return of === 'clock' ? value >= 0 && value < perDay : Math.abs(Number(value)) <= CALENDAR_DAYS_MAX * perDay
 }
 
-/** The integer that is stored for a text of `timeText`. Throws FormatError if it is none, or has more digits than can be stored. */
+/** Parses a string of `timeText` into the stored integer. Throws FormatError if it is invalid, or more precise than the type. */
 export function timeFromText(text: string, time: StoredTime): bigint {
   const { of, digits } = time
   const isTimestamp = of === 'instant' || of === 'local'
@@ -53,9 +53,9 @@ export function timeFromText(text: string, time: StoredTime): bigint {
   const { pattern, example } = TEXTS[of]
   const [, main, fraction = ''] = pattern.exec(text) ?? []
   const ms = main === undefined ? null : parseIsoTime(of === 'clock' ? `1970-01-01T${main}` : main)
-  if (ms === null) throw new FormatError(`"${text}" is no time like "${example}"`)
+  if (ms === null) throw new FormatError(`"${text}" is not a time like "${example}"`)
   if (of === 'date') return BigInt(ms / MS_PER_SECOND) / SECONDS_PER_DAY
   const part = fraction.replace(/0+$/, '')
-  if (part.length > digits) throw new FormatError(`"${text}" has more than ${digits} digits behind the second`)
+  if (part.length > digits) throw new FormatError(`"${text}" has more than ${digits} fractional digits`)
   return BigInt(ms / MS_PER_SECOND) * 10n ** BigInt(digits) + BigInt(part.padEnd(digits, '0') || 0)
 }

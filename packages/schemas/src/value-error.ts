@@ -1,4 +1,4 @@
-/** Errors of values that a program wants to send, with the place in the value: `lines.0.count: …`. */
+/** Errors for values that cannot be encoded, with the path in the value: `lines.0.count: …`. */
 import { FormatError } from './byte-reader.ts'
 
 const SHOWN_LENGTH_MAX = 40
@@ -14,13 +14,13 @@ export class ValueError extends FormatError {
   }
 }
 
-/** The error of a part of a value, as one of the whole value. */
+/** Prefixes the error's path with the enclosing field or index. */
 export function errorWithin(part: string | number, error: unknown): unknown {
   if (error instanceof ValueError) return new ValueError(error.reason, [part, ...error.path])
   return error instanceof FormatError ? new ValueError(error.message, [part]) : error
 }
 
-/** `needed` is the type that the schema has. */
+/** `needed` describes the type that the schema requires. */
 export function wrongType(needed: string, value: unknown): ValueError {
   return new ValueError(value === undefined ? `${needed} is missing` : `${needed} is needed, not ${shown(value)}`)
 }

@@ -1,13 +1,13 @@
 /**
- * What decoded records become. The decoders of Avro and Protobuf read bytes and call these functions: plain-values.ts makes the
- * values that programs get, and the console makes JSON text.
+ * The interface that builds decoded values. The Avro and Protobuf decoders call these functions: plain-values.ts builds JavaScript values
+ * for applications, and the console builds JSON text.
  */
 
-/** By how much a time that is stored as an integer is finer than a second: 3 for milliseconds. */
+/** The number of fractional second digits of a stored time: 3 for milliseconds. */
 export type SecondDigits = 0 | 3 | 6 | 9
 
 export interface StoredTime {
-  /** `instant`: since 1970 in UTC. `local`: the same without a time zone. `clock`: since midnight. `date`: days since 1970. */
+  /** `instant`: since the Unix epoch in UTC. `local`: the same without a time zone. `clock`: since midnight. `date`: days since the Unix epoch. */
   readonly of: 'instant' | 'local' | 'clock' | 'date'
   readonly digits: SecondDigits
 }
@@ -15,11 +15,11 @@ export interface StoredTime {
 export interface ValueMaker<T> {
   readonly null: T
   boolean(value: boolean): T
-  /** A bigint if it is no safe integer. */
+  /** The value is a bigint if it is not a safe integer. */
   integer(value: number | bigint, bits: 32 | 64): T
   float(value: number): T
   double(value: number): T
-  /** The bytes are those of the record: a value that is kept needs a copy. */
+  /** The bytes are a view of the record, so copy them to retain them. */
   bytes(value: Buffer): T
   string(value: string): T
   decimal(unscaled: bigint, scale: number): T
@@ -28,7 +28,7 @@ export interface ValueMaker<T> {
   map(names: readonly string[], values: readonly T[]): T
   /** Called once for each type. The values come in the order of the names. */
   record(names: readonly string[]): (values: readonly T[]) => T
-  /** A value whose type must be told, because other types of the same place look alike. */
+  /** A value that is labelled with its type, because other branches of its union look alike. */
   named(type: string, value: T): T
 }
 

@@ -23,9 +23,9 @@ interface RecordPart {
 }
 
 export interface SchemaMark {
-  /** As `readSchema` returns it. */
+  /** Like `readSchema` returns it. */
   readonly schema: string
-  /** Behind the id. */
+  /** Positioned after the id. */
   readonly head: ByteReader
   readonly body: ByteReader
 }
@@ -34,7 +34,7 @@ export function schemaHeader(part: RecordPart['part']): string {
   return `__${part}_schema_id`
 }
 
-/** Throws FormatError if the record tells no schema. A header counts more than what the value begins with. */
+/** Throws FormatError if the record has no schema id. A header takes precedence over the prefix of the value. */
 export function readMark(bytes: Buffer, { part, headers }: RecordPart): SchemaMark {
   const name = schemaHeader(part)
   const header = headers.findLast(({ key }) => key === name)?.value
@@ -52,7 +52,7 @@ export function readSchema(head: ByteReader): string {
   throw new FormatError('it does not begin with the id of a schema, as records with a schema registry do')
 }
 
-/** `place` is empty for other kinds than Protobuf. */
+/** `place` holds the Protobuf message indexes, and is empty for other schema types. */
 export function withId(id: number, place: Uint8Array, value: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(PREFIX_BYTES + place.length + value.length)
   bytes[0] = ID

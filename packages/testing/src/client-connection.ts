@@ -20,7 +20,7 @@ export interface ClientConnectionOptions {
   readonly onClose: () => void
 }
 
-/** A request whose response the client has not got yet. */
+/** A request whose response the client has not received yet. */
 interface Exchange {
   effect: Effect | null
   response: readonly Buffer[] | null

@@ -3,11 +3,11 @@ import { deferred, nearest } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
 import { API_KEYS, type ApiName } from './api-keys.ts'
 
-/** Selects connections of clients. Those between brokers are never affected. */
+/** Selects client connections. Inter-broker connections are never affected. */
 export interface ConnectionFilter {
-  /** Only those to the broker with this id. Default: all brokers. */
+  /** Selects only connections to the broker with this id. Default: all brokers. */
   readonly broker?: number
-  /** Only those of the client with this id. Default: all clients. */
+  /** Selects only connections of the client with this id. Default: all clients. */
   readonly clientId?: string
 }
 
@@ -19,7 +19,7 @@ export interface FaultOptions extends ConnectionFilter {
 
 /** An injected fault. A request gets the oldest fault that matches it, and no other. */
 export interface Fault {
-  /** How many requests have got the fault so far. */
+  /** How many requests the fault has affected so far. */
   readonly hits: number
   /** Resolves when `count` requests have arrived, or the fault is cleared. */
   readonly done: Promise<void>
@@ -72,7 +72,7 @@ export class Faults {
     return fault
   }
 
-  /** The effect for a request that has arrived, which counts as a hit. */
+  /** Returns the effect for an incoming request, and counts it as a hit. */
   take(apiKey: number, connection: ConnectionIdentity): Effect | null {
     const fault = this.#active.values().find((one) => one.apiKey === apiKey && matches(one.filter, connection))
     return fault?.hit() ?? null

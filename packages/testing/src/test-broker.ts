@@ -54,7 +54,7 @@ export class TestBroker implements AsyncDisposable {
     return `${HOST}:${this.#listening.port}`
   }
 
-  /** On the network in memory. The system gives no listener a port as low as an id. */
+  /** The address on the in-memory network. The OS never assigns a port as low as a broker id. */
   get internalAddress(): string {
     return `${HOST}:${this.id}`
   }
@@ -63,7 +63,7 @@ export class TestBroker implements AsyncDisposable {
     return this.#running !== null
   }
 
-  /** Idempotent, as `stop` is. */
+  /** Idempotent, like `stop`. */
   async start(): Promise<void> {
     this.#running ??= this.#stopped.then(() => this.#startBroker())
     await this.#running

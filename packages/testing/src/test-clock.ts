@@ -60,8 +60,8 @@ export class TestClock implements Clock, Timers {
   }
 
   /**
-   * Coordinators take a jump for a pause of their process, and then expire nothing during a grace period. Members that are alive send
-   * heartbeats in it. The grace period is skipped in steps, which coordinators do not take for pauses.
+   * Coordinators interpret a clock jump as a process pause, and then expire nothing during a grace period, in which live members send
+   * heartbeats. The grace period is skipped in steps that are too small to look like pauses.
    */
   async advance(ms: number): Promise<void> {
     if (ms > STEPPED_MS) {

@@ -4,7 +4,7 @@ import type { NewTopic } from '@ottla/client/admin'
 import { ConfigError } from '@ottla/config'
 import { AT_EACH_ADVANCE_MS } from './test-clock.ts'
 
-/** What `TestCluster.start` takes. */
+/** The options of `TestCluster.start`. */
 export interface TestClusterOptions {
   /** The number of brokers, 1 to 9. Their ids are 1, 2 and so on. Topics have up to three replicas. Default: 1. */
   readonly brokers?: number

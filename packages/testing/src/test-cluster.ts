@@ -70,8 +70,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * All records that a topic has now, by partition and offset. Unless `isolation` is `read_uncommitted`, aborted records are left out, and a
-   * partition ends at its first open transaction. Rejects with ProtocolError if the topic does not exist.
+   * Returns all current records of a topic, sorted by partition and offset. Unless `isolation` is `read_uncommitted`, aborted records are
+   * excluded, and a partition ends at its first open transaction. Rejects with ProtocolError if the topic does not exist.
    */
   async records(topic: string, options: { readonly isolation?: Isolation } = {}): Promise<ConsumerRecord[]> {
     checkNames('records', options, ['isolation'])
@@ -123,9 +123,9 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Removes all members from a group, as if their sessions had expired, and resolves when their commits would be rejected. They join
-   * again after their next heartbeat, and a consumer group then gets all records again that were not committed. Rejects if the group has
-   * no members, or is a streams group.
+   * Removes all members from a group, as if their sessions had expired, and resolves when their commits would be rejected. They rejoin
+   * after their next heartbeat, and a consumer group then receives all uncommitted records again. Rejects if the group has no members, or
+   * is a streams group.
    */
   async rebalance(group: string): Promise<void> {
     await this.#withClient((client) => removeAllMembers(client, group))
@@ -145,7 +145,7 @@ export class TestCluster implements AsyncDisposable {
   /**
    * Moves the clock of the brokers forward: sessions, transactions and record locks expire, delayed records become due, and retention is
    * applied. The clocks of clients do not move. A member keeps its session if it sends a heartbeat during the call, which takes a quarter
-   * of a second. Members of classic groups send too few, and join again.
+   * of a second. Members of classic groups send too few, and rejoin.
    */
   async advanceClock(ms: number): Promise<void> {
     checkDuration('ms', ms)
@@ -178,7 +178,7 @@ export class TestCluster implements AsyncDisposable {
     await this.#stack.disposeAsync()
   }
 
-  /** As `close`. */
+  /** Like `close`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
   }
@@ -225,7 +225,7 @@ async function outOfSync(client: Client, id: number): Promise<string[]> {
 
 function checkDuration(name: string, ms: number): void {
   if (!Number.isFinite(ms) || ms < 0)
-    throw new RangeError(`${name} must be a number of milliseconds from 0 on, not ${ms}`)
+    throw new RangeError(`${name} must be a non-negative number of milliseconds, not ${ms}`)
 }
 
 async function createAll(client: Client, topics: readonly NewTopic[]): Promise<void> {

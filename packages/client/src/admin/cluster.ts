@@ -10,7 +10,7 @@ import { type AdminOptions, ask, errorOf, errorUnlessDone, RetryState } from './
 
 export interface ClusterDescription {
   readonly clusterId: string | null
-  /** −1 when unknown. With KRaft this is any live broker, which forwards requests to the controller. */
+  /** −1 if unknown. With KRaft this is any live broker, which forwards requests to the controller. */
   readonly controllerId: number
   /** Sorted by node id. */
   readonly brokers: readonly {

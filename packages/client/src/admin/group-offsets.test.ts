@@ -73,7 +73,7 @@ test('a group continues at a time, and at the end where all records are older', 
   )
 })
 
-test('an offset that is negative or no whole number is refused, and nothing is changed', async () => {
+test('an offset that is negative or no whole number is rejected, and nothing is changed', async () => {
   const { time, client, committed } = await fixture()
   for (const offset of [-1, 1.5, Number.NaN]) {
     const offsets = [

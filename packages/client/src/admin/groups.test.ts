@@ -9,7 +9,7 @@ import { encodeAssignment } from '../consumer/group/consumer-protocol.ts'
 import { fakeCluster, settled } from '../testing/fake-broker.ts'
 import { deleteGroups, describeGroups, removeMembers } from './groups.ts'
 
-/** What becomes of the first attempt; `lost`: it is carried out, and the connection breaks before the answer. */
+/** What becomes of the first attempt; `lost`: it is carried out, and the connection breaks before the response. */
 type First = 'answered' | 'lost' | ErrorName
 
 /** The coordinator of the group `g` with the members `a` and `b`, each of which can be taken away once. */
@@ -53,7 +53,7 @@ function errorsOf(outcomes: Awaited<ReturnType<typeof deleteGroups>>) {
   return outcomes.map(({ error }) => error?.error ?? null)
 }
 
-test('a group counts as deleted if the response was lost and the group is gone', async () => {
+test('a group is treated as deleted if the response was lost and the group is gone', async () => {
   assert.deepEqual(await (await fixture('lost')).remove('g'), [null])
 })
 

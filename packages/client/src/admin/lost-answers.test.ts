@@ -8,7 +8,7 @@ import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
 import { fakeCluster, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { createPartitions, createTopics, deleteTopics } from './topics.ts'
 
-/** The fate of the first request. In both cases the connection breaks before the answer. */
+/** The fate of the first request. In both cases the connection breaks before the response. */
 const FATES = ['carried out', 'lost'] as const
 
 /** A cluster with the topic `old`, which has one partition. */
@@ -70,14 +70,14 @@ for (const fate of FATES) {
   })
 }
 
-test('a topic with other partitions that exists already is reported, also after a lost answer', async () => {
+test('a topic with other partitions that exists already is reported, also after a lost response', async () => {
   const { client, time } = await fixture('carried out')
   const creating = createTopics(client, [{ name: 'old', partitions: 3, replicationFactor: 1 }])
   const [created] = await settled(time, creating, 2000)
   assert.equal(created?.error?.error, 'TOPIC_ALREADY_EXISTS')
 })
 
-test('a deletion without an answer is never sent again: the client looks whether the topic is gone', async () => {
+test('a deletion without a response is never sent again: the client looks whether the topic is gone', async () => {
   const { client, time, topics, broker } = await fixture('carried out')
   const [deleted] = await settled(time, deleteTopics(client, ['old']), 2000)
   assert.deepEqual([deleted?.error, topics.size, broker.count(DeleteTopics)], [null, 0, 1])

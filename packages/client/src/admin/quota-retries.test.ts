@@ -10,7 +10,7 @@ import { createPartitions, createTopics, deleteTopics } from './topics.ts'
 
 const PAUSE_MS = 5000
 
-/** A broker that allows one topic in each request, and refuses the others. */
+/** A broker that allows one topic in each request, and rejects the others. */
 async function fixture() {
   const { time, broker, open } = await fakeCluster()
   const asked: string[][] = []
@@ -59,7 +59,7 @@ test('topics beyond the quota for changes are created, enlarged and deleted once
   }
 })
 
-test('a client that cannot pay before its time limit hears at once what was refused', async () => {
+test('a client that cannot pay before its timeout hears at once what was rejected', async () => {
   const { time, client, asked } = await fixture()
   const creating = createTopics(
     client,

@@ -22,9 +22,9 @@ import { checkList } from './forms.ts'
 
 export interface NewTopic {
   readonly name: string
-  /** The broker's num.partitions when left out. */
+  /** Default: the broker's num.partitions. */
   readonly partitions?: number
-  /** The broker's default.replication.factor when left out. */
+  /** Default: the broker's default.replication.factor. */
   readonly replicationFactor?: number
   /** The replicas of each partition by node id, the preferred leader first. Replaces the two options above. */
   readonly assignments?: readonly (readonly number[])[]

@@ -56,7 +56,7 @@ export interface PartitionProducer {
   /** The epoch of the coordinator that wrote the last marker; −1 before the first marker. */
   readonly coordinatorEpoch: number
   readonly lastSequence: number
-  /** The timestamp of its last record, in ms since 1970. */
+  /** The timestamp of its last record, in ms since the Unix epoch. */
   readonly lastTimestampMs: number
   /** The first offset of its open transaction; −1 if it has none. */
   readonly transactionStartOffset: number

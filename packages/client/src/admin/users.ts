@@ -22,9 +22,9 @@ export interface UserCredential {
 export interface NewUserCredential {
   readonly user: string
   readonly password: string
-  /** SCRAM-SHA-256 when left out. */
+  /** Default: SCRAM-SHA-256. */
   readonly mechanism?: ScramMechanism
-  /** 4,096 to 16,384; 4,096 when left out. */
+  /** 4,096 to 16,384; Default: 4,096. */
   readonly iterations?: number
 }
 

@@ -98,7 +98,7 @@ test('everything from beginning to end is read once and in order, then reading e
   assert.deepEqual(await all(), ['0:a', '1:b', '2:c', '3:d', '4:e', '5:f'])
 })
 
-test('records of the first batch below the asked offset, and of the last from until on, are left out', async () => {
+test('records of the first batch below the asked offset, and of the last from until on, are omitted', async () => {
   const { read } = await fixture(log)
   assert.deepEqual(await (await read({ from: 1, until: 5 })).all(), ['1:b', '2:c', '3:d', '4:e'])
 })
@@ -115,7 +115,7 @@ test('a time is looked up, and the end is taken where no record is as new', asyn
   assert.deepEqual(await (await read({ from: { timestampMs: 9999 } })).all(), [])
 })
 
-test('a batch that is cut off at the end of an answer is fetched again', async () => {
+test('a batch that is cut off at the end of a response is fetched again', async () => {
   const { read, script } = await fixture(log)
   let cuts = 0
   script.answer = (_request, plain) => {

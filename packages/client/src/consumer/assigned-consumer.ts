@@ -26,7 +26,7 @@ export interface AssignedConsumerOptions extends FetchOptions {
   readonly addedPartitionsOf?: readonly string[]
 }
 
-/** Between two checks for added partitions, in ms. */
+/** The interval between checks for added partitions, in ms. */
 const LOOK_INTERVAL_MS = 5_000
 
 /** Consumes manually assigned partitions, without a group. The application tracks its own offsets. */
@@ -87,7 +87,7 @@ export class AssignedConsumer {
     }
   }
 
-  /** As `forEach`, with whole batches. A batch whose handler throws is delivered again as a whole. */
+  /** Like `forEach`, with whole batches. A batch whose handler throws is redelivered as a whole. */
   async forEachBatch(handler: (batch: FetchedBatch) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
     for await (const batch of this.batches(options)) {
       try {
@@ -158,7 +158,7 @@ export class AssignedConsumer {
     }
   }
 
-  /** Runs until the consumer is disposed. If a look-up fails, the next check tries again. */
+  /** Runs until the consumer is disposed. If a lookup fails, the next check retries. */
   async #readAdded(client: Client, topics: readonly string[], isolation: Isolation): Promise<void> {
     const { signal } = this.#disposing
     while (!signal.aborted) {
@@ -188,7 +188,7 @@ export class AssignedConsumer {
   }
 }
 
-/** The records of a batch that a program reads one by one. */
+/** The records of a batch that an application reads one by one. */
 class BatchRead implements RecordSource {
   readonly #signal: AbortSignal | undefined
   readonly #records: SingleRecords

@@ -1,4 +1,4 @@
-/** A consumer that joins its group again, or reads other topics, without being made anew. */
+/** A consumer that joins its group again, or reads other topics, without being recreated. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { RequestOf } from '@ottla/protocol'
@@ -43,7 +43,7 @@ for (const [name, open] of [
   })
 }
 
-test('an error that ends the member is told once, then the next forEach joins again', async () => {
+test('an error that ends the member is told once, then the next forEach rejoins', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
@@ -60,7 +60,7 @@ test('an error that ends the member is told once, then the next forEach joins ag
   await reading
 })
 
-test('a member whose instance id another program has taken does not come back', async () => {
+test('a member whose instance id another application has taken does not come back', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ groupInstanceId: 'one' })
   it.script.heartbeat = 'FENCED_INSTANCE_ID'
@@ -73,7 +73,7 @@ test('a member whose instance id another program has taken does not come back', 
   assert.deepEqual(it.happened(), [])
 })
 
-test('a program that has not read for too long reads on, also in a loop of its own', async () => {
+test('an application that has not read for too long reads on, also in a loop of its own', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join({ processingTimeoutMs: 8000 })
@@ -151,7 +151,7 @@ test('consumer protocol: subscribe tells the group the new topics with the next 
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a consumer with a pattern, and a text in place of a list, are refused by subscribe', async () => {
+test('a consumer with a pattern, and a text in place of a list, are rejected by subscribe', async () => {
   const it = await classicFixture()
   const joining = GroupConsumer.join(it.client, { group: 'g', pattern: 't', protocol: 'classic' })
   const byPattern = await settled(it.time, joining, 1000)

@@ -1,4 +1,4 @@
-/** Programs process records of a group through random faults. */
+/** Applications process records of a group through random faults. */
 import { test } from 'node:test'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { CopyModel, type Processing } from '../testing/copy-model.ts'
@@ -14,10 +14,10 @@ async function run(processing: Processing): Promise<void> {
   })
 }
 
-test('a program that copies records in transactions copies each one once, through faults of all kinds', async () => {
+test('an application that copies records in transactions copies each one once, through faults of all kinds', async () => {
   await run('transactions')
 })
 
-test('a program that commits regularly processes each record, through faults of all kinds', async () => {
+test('an application that commits regularly processes each record, through faults of all kinds', async () => {
   await run('regular commits')
 })

@@ -42,7 +42,7 @@ async function fixture() {
   return { ...cluster, batches, script, client, open }
 }
 
-/** What a program has read until it was told of an error, within a minute. */
+/** What an application has read until it was told of an error, within a minute. */
 async function readUntilError(it: Awaited<ReturnType<typeof fixture>>) {
   const consumer = await it.open()
   const values: string[] = []
@@ -93,7 +93,7 @@ test('sound records before a damaged batch are handed out, and then the error', 
   assert.match(error, /offset 2 of "t-0": its checksum is wrong/)
 })
 
-test('a record that a program keeps does not hold the answer that it came in', async () => {
+test('a record that an application keeps does not hold the response that it came in', async () => {
   const it = await fixture()
   it.batches[1] = batch(1, 'x'.repeat(500_000))
   const { value: record } = await settled(it.time, (await it.open()).records().next())

@@ -12,7 +12,7 @@ export interface FetchOptions {
   readonly rack?: string
   /** What to do if the offset is out of range: fail (the default), or reset to the beginning or the end. */
   readonly onOutOfRange?: 'error' | 'beginning' | 'end'
-  /** How long a broker may wait for `fetchBytesMin`, in ms. 500 when left out. */
+  /** How long a broker may wait for `fetchBytesMin`, in ms. Default: 500. */
   readonly fetchWaitMs?: number
   /** The minimum size of a fetch response, in bytes. Default: 1, so the broker responds as soon as records are available. */
   readonly fetchBytesMin?: number
@@ -26,13 +26,13 @@ export interface FetchOptions {
    */
   readonly bufferBytesMax?: number
   /**
-   * How long a topic may be missing before reading fails, in ms. 30,000 when left out. A member of a group waits as
+   * How long a topic may be missing before reading fails, in ms. Default: 30,000. A member of a group waits as
    * long as it has the partition.
    */
   readonly topicTimeoutMs?: number
   /** With read_committed, also delivers the records of aborted transactions, in batches marked as aborted. Default: false. @internal */
   readonly marksAborted?: boolean
-  /** Deliver control batches, too. False when left out. @internal */
+  /** Deliver control batches, too. Default: false. @internal */
   readonly showsControl?: boolean
   /** Receives an error that is fatal to one partition, which is then removed. By default, such an error stops all partitions. @internal */
   readonly onPartitionError?: (position: PartitionPosition, error: Error) => void

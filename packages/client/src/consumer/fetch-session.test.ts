@@ -53,7 +53,7 @@ function opened(): FetchSession {
   return session
 }
 
-test('a session names what has changed, and forgets what is left out', () => {
+test('a session names what has changed, and forgets what is omitted', () => {
   const session = opened()
   assert.deepEqual(asked(session, [row(0, 5), row(1, 7)]), [9, 1, [], []])
   session.answered(9, 0)
@@ -70,7 +70,7 @@ test('a session names what has changed, and forgets what is left out', () => {
   assert.deepEqual(asked(session, [row(0, 6), row(1, 7), row(2, 1)]), [9, 3, [[1, 7]], []])
 })
 
-test('a partition of a topic that was created again is forgotten by id, but not by name', () => {
+test('a partition of a topic that was recreated is forgotten by id, but not by name', () => {
   const session = opened()
   assert.deepEqual(asked(session, [row(0, 0, 'second'), row(1, 7)]), [9, 1, [[0, 0]], ['first 0']])
   const named = { usesIds: false }
@@ -82,7 +82,7 @@ test('a partition of a topic that was created again is forgotten by id, but not 
   assert.deepEqual(asked(byName, [row(0, 0, 'second')], named), [4, 1, [[0, 0]], []])
 })
 
-test('after a lost answer or a refusal, the next request names all partitions and ends the old session', () => {
+test('after a lost response or a refusal, the next request names all partitions and ends the old session', () => {
   const all = [
     [0, 5],
     [1, 7],

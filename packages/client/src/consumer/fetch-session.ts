@@ -36,7 +36,7 @@ const EPOCH_MAX = 0x7fff_ffff
 
 export class FetchSession {
   #id = 0
-  /** A program that reads a range needs only a few requests, so the first one asks for no session. */
+  /** An application that reads a range needs only a few requests, so the first one asks for no session. */
   #epoch = NO_EPOCH
   #usesIds = true
   /** The fetch parameters last sent for each partition, by topic and partition. */

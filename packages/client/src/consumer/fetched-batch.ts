@@ -226,7 +226,7 @@ export class SingleRecords {
   /** Whether the reader has decompressed the records, into memory that nothing else uses. */
   #isDecompressed = false
   #hasLargeRecords = false
-  /** The records up to this position of the cursor are in memory that a program may keep. */
+  /** The records up to this position of the cursor are in memory that an application may keep. */
   #copiedTo = 0
   readonly #garbage = new YoungGarbage()
 
@@ -290,7 +290,7 @@ function recordAt(
   return { topic, partition, offset, timestampMs, key: cursor.key(), value: cursor.value(), headers }
 }
 
-/** For a program that keeps a record of `FetchedBatch.records`: a value of 1 KB must not keep 16 MiB in memory. */
+/** For an application that keeps a record of `FetchedBatch.records`: a value of 1 KB must not keep 16 MiB in memory. */
 export function withOwnMemory(record: ConsumerRecord): ConsumerRecord {
   const { key, value, headers } = record
   const ownHeaders = headers.length === 0 ? headers : headers.map((row) => ({ key: row.key, value: copyOf(row.value) }))

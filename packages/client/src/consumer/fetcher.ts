@@ -27,7 +27,7 @@ const PARTITION_BYTES_MIN = 64 * 1024
 export class Fetcher {
   readonly #client: Client
   readonly #settings: FetcherSettings
-  /** As `#settings`, for the number of partitions that the reader works on. */
+  /** Like `#settings`, for the number of partitions that the reader works on. */
   #requestSettings: FetcherSettings
   readonly #lane: Lane
   /**
@@ -141,7 +141,7 @@ export class Fetcher {
     }
   }
 
-  /** As `next`, but returns undefined instead of waiting. */
+  /** Like `next`, but returns undefined instead of waiting. */
   poll(): FetchedBatch | undefined {
     const batch = this.#buffer.shift()
     if (batch !== undefined) this.#fetch()

@@ -50,7 +50,7 @@ for (const failing of [0, 1, 2, END - 1]) {
   test(`forEach: record ${failing}, whose handler fails, is not committed and comes again`, async () => {
     const it = await member()
     assert.deepEqual(await failAt(it, failing), [0, 1, 2, 3, 4, 5].slice(0, failing + 1))
-    // The program waits before it tries again; the member stays, and commits what was done.
+    // The application waits before it retries; the member stays, and commits what was done.
     await it.time.run(20_000)
     assert.equal(it.committed.get(0) ?? 0, failing)
     assert.deepEqual(await rest(it), [0, 1, 2, 3, 4, 5].slice(failing))
@@ -94,7 +94,7 @@ test('forEach: a record that its handler commits before it fails does not come a
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('forEach: a signal ends it with its reason behind the record in hand, which counts as done with', async () => {
+test('forEach: a signal ends it with its reason behind the record in hand, which is treated as done with', async () => {
   for (const last of [1, 2, END - 1]) {
     const it = await member({ autoCommit: { everyMs: 1e6 } })
     const stop = new AbortController()
@@ -111,7 +111,7 @@ test('forEach: a signal ends it with its reason behind the record in hand, which
   }
 })
 
-test('forEachBatch: a signal that has aborted before hands out nothing, also of a batch that comes again', async () => {
+test('forEachBatch: a signal that has aborted before hands out nothing, also of a batch that is redelivered', async () => {
   const it = await member()
   const failing = it.consumer.forEachBatch(() => Promise.reject(FAILURE))
   await assert.rejects(settled(it.time, failing, 5000), (error) => error === FAILURE)
@@ -121,7 +121,7 @@ test('forEachBatch: a signal that has aborted before hands out nothing, also of 
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('forEachBatch: a batch whose handler fails comes again from its first record that was not committed', async () => {
+test('forEachBatch: a batch whose handler fails is redelivered from its first record that was not committed', async () => {
   for (const committed of [null, 4]) {
     const it = await member()
     const seen: number[][] = []
@@ -168,7 +168,7 @@ for (const isFailing of [true, false]) {
   })
 }
 
-test('forEach: a record of a partition that is lost while its handler fails comes again when the member has it back', async () => {
+test('forEach: a record of a partition that is lost while its handler fails is redelivered when the member has it back', async () => {
   const it = await member()
   const work = deferred<void>()
   const reading = it.consumer.forEach(async () => await work.promise)

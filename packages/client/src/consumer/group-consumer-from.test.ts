@@ -9,7 +9,7 @@ import { classicFixture, END, nextFixture, places, take } from '../testing/group
 
 type Fixture = Awaited<ReturnType<typeof classicFixture>>
 
-/** The log is empty, and refuses fetches beyond its end. */
+/** The log is empty, and rejects fetches beyond its end. */
 function refuseOutside({ broker, time }: Fixture): void {
   broker.on(Fetch, async ({ topics, maxWaitMs }) => {
     const isOutside = ({ fetchOffset }: { fetchOffset: number }): boolean => fetchOffset > END

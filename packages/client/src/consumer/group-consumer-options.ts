@@ -64,7 +64,7 @@ export interface KeyedConcurrency {
    * without a key are unordered.
    */
   readonly keys: number
-  /** How many partitions are processed at the same time. 1 when left out. */
+  /** How many partitions are processed at the same time. Default: 1. */
   readonly partitions?: number
 }
 

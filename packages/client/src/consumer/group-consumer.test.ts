@@ -45,7 +45,7 @@ test('classic: a member joins with the id that it is given, leads, reads from wh
   assert.equal(it.time.pendingTimers, 0)
 })
 
-test('classic, eager: before it joins again a member lets the application finish, and commits', async () => {
+test('classic, eager: before it rejoins a member lets the application finish, and commits', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ assignors: ['range'], autoCommit: { everyMs: 1e6 } })
   it.happened()
@@ -65,7 +65,7 @@ test('classic, eager: before it joins again a member lets the application finish
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('classic, cooperative: what goes is committed and revoked, the rest is read on, and the member joins again', async () => {
+test('classic, cooperative: what goes is committed and revoked, the rest is read on, and the member rejoins', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   it.happened()
@@ -136,7 +136,7 @@ test('consumer protocol: revoke first, then acknowledge, and only then read what
   assert.deepEqual(it.happened().at(-1), 'beat -1')
 })
 
-test('consumer protocol: a fenced member loses its partitions and joins again from epoch 0', async () => {
+test('consumer protocol: a fenced member loses its partitions and rejoins from epoch 0', async () => {
   const it = await nextFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   it.happened()
@@ -173,7 +173,7 @@ test('consumer protocol: an instance id that is in use is an error that says wha
   await assert.rejects(consumer.records().next(), /live member holds this group.instance.id.*UNRELEASED_INSTANCE_ID/)
 })
 
-test('a commit waits for a rebalance to end, and is refused where the member was thrown out', async () => {
+test('a commit waits for a rebalance to end, and is rejected where the member was thrown out', async () => {
   const it = await nextFixture()
   const consumer = await it.join({ autoCommit: false })
   const offsets = [{ topic: 't', partition: 0, offset: 3 }]
@@ -210,7 +210,7 @@ test('a partition is not released while a commit of it is retried, which would r
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a partition is not released while a commit of the program waits behind one of the consumer', async () => {
+test('a partition is not released while a commit of the application waits behind one of the consumer', async () => {
   const it = await nextFixture()
   it.script.assigned = places(0, 1)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
@@ -292,7 +292,7 @@ test('a reader that leaves in the middle of a batch and comes back misses nothin
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('leaving takes no longer than its bound where the coordinator is silent', async () => {
+test('leaving takes no longer than its bound where the coordinator is unresponsive', async () => {
   const it = await classicFixture()
   const consumer = await it.join()
   it.broker.on(OffsetCommit, () => null)

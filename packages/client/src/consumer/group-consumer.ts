@@ -39,7 +39,7 @@ const BATCH_TIME_SHARE = 0.01
 
 export type { GroupConsumerOptions } from './group-consumer-options.ts'
 
-/** Small batches are joined up to this many records, for a program that handles the records of a batch at the same time. */
+/** Small batches are joined up to this many records, for an application that handles the records of a batch at the same time. */
 const KEYED_BATCH_RECORDS = 500
 
 /** A member of a consumer group. The group assigns it partitions, and stores its committed offsets. */
@@ -244,7 +244,7 @@ export class GroupConsumer {
    */
   async seek(to: SeekTarget, partitions?: readonly GroupPartition[]): Promise<void> {
     if (typeof to === 'number' && (!Number.isSafeInteger(to) || to < 0))
-      throw new RangeError(`Cannot seek to offset ${to}: give a whole number from 0 on`)
+      throw new RangeError(`Cannot seek to offset ${to}: give a non-negative integer`)
     const member = this.#member
     if (partitions !== undefined) return await member.partitions.seek(this.#owned(partitions, 'seek in'), to)
     if (!member.partitions.areAssigned && !this.#isClosed && !member.mayWaitForCaller)
@@ -402,7 +402,7 @@ function keysOf({ concurrency }: ForEachOptions): number | null {
 
 function checkedCount(count: number): number {
   if (Number.isSafeInteger(count) && count >= 1) return count
-  throw new RangeError(`Cannot handle records with concurrency ${count}: give a whole number from 1 on`)
+  throw new RangeError(`Cannot handle records with concurrency ${count}: give a positive integer`)
 }
 
 /**

@@ -20,7 +20,7 @@ function records(offset: number, count: number): Buffer {
   return bytes
 }
 
-/** One batch with the offsets 0 to 5. A fetch beyond the end is refused. */
+/** One batch with the offsets 0 to 5. A fetch beyond the end is rejected. */
 async function cutBackFixture() {
   const it = await classicFixture()
   it.script.assigned = places(0)
@@ -47,7 +47,7 @@ async function cutBackFixture() {
   return it
 }
 
-test('a batch whose handler fails is delivered again also where the log ends before the committed offset', async () => {
+test('a batch whose handler fails is redelivered also where the log ends before the committed offset', async () => {
   const it = await cutBackFixture()
   const consumer = await it.join({ from: 'beginning' })
   const failing = consumer.forEachBatch(() => {

@@ -22,7 +22,7 @@ function record(offset: number): Buffer {
   return bytes
 }
 
-/** A leader that sends readers of rack `b` to broker 2, which has what the test gives it; 1 serves what 2 refuses. */
+/** A leader that sends readers of rack `b` to broker 2, which has what the test gives it; 1 serves what 2 rejects. */
 async function fixture() {
   const cluster = await fakeCluster()
   const near = await FakeBroker.start(cluster.network.join('near'), 9092)
@@ -97,7 +97,7 @@ test('a consumer without a rack reads from the leader', async () => {
   assert.equal(w.near.count(Fetch), 0)
 })
 
-test('the leader is asked for the nearest replica again when metadata counts as old', async () => {
+test('the leader is asked for the nearest replica again when metadata is treated as old', async () => {
   const w = await fixture()
   const reader = w.read('b')
   const next = reader.next(2 * AGE_MS_MAX)

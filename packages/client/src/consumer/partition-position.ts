@@ -113,7 +113,7 @@ export class PartitionPosition {
     this.leaderEpoch = -1
   }
 
-  /** Continues at an offset that the program has chosen. */
+  /** Continues at an offset that the application has chosen. */
   moveTo(offset: number): void {
     assert(offset >= 0, 'A position has an offset')
     this.moves++

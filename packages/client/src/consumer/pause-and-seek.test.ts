@@ -66,7 +66,7 @@ test('a paused partition that is revoked and comes back is not paused any more',
   await it.end(reading)
 })
 
-test('the processing time-out rests while everything is paused, and only then', async () => {
+test('the processing timeout rests while everything is paused, and only then', async () => {
   for (const paused of [undefined, places(0)]) {
     const it = await member({ processingTimeoutMs: 8000 })
     const database = deferred<void>()
@@ -161,7 +161,7 @@ test('onAssigned can choose where to begin', async () => {
   await it.end(reading)
 })
 
-test('a partition that the member does not have, and an offset that is none, are refused', async () => {
+test('a partition that the member does not have, and an offset that is none, are rejected', async () => {
   const it = await member()
   assert.throws(() => it.consumer.pause(places(7)), /Cannot pause "t-7": the member does not have this partition/)
   await assert.rejects(it.consumer.seek(0, places(7)), /Cannot seek in "t-7"/)

@@ -67,7 +67,7 @@ test('read_committed gives every committed record once, wherever answers begin a
       const first = log.batches.findIndex((batch) => batchLastOffset(batch, 0) >= offset)
       const some = log.batches.slice(first, first + 1 + random.below(6))
       const upperOffset = batchLastOffset(some.at(-1)!, 0) + 1
-      // A broker lists at least the transactions that reach into the answer, and may list later ones.
+      // A broker lists at least the transactions that reach into the response, and may list later ones.
       const listed = log.aborted.filter(({ firstOffset, markerOffset }) => {
         return markerOffset >= offset && (firstOffset < upperOffset || random.float() < 0.3)
       })

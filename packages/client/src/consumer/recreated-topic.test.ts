@@ -1,4 +1,4 @@
-/** How a reader tells a topic that was made anew under its name from a broker that has not heard of it yet, or any more. */
+/** How a reader tells a topic that was recreated under its name from a broker that has not heard of it yet, or any more. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
@@ -108,7 +108,7 @@ test('a new reader begins at its offset, even if its client still knows a delete
   assert.deepEqual([await next(), await next()], [5, 6])
 })
 
-test('an offset of a deleted topic is not stored for the topic that was created again', async () => {
+test('an offset of a deleted topic is not stored for the topic that was recreated', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   // The coordinator knows the new topic before the consumer does.
@@ -139,7 +139,7 @@ test('a member does not begin at an offset that was committed for the topic befo
   it.broker.on(OffsetFetch, ({ groups }) => {
     const { topicId, partitionIndexes } = groups[0]!.topics![0]!
     const isOld = topicId === TOPIC_ID
-    // The topic is created again before the member fetches.
+    // The topic is recreated before the member fetches.
     current = OTHER_ID
     const partitions = partitionIndexes.map((partitionIndex) => {
       return { partitionIndex, committedOffset: isOld ? 3 : -1, metadata: '', errorCode: 0 }

@@ -70,7 +70,7 @@ test('responses of nearly the same size get the same memory, also if each one is
   }
 })
 
-test('records that a program keeps stay as they are, whichever way it reads', async () => {
+test('records that an application keeps stay as they are, whichever way it reads', async () => {
   const it = await classicFixture()
   it.broker.on(Fetch, async ({ topics, maxWaitMs }) => {
     const partitions = topics[0]!.partitions.map(({ partition, fetchOffset }) => {

@@ -53,7 +53,7 @@ export class ResponseMemory {
     }
   }
 
-  /** The program gets the batch itself, and may keep views of it. */
+  /** The application gets the batch itself, and may keep views of it. */
   keep({ parts }: FetchedBatch): void {
     for (const { buffer } of parts) this.#uses.delete(buffer)
   }

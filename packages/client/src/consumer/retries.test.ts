@@ -67,7 +67,7 @@ test('a record that fails is handled again after a pause, while other partitions
   await it.end(reading)
 })
 
-test('after the last attempt the call rejects with the error, and the record comes again', async () => {
+test('after the last attempt the call rejects with the error, and the record is redelivered', async () => {
   const it = await member(classicFixture)
   let count = 0
   const fail = (): never => {
@@ -118,7 +118,7 @@ test('a record that cannot be stored in the dead-letter topic is not committed',
   assert.deepEqual([...it.committed.values()], [0, 0, 0])
 })
 
-test('a record whose schema registry is away is no dead letter, and comes again', async () => {
+test('a record whose schema registry is unavailable is no dead letter, and is redelivered', async () => {
   const it = await member(classicFixture)
   const deadLetters = { producer: it.producer, topic: 'dead' }
   const fail = (): never => {
@@ -149,7 +149,7 @@ test('a partition is revoked at once while one of its records waits for the next
   assert.equal(it.time.pendingTimers, 0)
 })
 
-test('a number of attempts that is none is refused', async () => {
+test('a number of attempts that is none is rejected', async () => {
   const it = await member(classicFixture)
   for (const attempts of [0, 1.5, Number.NaN])
     await assert.rejects(

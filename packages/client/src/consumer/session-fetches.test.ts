@@ -80,7 +80,7 @@ test('a reader that closes during a long poll ends its session at once, on anoth
   assert.equal(it.requests.at(-1), '7/-1  -')
 })
 
-test('a reader whose session is refused begins another one at once, and misses nothing', async () => {
+test('a reader whose session is rejected begins another one at once, and misses nothing', async () => {
   for (const [error, begins] of [
     ['FETCH_SESSION_ID_NOT_FOUND', '0/0 0,1,2 -'],
     ['INVALID_FETCH_SESSION_EPOCH', '7/0 0,1,2 -'],

@@ -1,4 +1,4 @@
-/** A share consumer whose broker refuses, loses its session, and goes. With a real broker: tests/e2e/share-consumer.test.ts. */
+/** A share consumer whose broker rejects, loses its session, and goes. With a real broker: tests/e2e/share-consumer.test.ts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Deferred, deferred } from '@ottla/base'
@@ -47,7 +47,7 @@ async function fixture() {
     const row = { partitionIndex: 0, errorCode: 0, acknowledgeErrorCode: 0, currentLeader: NO_LEADER }
     return { ...answered, responses: [{ topicId: TOPIC_ID, partitions: [{ ...row, records, acquiredRecords }] }] }
   })
-  /** What the consumer has said, in a line for each request, and the answers that the test holds back. */
+  /** What the consumer has said, in a line for each request, and the responses that the test holds back. */
   const said: string[] = []
   const held: Deferred<Refusal>[] = []
   broker.on(ShareAcknowledge, async ({ shareSessionEpoch, topics }) => {
@@ -78,7 +78,7 @@ async function fixture() {
   return { time, broker, client, consumer, said, next, answer, [Symbol.asyncDispose]: leave }
 }
 
-test('a commit rejects for what was refused since the last one, also if that was under way', async () => {
+test('a commit rejects for what was rejected since the last one, also if that was in flight', async () => {
   await using it = await fixture()
   for (const isUnderWay of [true, false]) {
     const record = await it.next()
@@ -123,7 +123,7 @@ test('what is said again after a lost session does not replace what was said sin
   await settled(it.time, commit, 100)
 })
 
-test('records that the program has not begun with are left to others when the connection is lost', async () => {
+test('records that the application has not begun with are left to others when the connection is lost', async () => {
   await using it = await fixture()
   const record = await it.next()
   record.accept()

@@ -30,7 +30,7 @@ export interface ShareConsumerOptions {
 export interface ShareForEachOptions {
   /** Rejects the call with the signal's reason, once the running handlers have finished. */
   readonly signal?: AbortSignal
-  /** How many handlers run at the same time. 1 when left out. */
+  /** How many handlers run at the same time. Default: 1. */
   readonly concurrency?: number
   /**
    * Returns the backoff in ms before a record whose handler has thrown is released, given its `deliveryCount`. Default: 500 ms, doubling
@@ -84,7 +84,7 @@ export class ShareConsumer {
     if (typeof group !== 'string' || !Array.isArray(topics) || topics.length === 0)
       throw new TypeError("Cannot join a share group: it needs group: 'NAME' and topics: ['NAME', …]")
     if (!Number.isSafeInteger(recordsMax) || recordsMax < 1)
-      throw new RangeError(`Cannot take ${recordsMax} records at a time: give a whole number from 1 on`)
+      throw new RangeError(`Cannot take ${recordsMax} records at a time: give a positive integer`)
     return new ShareConsumer(client, options, { isWorker: false })
   }
 
@@ -155,7 +155,7 @@ export class ShareConsumer {
     checkOptions('ShareConsumer.forEach', options)
     const { signal = new AbortController().signal, concurrency = 1, backoffMs = doublingBackoffMs } = options
     if (!Number.isSafeInteger(concurrency) || concurrency < 1)
-      throw new RangeError(`Cannot handle records with concurrency ${concurrency}: give a whole number from 1 on`)
+      throw new RangeError(`Cannot handle records with concurrency ${concurrency}: give a positive integer`)
     if (typeof backoffMs !== 'function')
       throw new TypeError('backoffMs must be a function of the delivery count, such as () => 1000')
     const wasLeaving = this.#leaving !== null

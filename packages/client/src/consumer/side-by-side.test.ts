@@ -37,7 +37,7 @@ async function member<Fixture extends Awaited<ReturnType<typeof classicFixture>>
 
 const ALL = [0, 1, 2, 3, 4, 5]
 
-test('a slow record holds up its own partition only, and nothing behind it is committed', async () => {
+test('a slow record blocks its own partition only, and nothing behind it is committed', async () => {
   const it = await member(classicFixture)
   const gate = it.keepAt('1:2')
   const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
@@ -85,7 +85,7 @@ for (const [way, concurrency, most] of [
   })
 }
 
-test('a concurrency that is no whole number from 1 on is refused', async () => {
+test('a concurrency that is no whole number from 1 on is rejected', async () => {
   const it = await member(classicFixture)
   for (const concurrency of [0, -1, 1.5, Number.POSITIVE_INFINITY, Number.NaN])
     for (const asked of [concurrency, { keys: concurrency }, { keys: 1, partitions: concurrency }])
@@ -150,7 +150,7 @@ test('a partition that is revoked waits for its own record, and for no other one
   await reading
 })
 
-test('the processing time-out counts for each partition: others that make progress do not hide a handler that hangs', async () => {
+test('the processing timeout counts for each partition: others that make progress do not hide a handler that hangs', async () => {
   const it = await member(classicFixture, { processingTimeoutMs: 8000 })
   const reading = it.consumer.forEach(
     async ({ partition, offset }) => await it.time.sleep(partition === 0 && offset === 1 ? 60_000 : 3000),

@@ -225,7 +225,7 @@ test('a commit that is tried again leaves out a partition that another member ha
   await settled(time, consumer.leave(), 10_000)
 })
 
-test('a deleted topic does not hold up the transactions with records of other topics', async () => {
+test('a deleted topic does not block the transactions with records of other topics', async () => {
   const { time, join, producer, id, served, broker, script } = await fixture('consumer')
   script.assigned = places(0, 1)
   serveMarker({ broker, time })
@@ -250,7 +250,7 @@ test('a deleted topic does not hold up the transactions with records of other to
   await settled(time, consumer.leave(), 10_000)
 })
 
-test('a consumer that commits by itself is refused, and the transaction is aborted', async () => {
+test('a consumer that commits by itself is rejected, and the transaction is aborted', async () => {
   const { time, join, producer, id } = await fixture('classic')
   const consumer = await join({})
   const sending = producer.transaction(async (tx) => {

@@ -1,4 +1,4 @@
-/** That a program waits for brokers that are away, rather than end because nothing holds its process. */
+/** That an application waits for brokers that are unavailable, rather than end because nothing holds its process. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -9,7 +9,7 @@ import { Fetcher } from './fetcher.ts'
 import { WakeableSleep } from './group/wakeable-sleep.ts'
 import { PartitionPosition } from './partition-position.ts'
 
-/** Whether a `sleep` is under way: of all timers those alone hold a process. */
+/** Whether a `sleep` is in flight: of all timers those alone hold a process. */
 function heldBy(time: FakeTime): () => boolean {
   const sleep = time.sleep.bind(time)
   let sleeping = 0
@@ -62,7 +62,7 @@ test('a record whose partition had no leader when the last broker went away hold
   assert.ok(!isHeld())
 })
 
-test('a producer that has no id yet pauses before it tries again to reach a broker', async () => {
+test('a producer that has no id yet pauses before it retries to reach a broker', async () => {
   const { time, network, ports, open } = await fakeCluster()
   const client = await open()
   await settled(time, client.metadata.find('t', { timeoutMs: 0, autoCreate: false }))

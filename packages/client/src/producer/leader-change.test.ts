@@ -1,4 +1,4 @@
-/** What a producer does about batches that are under way while the cluster names another leader, or another topic. */
+/** What a producer does about batches that are in flight while the cluster names another leader, or another topic. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ErrorName, errorCode } from '@ottla/protocol'
@@ -8,7 +8,7 @@ import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } f
 import { Producer } from './producer.ts'
 
 const REQUEST_MS = 30_000
-/** Until another broker is asked than one that is silent. */
+/** Until another broker is asked than one that is unresponsive. */
 const NOTICED_MS = 5_000
 
 /**
@@ -36,7 +36,7 @@ async function fixture() {
     return answer({ errorCode: errorCode(error), baseOffset })
   })
   const client = await cluster.open()
-  /** One batch is under way to the first broker when the next one is known to lead, and two more are due. */
+  /** One batch is in flight to the first broker when the next one is known to lead, and two more are due. */
   const overtake = async () => {
     const producer = new Producer(client, { lingerMs: 1 })
     await settled(time, producer.send('t', { value: 'before' }), 1)
@@ -82,7 +82,7 @@ test('an old leader that never answers delays its partition by at most the reque
   assert.deepEqual(log.values, ['a', 'b', 'c'])
 })
 
-test('a topic that was created again gets its records in order, even if it refuses the first batch', async () => {
+test('a topic that was recreated gets its records in order, even if it rejects the first batch', async () => {
   const { time, broker, open } = await fakeCluster()
   const log = new FakeLog()
   const opened = Promise.withResolvers<void>()

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { Partitioner, type PartitionView } from './partitioner.ts'
 
-test('records without a key leave a partition that a topic made anew does not have', () => {
+test('records without a key leave a partition that a topic recreated does not have', () => {
   const before = {
     partitionCount: 6,
     metadata: {},

@@ -32,7 +32,7 @@ export class Partitioner {
   partitionOf(key: RecordBytes | null, view: PartitionView): number {
     if (key !== null) return partitionForKey(typeof key === 'string' ? Buffer.from(key) : key, view.partitionCount)
     const hasLeft = this.#isUsed && !view.hasOpenBatch(this.#sticky)
-    // The batch may still be open, but the topic may have been created again with fewer partitions.
+    // The batch may still be open, but the topic may have been recreated with fewer partitions.
     const isGone = this.#sticky >= view.partitionCount
     if (this.#sticky < 0 || hasLeft || isGone || this.#isInTrouble(view)) this.#choose(view)
     return this.#sticky

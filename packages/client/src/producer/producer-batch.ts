@@ -125,7 +125,7 @@ export class ProducerBatch {
     return this.#bytes
   }
 
-  /** Moves the records to two or more new batches. This batch counts as settled when they are. */
+  /** Moves the records to two or more new batches. This batch is treated as settled when they are. */
   split(begin: () => ProducerBatch): ProducerBatch[] {
     const half = Math.ceil(this.recordCount / 2)
     const deliveries = this.#spans.flatMap(({ delivery, count }) => Array<Delivery>(count).fill(delivery))

@@ -32,14 +32,14 @@ export interface ProducerOptions {
   readonly requestTimeoutMs?: number
   /** How long to wait for a topic that does not exist yet, in ms. Default: 5,000. */
   readonly topicTimeoutMs?: number
-  /** Lets the broker create a missing topic, if its settings allow that. True when left out, as in Kafka. */
+  /** Lets the broker create a missing topic, if its settings allow that. Default: true, as in Kafka. */
   readonly autoCreateTopics?: boolean
   /**
    * Enables transactions. The id must be stable across restarts of the application. A new producer with the same id fences the old one, and
    * aborts its open transaction.
    */
   readonly transactionalId?: string
-  /** After this long the coordinator aborts an open transaction, in ms. 60,000 when left out. */
+  /** After this long the coordinator aborts an open transaction, in ms. Default: 60,000. */
   readonly transactionTimeoutMs?: number
   /**
    * Chooses the partition of records without an explicit partition: a function, or `kafkajs-legacy` for topics written by kafkajs 1. By

@@ -83,7 +83,7 @@ test('a lost reply does not store a batch twice', async () => {
   assert.deepEqual(logs[0]!.values, texts(3))
 })
 
-test('order is kept when the first of several batches under way is refused for a moment', async () => {
+test('order is kept when the first of several batches in flight is rejected for a moment', async () => {
   const { time, producer, script, logs } = await fixture({ batchBytesMax: 200 })
   script.intercept = (append, attempt) => (attempt === 1 ? refused('NOT_LEADER_OR_FOLLOWER') : append())
   await settled(time, producer.sendBatch('t', values(100)), 5000)
@@ -111,7 +111,7 @@ test('a broker that lost records of the producer gets the rest under a new epoch
   assert.deepEqual(logs[0]!.values, ['v0', 'v1', 'v2', 'v5', 'v6'])
 })
 
-test('a batch that is refused again and again after it was stored is stored once, however many follow it', async () => {
+test('a batch that is rejected again and again after it was stored is stored once, however many follow it', async () => {
   const { time, producer, script, logs } = await fixture({ batchBytesMax: 200 })
   await settled(time, producer.send('t', { value: 'first' }))
   let refusals = 3
@@ -131,7 +131,7 @@ test('a fenced producer id is replaced by a new one', async () => {
   assert.deepEqual(logs[0]!.values, texts(2))
 })
 
-test('an error that will not pass fails the records with what was refused and what to do', async () => {
+test('an error that will not pass fails the records with what was rejected and what to do', async () => {
   const { time, producer, script } = await fixture()
   script.intercept = () => refused('MESSAGE_TOO_LARGE')
   const send = producer.send('t', { value: 'x' })
@@ -171,7 +171,7 @@ test('a record whose leader has a name that this machine does not know fails wit
   await settled(time, assert.rejects(producer.send('t', { value: 'x' }), reason), 7000)
 })
 
-test('deliveryTimeoutMs also ends the wait for a leader that takes a record and does not answer', async () => {
+test('deliveryTimeoutMs also ends the wait for a leader that takes a record and does not respond', async () => {
   const { time, producer, broker } = await fixture({ deliveryTimeoutMs: 3000 })
   await settled(time, producer.send('t', { value: 'a' }))
   broker.on(Produce, () => null)
@@ -179,7 +179,7 @@ test('deliveryTimeoutMs also ends the wait for a leader that takes a record and 
   assert.equal(producer.bufferedBytes, 0)
 })
 
-test('acks 1 has one batch of a partition under way, so that order needs no sequence', async () => {
+test('acks 1 has one batch of a partition in flight, so that order needs no sequence', async () => {
   const { time, producer, broker, script, logs } = await fixture({ acks: 1, batchBytesMax: 200 })
   script.intercept = (append, attempt) => (attempt % 3 === 1 ? refused('NOT_LEADER_OR_FOLLOWER') : append())
   await settled(time, producer.sendBatch('t', values(60)), 60_000)
@@ -249,7 +249,7 @@ test('records with a key go where every Kafka client puts them', async () => {
   assert.equal(partition, (-790332482 & 0x7fffffff) % 4)
 })
 
-test('a full buffer makes callers wait, and one caller too many is refused', async () => {
+test('a full buffer makes callers wait, and one caller too many is rejected', async () => {
   const { time, producer, script, logs } = await fixture({ bufferBytesMax: 500, waitingSendsMax: 2 })
   await settled(time, producer.send('t', { value: 'first' }))
   script.intercept = () => null
@@ -272,7 +272,7 @@ test('records whose topic is looked for fill the buffer until they have failed',
   await settled(time, Promise.all([failure, writable]), 200)
 })
 
-test('a record larger than any request is refused at once and by size', async () => {
+test('a record larger than any request is rejected at once and by size', async () => {
   const { time, producer } = await fixture({ requestBytesMax: 1000 })
   await settled(time, producer.send('t', { value: Buffer.alloc(800) }))
   await assert.rejects(settled(time, producer.send('t', { value: Buffer.alloc(1000) })), RecordTooLargeError)
@@ -295,7 +295,7 @@ test('a record that is larger than a request is sent alone', async () => {
   await assert.rejects(settled(time, producer.send('t', { value: Buffer.alloc(5000) })), /at most 5000/)
 })
 
-test('a timestamp that is no whole number of milliseconds is refused by name, and its neighbours are stored', async () => {
+test('a timestamp that is no whole number of milliseconds is rejected by name, and its neighbours are stored', async () => {
   const { time, producer, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   for (const timestampMs of [Number.NaN, 1.5, -2, 2 ** 53]) {
@@ -376,7 +376,7 @@ test('closing delivers what was sent, without lingering, and takes nothing more'
   assert.equal(time.pendingTimers, 0)
 })
 
-test('closing gives up after its time: 10 seconds, or what the program says', async () => {
+test('closing gives up after its time: 10 seconds, or what the application says', async () => {
   for (const [options, beforeMs] of [
     [{}, 10_000],
     [{ timeoutMs: 300 }, 300],
@@ -401,7 +401,7 @@ test('a producer whose client is closed does not wait', async () => {
   await settled(time, producer.close())
 })
 
-test('the function of a program chooses partitions, and leaves out what it does not want to decide', async () => {
+test('the function of an application chooses partitions, and leaves out what it does not want to decide', async () => {
   const { time, producer, logs } = await fixture({
     partitions: 3,
     partitioner: ({ key }, { name, partitionCount }) => {

@@ -187,7 +187,7 @@ export class Producer {
     await this.#leaving.finally(() => this.#client.parts.delete(this))
   }
 
-  /** As `close`. */
+  /** Like `close`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
   }

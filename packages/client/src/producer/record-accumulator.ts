@@ -174,7 +174,7 @@ export class RecordAccumulator {
     return true
   }
 
-  /** Returns the error of the program's own function, if that throws. */
+  /** Returns the error of the application's own function, if that throws. */
   #partitionOf(topic: TopicRecords, record: ProducerRecord, key: RecordBytes | null): number | Error {
     if (record.partition !== undefined) return record.partition
     // A topic that was deleted meanwhile has no partitions. Partition 0 makes the caller look for the topic again.

@@ -1,5 +1,5 @@
 /**
- * A program runs twice with one transactional id. The first instance begins its next transaction as soon as one has ended or
+ * An application runs twice with one transactional id. The first instance begins its next transaction as soon as one has ended or
  * failed. On Apache Kafka, and in this test, it may do so also after the second one has aborted its transaction (KIP-890).
  */
 import assert from 'node:assert/strict'

@@ -36,7 +36,7 @@ export class Transaction {
   }
 
   /**
-   * As `producer.send`. Consumers with `read_committed` see the record after the commit. The promise need not be
+   * Like `producer.send`. Consumers with `read_committed` see the record after the commit. The promise need not be
    * awaited: if the record cannot be stored, the transaction fails.
    */
   send(topic: string, record: ProducerRecord): Promise<RecordMetadata> {
@@ -72,7 +72,7 @@ export class Transaction {
     return outcome
   }
 
-  /** As `send`, for many records with one promise. */
+  /** Like `send`, for many records with one promise. */
   sendBatch(topic: string, records: readonly ProducerRecord[]): Promise<BatchResult> {
     if (this.#isOver) return refusedAfterEnd()
     if (this.#failure !== null) return refusal(this.#failure)
@@ -192,7 +192,7 @@ function copied(offsets: readonly NewOffset[]): NewOffset[] {
   return offsets.map((offset) => ({ ...offset }))
 }
 
-/** The program need not handle this promise: the transaction itself reports the failure. */
+/** The application need not handle this promise: the transaction itself reports the failure. */
 function refusal(error: unknown): Promise<never> {
   const refused = Promise.reject(error)
   refused.catch(() => {})

@@ -283,7 +283,7 @@ test('version 2: a producer goes on with a new producer id where the epochs of t
   assert.equal(id.producerId, 2000)
 })
 
-test('transactions of one producer take turns, and one inside of another is refused', async () => {
+test('transactions of one producer take turns, and one inside of another is rejected', async () => {
   const { time, producer, id } = await transactionFixture(2)
   const values = ['1', '2', '3']
   const all = values.map(async (value) => await producer.transaction((tx) => tx.send('t', { partition: 0, value })))
@@ -293,7 +293,7 @@ test('transactions of one producer take turns, and one inside of another is refu
   await assert.rejects(settled(time, inner, 1000), /inside of another/)
 })
 
-test('a wrong use of transactions is refused with what to do', async () => {
+test('a wrong use of transactions is rejected with what to do', async () => {
   const { time, producer, client } = await transactionFixture(2)
   await assert.rejects(producer.send('t', { value: 'x' }), /outside of a transaction/)
   await assert.rejects(producer.sendBatch('t', [{ value: 'x' }]), RangeError)
@@ -311,7 +311,7 @@ test('a wrong use of transactions is refused with what to do', async () => {
   await assert.rejects(kept!.send('t', { value: 'x' }), /has ended/)
 })
 
-test('a broker that refuses the transactional id is quoted', async () => {
+test('a broker that rejects the transactional id is quoted', async () => {
   const { time, producer, script } = await transactionFixture(2)
   script.before = () => 'INVALID_TRANSACTION_TIMEOUT'
   const refused = settled(time, producer.transaction(sendThree), 100)

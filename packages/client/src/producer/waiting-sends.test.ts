@@ -122,7 +122,7 @@ test('a record that waits for room fails deliveryTimeoutMs after its call, howev
   assert.equal(producer.bufferedBytes, 0)
 })
 
-test('records without a key go elsewhere while the leader of a partition refuses them, and come back soon after', async () => {
+test('records without a key go elsewhere while the leader of a partition rejects them, and come back soon after', async () => {
   const { time, producer, broker, logs, state } = await fixture({ deliveryTimeoutMs: 5000 })
   state.partitions = 2
   let isRefusing = true

@@ -26,7 +26,7 @@ export interface Job<Value> {
   /** With `offset`, it identifies the job in its queue, as in the result of `add`. */
   readonly partition: number
   readonly offset: number
-  /** When the job was added, in ms since 1970. */
+  /** When the job was added, in ms since the Unix epoch. */
   readonly timestampMs: number
   /** The attempt number, starting at 1. Includes deliveries to workers that crashed. */
   readonly attempt: number
@@ -35,7 +35,7 @@ export interface Job<Value> {
 }
 
 export interface WorkOptions {
-  /** How many handlers run at the same time. 1 when left out. */
+  /** How many handlers run at the same time. Default: 1. */
   readonly concurrency?: number
   /**
    * The maximum number of attempts, after which the job is dead. Default: the group's `share.delivery.count.limit`, 5 by default. A larger

@@ -230,7 +230,7 @@ function textOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
-/** Loads the code for a kind of schemas when a program uses it: protobufjs and ajv are large. */
+/** Loads the code for a kind of schemas when an application uses it: protobufjs and ajv are large. */
 async function loadKind(type: SchemaType, options: KindOptions): Promise<SchemaKind> {
   if (type === 'AVRO') return new (await import('@ottla/schemas/avro')).AvroKind(options)
   if (type === 'JSON') return new (await import('@ottla/schemas/json')).JsonKind(options)

@@ -116,7 +116,7 @@ test('a first value with references back to itself is rejected like a later one'
   await assert.rejects(topic.encode({ value: order }), /items: shop.Order has no such field/)
 })
 
-test('each kind of schema writes what it reads, and refuses what does not fit', async () => {
+test('each kind of schema writes what it reads, and rejects what does not fit', async () => {
   const { registry, fake } = open()
   const json = {
     title: 'Order',
@@ -180,7 +180,7 @@ test('a schema can be the newest of the subject, one with an id, or one that mus
   assert.equal(((await latest.encode({ value: 5 })).value as Buffer).readUInt32BE(1), third)
 })
 
-test('records are read as the schema of the program has them, whatever they were written with', async () => {
+test('records are read as the schema of the application has them, whatever they were written with', async () => {
   const { registry } = open()
   const newer = {
     ...ORDER,
@@ -279,7 +279,7 @@ test('a registry that knows no GUIDs, or not this form of an id, has no such sch
   assert.match(error!.message, /the registry has no schema with the GUID 01010101-0101-/)
 })
 
-test('a registry that does not answer is asked again, and then it is an error and no bad record', async () => {
+test('a registry that does not respond is asked again, and then it is an error and no bad record', async () => {
   const { registry, fake, time } = open({ timeoutMs: 10_000 })
   const record = await orders(registry.avro<Order>(ORDER)).encode({ value: EMMA })
   const reader = orders(registry.avro<Order>())
@@ -316,7 +316,7 @@ test('another server, and a registry that wants a login, are errors at once', as
   }
 })
 
-test('what the program has done wrong makes no record look bad', async () => {
+test('what the application has done wrong makes no record look bad', async () => {
   const { registry, ports } = open({ timeoutMs: 0 })
   const record = received({ value: Buffer.from('000000000102', 'hex') })
   const auth = { token: () => Promise.reject(new Error('No identity provider')) }
@@ -336,7 +336,7 @@ test('what the program has done wrong makes no record look bad', async () => {
   }
 })
 
-test('a schema that does not fit the earlier ones is refused with the words of the registry', async () => {
+test('a schema that does not fit the earlier ones is rejected with the words of the registry', async () => {
   const { registry, fake } = open()
   const message = "Schema being registered is incompatible: the field 'count' has no default"
   fake.intercept = () => ({ status: 409, body: { error_code: 409, message } })
@@ -353,7 +353,7 @@ test('a schema that does not fit the earlier ones is refused with the words of t
   assert.equal(fake.asked.length, 1)
 })
 
-test('the next address is asked when one does not answer, and stays the first choice', async () => {
+test('the next address is asked when one does not respond, and stays the first choice', async () => {
   const { ports, fake } = open()
   const hosts: string[] = []
   const request: typeof fake.request = async (one) => {
@@ -405,7 +405,7 @@ test('a registry with TLS is trusted by its own authority only', async () => {
   assert.equal(fake.asked.length, 1)
 })
 
-test('wrong options are refused with the right name', () => {
+test('wrong options are rejected with the right name', () => {
   const wrong = (options: object) => () => new SchemaRegistry(options as SchemaRegistryOptions)
   assert.throws(wrong({ host: 'http://a' }), /no option "host": did you mean "url"\?/)
   assert.throws(wrong({}), /needs an address/)

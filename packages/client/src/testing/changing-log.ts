@@ -1,6 +1,6 @@
 /**
  * For tests: a partition as its leaders see it, through elections that lose records, deleted records, and a topic that is
- * deleted and created again. It answers fetches as Apache Kafka does. Each record has a value of its own.
+ * recreated. It answers fetches as Apache Kafka does. Each record has a value of its own.
  */
 
 import { type ErrorName, errorCode, type RequestOf } from '@ottla/protocol'

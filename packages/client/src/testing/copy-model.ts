@@ -1,5 +1,5 @@
 /**
- * For tests: a program that processes the records of the topic `source` as a member of a group, while random faults happen. It
+ * For tests: an application that processes the records of the topic `source` as a member of a group, while random faults happen. It
  * copies them in transactions to the topic `t`, or remembers them and commits regularly. The model knows which records exist, and what
  * became of them.
  */
@@ -24,12 +24,12 @@ const SOURCE = 'source'
 /** The group and the partition, as the coordinator's offsets name them. */
 const KEY = 'g 0'
 const STEPS = 40
-/** For everything that must come to an end: longer than any timeout of the program. */
+/** For everything that must come to an end: longer than any timeout of the application. */
 const PATIENCE_MS = 60_000
 
 type GroupFixture = Awaited<ReturnType<typeof classicFixture>> | Awaited<ReturnType<typeof nextFixture>>
 
-/** One life of the program. */
+/** One life of the application. */
 interface Program {
   readonly consumer: GroupConsumer
   readonly producer: Producer
@@ -44,11 +44,11 @@ export class CopyModel {
   readonly #fixture: GroupFixture
   readonly #served: ReturnType<typeof serveTransactions>
   readonly #log = new ChangingLog()
-  /** What the program has processed without a transaction, and what other members have. */
+  /** What the application has processed without a transaction, and what other members have. */
   readonly #remembered: string[] = []
   #memberEpoch = 1
   #isCalm = false
-  /** From when the program gets records until it has processed them, also between two attempts. */
+  /** From when the application gets records until it has processed them, also between two attempts. */
   #isHandling = false
   #program: Program | null = null
 
@@ -81,7 +81,7 @@ export class CopyModel {
     script.after = (api) => (this.#strikes(12) ? this.#hangUp(`after ${api}`) : null)
   }
 
-  /** Lets the program run while faults happen, and then until it has processed everything. Throws if it is wrong. */
+  /** Lets the application run while faults happen, and then until it has processed everything. Throws if it is wrong. */
   async run(): Promise<void> {
     this.#log.append(5)
     await this.#start()
@@ -96,7 +96,7 @@ export class CopyModel {
     }
     this.#isCalm = true
     await this.#checkAllProcessed()
-    // What was committed shows when the program begins there.
+    // What was committed shows when the application begins there.
     await this.#restart()
     this.#log.append(1)
     await this.#checkAllProcessed()
@@ -208,7 +208,7 @@ export class CopyModel {
     assert.ok(hasEnded, 'the program ends')
   }
 
-  /** The program's loop. After an error it goes on, as a program does that wants to process everything. */
+  /** The application's loop. After an error it goes on, as an application does that wants to process everything. */
   async #process(program: Program): Promise<void> {
     const { consumer, stop } = program
     const { signal } = stop

@@ -81,7 +81,7 @@ export class FakeBroker {
     return this.asked.filter(({ name }) => name === api.name).length
   }
 
-  /** From now on the broker takes requests and does not answer, like a process that hangs. */
+  /** From now on the broker takes requests and does not respond, like a process that hangs. */
   standStill(): void {
     this.#stands = true
     this.#connections.clear()

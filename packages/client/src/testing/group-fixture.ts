@@ -1,6 +1,6 @@
 /**
  * For tests of group consumers: a broker that leads three partitions with six records each, and coordinates the group
- * as the test says. It records the requests, and the callbacks of the program, in order.
+ * as the test says. It records the requests, and the callbacks of the application, in order.
  */
 import assert from 'node:assert/strict'
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -94,7 +94,7 @@ function serveCommitted({ broker }: Cluster, committed: ReadonlyMap<number, numb
 export async function fixture() {
   const cluster = await fakeCluster({ partitions: PARTITIONS })
   const { broker, time } = cluster
-  // A connection learns the supported versions when it opens. The tests set the answers later.
+  // A connection learns the supported versions when it opens. The tests set the responses later.
   for (const api of [JoinGroup, SyncGroup, Heartbeat, LeaveGroup, ConsumerGroupHeartbeat]) broker.on(api, () => null)
   const committed = new Map<number, number>()
   const events: string[] = []

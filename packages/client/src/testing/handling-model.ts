@@ -1,5 +1,5 @@
 /**
- * For tests: a program whose handlers run for several partitions at the same time, fail, and are slow, while it pauses, and its group
+ * For tests: an application whose handlers run for several partitions at the same time, fail, and are slow, while it pauses, and its group
  * changes. The model knows which record must come next in each partition, and checks each delivery and each commit.
  */
 import assert from 'node:assert/strict'
@@ -19,7 +19,7 @@ const PARTITIONS = [0, 1, 2]
 const BATCH_RECORDS = 3
 const STEPS = 60
 const PROCESSING_TIMEOUT_MS = 4000
-/** For everything that must come to an end: longer than any timeout of the program. */
+/** For everything that must come to an end: longer than any timeout of the application. */
 const PATIENCE_MS = 120_000
 
 const KEYS_MAX = 4
@@ -35,7 +35,7 @@ interface Stay {
   readonly ahead: Set<number>
   /** How many handlers work on it. */
   handlers: number
-  /** How often the program has chosen another offset. */
+  /** How often the application has chosen another offset. */
   seeks: number
 }
 
@@ -140,7 +140,7 @@ export class HandlingModel {
     })
   }
 
-  /** The program's loop. After an error it goes on, as a program does that wants to process everything. */
+  /** The application's loop. After an error it goes on, as an application does that wants to process everything. */
   #process(consumer: GroupConsumer): AbortController {
     const stop = new AbortController()
     const { signal } = stop
@@ -253,7 +253,7 @@ export class HandlingModel {
     while (stay.ahead.delete(stay.next)) stay.next++
   }
 
-  /** What a handler has failed to process for good counts as processed when it is stored. */
+  /** What a handler has failed to process permanently is treated as processed when it is stored. */
   readonly #deadLetters = {
     send: async (_topic: string, { headers = [] }: ProducerRecord): Promise<void> => {
       const bytesOf = (name: string): Buffer =>
@@ -374,7 +374,7 @@ export class HandlingModel {
     })
   }
 
-  /** Remembers the first thing that was wrong. An error in a handler would only be one more failure of the program. */
+  /** Remembers the first thing that was wrong. An error in a handler would only be one more failure of the application. */
   #expect(isTrue: boolean, otherwise: string): void {
     if (isTrue || this.#error !== null) return
     this.#note(`WRONG: ${otherwise}`)
@@ -390,7 +390,7 @@ export class HandlingModel {
     return !this.#isCalm && this.#random.below(oneIn) === 0
   }
 
-  /** In large steps, as the program has much to do in each millisecond. */
+  /** In large steps, as the application has much to do in each millisecond. */
   async #until(isSo: () => boolean): Promise<void> {
     for (let waitedMs = 0; !isSo(); waitedMs += 100) {
       assert.ok(waitedMs < PATIENCE_MS, `Still waiting for ${isSo}`)

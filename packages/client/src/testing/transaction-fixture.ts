@@ -1,6 +1,6 @@
 /**
  * For tests of transactions: a broker that leads all partitions of `t`, and coordinates one transactional id and all
- * groups. Epochs, the answers to EndTxn, and the refusal of partitions that are not in the transaction are those of
+ * groups. Epochs, the responses to EndTxn, and the refusal of partitions that are not in the transaction are those of
  * Apache Kafka's coordinator. The log keeps each record and whether it was committed.
  */
 

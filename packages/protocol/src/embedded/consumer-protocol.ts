@@ -1,6 +1,6 @@
 /**
- * What members of a classic consumer group put into JoinGroup (subscription) and get from SyncGroup (assignment). An
- * int16 version stands before each. All versions are classic.
+ * The subscription (in JoinGroup) and assignment (in SyncGroup) of classic consumer groups. Each is preceded by an int16 version. No
+ * version is flexible.
  */
 import { data } from '../codec.ts'
 import { array, bytes, int32, string } from '../types.ts'

@@ -18,13 +18,13 @@ export const ShareSnapshotValue = data('ShareSnapshotValue', { versions: [0, 0],
   leaderEpoch:           int32,
   startOffset:           int64,
   deliveryCompleteCount: int32.tag(0, 0).default(-1),
-  // Ottla's own: the epoch of the leader that has written the start. -1: none has, or it is not known.
+  // Ottla's own: the epoch of the leader that wrote the start offset, or -1 if none did or it is unknown.
   writerEpoch:           int32.tag(10_000, 0).default(-1),
-  // The leader's index of delayed records. The coordinator does not look into it.
+  // The leader's index of delayed records. Opaque to the coordinator.
   dueIndex:              bytes.nullable().tag(10_001, 0).default(null),
-  // Finished offsets that are in no batch: a slice of an OffsetSet. It adds to those of earlier records. Null: there are none.
+  // Completed offsets that are in no batch, as a slice of an OffsetSet, in addition to those of earlier records. Null if there are none.
   finished:              bytes.nullable().tag(10_002, 0).default(null),
-  // Where the next slice begins. -1: this is the last one.
+  // Where the next slice begins, or -1 for the last slice.
   nextSliceOffset:       int64.tag(10_003, 0).default(-1),
   createTimestamp:       int64,
   writeTimestamp:        int64,

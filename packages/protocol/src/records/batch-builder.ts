@@ -52,7 +52,7 @@ const LOOP_COPY_BYTES_MAX = 12
 const RECORD_FIXED_BYTES = 1
 /** The memory for compressed batches has a multiple of this size, so that it suffices for most of the next batches. */
 const MEMORY_STEP_BYTES = 16 * 1024
-/** In front of the compressed records. */
+/** Space for the header before the compressed records. */
 const HEADER_SPACE = Buffer.alloc(BATCH_OVERHEAD)
 const NO_HEADERS: readonly NewRecordHeader[] = Object.freeze([])
 
@@ -91,8 +91,8 @@ export class BatchBuilder {
   }
 
   /**
-   * Adds a record. Returns false and changes nothing if the batch would exceed bytesMax. The first record is always added: if it is
-   * too large, the broker refuses it with the limit in its message.
+   * Adds a record. Returns false and changes nothing if the batch would exceed bytesMax. The first record is always added: if it is too
+   * large, the broker rejects it and reports the limit.
    */
   append({ timestampMs, key, value, headers = NO_HEADERS }: NewRecord): boolean {
     assert(this.#compressed === null, 'A batch that was compressed takes no more records')
@@ -128,8 +128,8 @@ export class BatchBuilder {
   }
 
   /**
-   * Copies the compressed `records`, whose pieces follow each other, and frees the pieces. `build` then returns a view of the builder's
-   * memory. Without this call `build` compresses the records.
+   * Copies the compressed `records`, given as consecutive chunks, and frees the chunks. `build` then returns a view of the builder's
+   * memory. Without this call, `build` compresses the records.
    */
   takeCompressed(pieces: readonly Buffer[]): void {
     const bytes = pieces.reduce((sum, { length }) => sum + length, BATCH_OVERHEAD)
@@ -213,14 +213,14 @@ export function buildEndTransactionBatch(marker: EndTransaction): Buffer {
   return builder.build({ baseOffset, leaderEpoch, producerId, producerEpoch, transactional: true, control: true })
 }
 
-/** The control batch behind the last record that was copied from another cluster. */
+/** Builds the control batch that follows the last record mirrored from another cluster. */
 export function buildMirrorEndBatch({ topicId, timestampMs }: { topicId: string; timestampMs: number }): Buffer {
   const builder = new BatchBuilder()
   builder.append({ timestampMs, key: mirrorEndKey(), value: mirrorEndValue(topicId) })
   return builder.build({ baseOffset: 0, leaderEpoch: -1, control: true })
 }
 
-/** A batch without records that takes one offset, as compaction leaves them. */
+/** Builds an empty batch that occupies one offset, like those that compaction leaves. */
 export function buildEmptyBatch({ offset, leaderEpoch }: { offset: number; leaderEpoch: number }): Buffer {
   const batch = Buffer.alloc(BATCH_OVERHEAD)
   writeBatchHeader(batch, 0, {

@@ -248,7 +248,7 @@ interface ExactHeader extends NewBatchHeader {
   readonly maxTimestampMs: bigint
 }
 
-/** The header of a batch that is written anew, with exact timestamps. */
+/** Returns the header of a batch that is to be rewritten, with exact timestamps. */
 export function headerToRewrite(buffer: Buffer, at: number): ExactHeader {
   return {
     ...readBatchHeader(buffer, at),
@@ -275,7 +275,10 @@ export function writeBatchHeader(buffer: Buffer, at: number, header: NewBatchHea
   sealCrc(buffer, at)
 }
 
-/** Only the header, as compaction leaves it. It keeps the offsets, and the epoch and sequence of the producer. Without these attributes. */
+/**
+ * Returns only the header, as compaction leaves it. The offsets, producer epoch and sequence are preserved, and the given attributes are
+ * cleared.
+ */
 export function emptiedBatch(batch: Buffer, attributes = 0): Buffer {
   const header = headerToRewrite(batch, 0)
   const built = Buffer.allocUnsafe(BATCH_OVERHEAD)

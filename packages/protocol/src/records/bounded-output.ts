@@ -23,7 +23,7 @@ export class Scratch {
     return this.#buffer
   }
 
-  /** The memory that it holds until its next use. */
+  /** The memory retained until the next use. */
   get heldBytes(): number {
     return this.#buffer.length + (this.#result?.length ?? 0)
   }
@@ -32,12 +32,12 @@ export class Scratch {
     if (buffer.length <= KEPT_BYTES_MAX && buffer.length > this.#buffer.length) this.#buffer = buffer
   }
 
-  /** Frees the result at the next use, which may come late. So a very large one is left to V8. */
+  /** Frees the result at the next use. That may be much later, so a very large result is left to the garbage collector. */
   freeLater(result: Buffer): void {
     if (result.length <= KEPT_BYTES_MAX) this.#result = result
   }
 
-  /** The next use begins. */
+  /** Frees the previous result, at the start of the next use. */
   freeLast(): void {
     if (this.#result !== null) freeBuffer(this.#result)
     this.#result = null

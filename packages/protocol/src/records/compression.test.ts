@@ -78,7 +78,7 @@ test('the compression level changes only the size', () => {
   }
 })
 
-test('data is decompressed if maxBytes is its exact size, and refused if it is one byte less', () => {
+test('data is decompressed if maxBytes is its exact size, and rejected if it is one byte less', () => {
   for (const codec of ['none', ...CODECS] as const) {
     const blob = compress(codec, text)
     assert.deepEqual(open(codec, blob, text.length), text)
@@ -147,7 +147,7 @@ const BLOCKED_MS_MAX = 500
 /** Blocks and outgrown buffers that the collector has not come to yet count too; the bombs are 30 times the bound. */
 const HELD_SHARE_MAX = 4
 
-/** What this thread has worked: other programs on the machine do not count. */
+/** What this thread has worked: other applications on the machine do not count. */
 function busyMs(): number {
   const { user, system } = process.threadCpuUsage()
   return (user + system) / 1000
@@ -238,7 +238,7 @@ test('several gzip members or zstd frames are read as one stream', () => {
   assert.deepEqual(open('zstd', Buffer.concat([skippable, compress('zstd', text), skippable])), text)
 })
 
-test('bytes after the compressed data are handled as in Kafka, or refused', () => {
+test('bytes after the compressed data are handled as in Kafka, or rejected', () => {
   const junk = Buffer.from('5555555555555555', 'hex')
   for (const length of [1, 3, 8]) {
     const behind = (codec: Codec): Buffer => Buffer.concat([compress(codec, text), junk.subarray(0, length)])
@@ -262,7 +262,7 @@ test('snappy is read as one or several xerial streams, and as a bare block', () 
   refuses('snappy', incompatible, 'corrupt')
 })
 
-test('an lz4 frame is refused in all cases in which Kafka refuses it', () => {
+test('an lz4 frame is rejected in all cases in which Kafka rejects it', () => {
   assert.deepEqual(open('lz4', lz4Frame({})), Buffer.alloc(0))
   const refused = {
     'linked blocks': lz4Frame({ flags: 0x40 }),
@@ -282,7 +282,7 @@ test('an lz4 frame is refused in all cases in which Kafka refuses it', () => {
   refuses('lz4', wrongHeader, 'corrupt')
 })
 
-test('an lz4 block larger than the maximum of its frame is refused', () => {
+test('an lz4 block larger than the maximum of its frame is rejected', () => {
   const large = Buffer.from(`1f000100${'ff'.repeat(300)}00500000000000`, 'hex')
   const size = Buffer.alloc(4)
   size.writeUInt32LE(large.length)

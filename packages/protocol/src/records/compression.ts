@@ -2,11 +2,11 @@
  * Compresses and decompresses the records of a batch. The attributes of the batch name the codec. Its header is never compressed.
  *
  * Decompression protects the memory of the broker: the result never exceeds maxBytes. If the data itself announces a larger size, it is
- * refused before memory is allocated. While pieces are joined, at most twice maxBytes are in use.
+ * rejected before memory is allocated. While pieces are joined, at most twice maxBytes are in use.
  *
- * - gzip: several members are read as one stream. Zero bytes after them are ignored. Other bytes are refused, although Java ignores
+ * - gzip: several members are read as one stream. Zero bytes after them are ignored. Other bytes are rejected, although Java ignores
  *   them, so that every reader can read what Ottla accepts.
- * - zstd: several frames and skippable frames are accepted. Other bytes after them are refused, as in Kafka.
+ * - zstd: several frames and skippable frames are accepted. Other bytes after them are rejected, as in Kafka.
  * - snappy and lz4: see snappy-stream.ts and lz4-frame.ts.
  */
 import type * as Zlib from 'node:zlib'
@@ -33,7 +33,7 @@ const PIECE_BYTES_MAX = 256 * 1024
 /** For a result that is freed soon. A single piece is not copied. */
 const FREED_PIECE_BYTES_MAX = 4 * 1024 * 1024
 const EXPECTED_EXPANSION = 4
-/** Of zstd in a batch, as each is decompressed by itself. Known programs write one. */
+/** The maximum number of zstd frames in a batch, because each is decompressed separately. Known clients write one. */
 const FRAMES_MAX = 1000
 /** The codes of Node's errors from zlib and zstd that mean invalid input. */
 const INPUT_ERROR_CODE = /^(Z_|ZSTD_error_)/
@@ -59,7 +59,7 @@ export function compress(codec: Codec, input: Buffer, level?: number): Buffer {
   return result
 }
 
-/** As `compress`, in pieces that follow each other. Nothing else uses their memory, so the caller can free them once they are copied. */
+/** Like `compress`, but returns consecutive chunks. Nothing else uses their memory, so the caller can free them once they are copied. */
 export function compressInPieces(codec: Compression, input: Buffer, level?: number): readonly Buffer[] {
   switch (codec) {
     case 'gzip':
@@ -75,7 +75,7 @@ export function compressInPieces(codec: Compression, input: Buffer, level?: numb
   }
 }
 
-/** As `compressInPieces`, in Node's thread pool. The input must not change before the promise settles. */
+/** Like `compressInPieces`, in Node's thread pool. The input must not change before the promise settles. */
 export async function compressInPool(codec: Compression, input: Buffer, level?: number): Promise<readonly Buffer[]> {
   switch (codec) {
     case 'gzip':
@@ -122,7 +122,7 @@ export function decompress(codec: Codec, input: Buffer, options: DecompressOptio
   }
 }
 
-/** As `decompress`, in pieces that follow each other, if that saves a copy. There may be none. */
+/** Like `decompress`, but returns consecutive chunks, possibly none, if that saves a copy. */
 export function decompressInPieces(codec: Codec, input: Buffer, options: DecompressOptions): readonly Buffer[] {
   const inBlocks = codec === 'lz4' && options.scratch === undefined
   return inBlocks ? decompressLz4Blocks(input, options.maxBytes) : [decompress(codec, input, options)]
@@ -133,14 +133,14 @@ function gzipOptions(input: Buffer, level?: number): Zlib.ZlibOptions {
   return level === undefined ? { chunkSize } : { chunkSize, level }
 }
 
-/** With the size in front, readers need no more memory than that. In the thread pool Node does not know it by itself. */
+/** With the content size in the frame header, readers allocate no more than that. In the thread pool, Node does not set it by itself. */
 function zstdOptions(input: Buffer, level?: number): Zlib.ZstdOptions {
   const { ZSTD_c_compressionLevel } = zlibModule.load().constants
   const options = { chunkSize: pieceBytes(input.length), pledgedSrcSize: input.length }
   return level === undefined ? options : { ...options, params: { [ZSTD_c_compressionLevel]: level } }
 }
 
-/** The result of a function of `node:zlib` that calls back. */
+/** Promisifies a callback function of `node:zlib`. */
 async function called(start: (done: (error: Error | null, result: Buffer) => void) => void): Promise<[Buffer]> {
   const { promise, resolve, reject } = deferred<Buffer>()
   start((error, result) => (error === null ? resolve(result) : reject(error)))
@@ -154,7 +154,7 @@ function gunzip(input: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
 
 function unzstd(input: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
   const frames = zstdFrames(input, FRAMES_MAX)
-  if (frames === null) throw new DecompressionError('zstd', 'corrupt', { reason: 'it is not whole frames' })
+  if (frames === null) throw new DecompressionError('zstd', 'corrupt', { reason: 'it does not consist of complete frames' })
   if (frames.length === 1) return unzstdFrame(frames[0]!, maxBytes, scratch)
   // Many versions of Node stop after the first frame, without an error.
   const parts: Buffer[] = []
@@ -186,7 +186,7 @@ function inflateOptions(input: Buffer, maxBytes: number, scratch?: Scratch) {
 function inflateWith(codec: Codec, scratch: Scratch | undefined, inflate: () => Buffer): Buffer {
   try {
     const result = inflate()
-    // All of its memory: no piece is so small that it comes from Node's pool.
+    // Frees the whole underlying buffer: no chunk is small enough to come from Node's pool.
     scratch?.freeLater(Buffer.from(result.buffer))
     return result
   } catch (cause) {

@@ -26,7 +26,7 @@ import { RecordFormatError } from './record-cursor.ts'
 
 export const CONTROL_ABORT = 0
 export const CONTROL_COMMIT = 1
-/** Everything before it was copied from another cluster, whose producers may have the ids of producers of this one. */
+/** Marks the end of the records mirrored from another cluster, whose producer ids may collide with those of this cluster. */
 export const CONTROL_MIRROR_END = 100
 
 const KEY_BYTES_MIN = 4
@@ -76,8 +76,8 @@ export function mirrorEndValue(topicId: string): Buffer {
 }
 
 /**
- * The id of the topic whose copy ends with the control batch at the start of the buffer. Null if the batch does not say it, and
- * undefined if it ends no copy. Throws as `readControlRecord`.
+ * Returns the id of the mirror topic that the control batch at the start of the buffer ends. Returns null if the batch has no id, and
+ * undefined if it is not a mirror end marker. Throws like `readControlRecord`.
  */
 export function endedMirrorOf(batch: Buffer): string | null | undefined {
   const record = readControlRecord(batch)
@@ -91,8 +91,8 @@ export function isMirrorEnd(batch: Buffer): boolean {
 }
 
 /**
- * The batches with an empty one in the place of each end of a copy; the same buffer if there is none. Some clients, such as kafka-go,
- * deliver control records to the application. Outside of transactions, a topic has no other control batches.
+ * Replaces each mirror end marker with an empty batch, or returns the same buffer if there is none. Some clients, such as kafka-go, deliver
+ * control records to the application. Outside of transactions, a topic has no other control batches.
  */
 export function withoutMirrorEnds(batches: Buffer): Buffer {
   for (let at = 0, next = nextBatchAt(batches, 0); next > 0; at = next, next = nextBatchAt(batches, at)) {

@@ -10,8 +10,8 @@ interface Crc32Module {
 }
 
 /**
- * A WebAssembly module with one instruction on 128 bits. V8 refuses it on x64 processors without SSE 4.1, such as the oldest models of
- * virtual machines have.
+ * A WebAssembly module with one 128-bit SIMD instruction. V8 rejects it on x64 processors without SSE 4.1, such as the oldest virtual CPU
+ * models.
  */
 const SIMD_MODULE = Uint8Array.from([
   ...[0x00, 0x61, 0x73, 0x6d, 0x01, 0x00, 0x00, 0x00, 0x01, 0x04, 0x01, 0x60, 0x00, 0x00, 0x03, 0x02, 0x01, 0x00],

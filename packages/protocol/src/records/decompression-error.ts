@@ -1,4 +1,4 @@
-/** The error that all codecs throw if they refuse the input or cannot decompress it. */
+/** The error that all codecs throw if they reject the input or cannot decompress it. */
 
 /** 'too-large': the result is, or claims to be, larger than allowed. 'corrupt': the input is not valid for its codec. */
 export type DecompressionErrorKind = 'too-large' | 'corrupt'

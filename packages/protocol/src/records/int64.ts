@@ -1,10 +1,9 @@
 /**
- * Reads and writes int64 fields as JavaScript numbers. Valid offsets, timestamps and producer ids are safe integers. A hostile client
- * may send any 64 bits. A value outside the safe integers becomes the nearest safe integer, and the normal range checks then refuse
- * the batch.
+ * Reads and writes int64 fields as JavaScript numbers. Valid offsets, timestamps and producer ids are safe integers, but a hostile client
+ * may send any 64 bits. Other values are clamped to the safe integers, and the normal range checks then reject the batch.
  *
- * Timestamps are an exception. Some producers write nanoseconds, which are beyond 2^53. As numbers these have rounded last digits,
- * which is enough to compare them. Code that writes a batch anew copies all 64 bits.
+ * Timestamps are an exception. Some producers write nanoseconds, which exceed 2^53. As numbers their last digits are rounded, which
+ * suffices to compare them. Code that rewrites a batch copies all 64 bits.
  */
 
 const TWO_TO_32 = 0x1_0000_0000

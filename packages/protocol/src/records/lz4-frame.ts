@@ -14,7 +14,7 @@
  *
  * Integers are little-endian. Like Kafka's reader, this one requires version 1 and independent blocks. It checks the checksums of the
  * header and the blocks, but not the size and the checksum of the content. It ignores bytes after the frame. Frames with a
- * dictionary are refused, because Kafka has no way to transmit the dictionary.
+ * dictionary are rejected, because Kafka has no way to transmit the dictionary.
  */
 import { LazyModule } from '@ottla/base'
 import { BoundedOutput, type Scratch } from './bounded-output.ts'
@@ -30,7 +30,7 @@ const STRIPE_BYTES = 16
 /** Its blocks begin with their decompressed size, as a little-endian uint32. */
 interface Lz4Module {
   compressSync(block: Buffer): Buffer
-  /** In Node's thread pool. */
+  /** Runs in Node's thread pool. */
   compress(block: Buffer): Promise<Buffer>
   /** Throws if the decompressed block has more bytes than its prefix says. It may have fewer. */
   uncompressSync(sizedBlock: Buffer): Buffer
@@ -68,7 +68,7 @@ interface FrameHeader {
   readonly hasContentChecksum: boolean
 }
 
-/** One frame with independent 64 KiB blocks and no checksums, like that of the Java client, in pieces that follow each other. */
+/** Writes one frame with independent 64 KiB blocks and no checksums, like the Java client. Returns consecutive chunks. */
 export function compressLz4(input: Buffer): Buffer[] {
   const lz4 = lz4Module.load()
   const blocks = blocksToWrite(input)
@@ -78,7 +78,7 @@ export function compressLz4(input: Buffer): Buffer[] {
   )
 }
 
-/** As `compressLz4`, in Node's thread pool. */
+/** Like `compressLz4`, in Node's thread pool. */
 export async function compressLz4InPool(input: Buffer): Promise<Buffer[]> {
   const lz4 = lz4Module.load()
   const blocks = blocksToWrite(input)
@@ -96,7 +96,7 @@ export function decompressLz4(input: Buffer, maxBytes: number, scratch?: Scratch
 }
 
 /**
- * As `decompressLz4`, without a copy: returns the blocks, each with memory of its own. Writers fill each block but the last. If a frame
+ * Like `decompressLz4`, without a copy: returns the blocks, each with memory of its own. Writers fill each block but the last. If a frame
  * has other blocks, the result is one piece, because thousands of tiny blocks would need much more memory than their bytes.
  */
 export function decompressLz4Blocks(input: Buffer, maxBytes: number): readonly Buffer[] {
@@ -129,7 +129,7 @@ function* blocksOf(input: Buffer): Generator<{ readonly bytes: Buffer; readonly 
     at = header.hasBlockChecksums ? end + CHECKSUM_BYTES : end
   }
   const trailerBytes = header.hasContentChecksum ? WORD_BYTES + CHECKSUM_BYTES : WORD_BYTES
-  if (at + trailerBytes > input.length) throw corrupt('it is cut off')
+  if (at + trailerBytes > input.length) throw corrupt('it is truncated')
 }
 
 function frameHeader(): Buffer {
@@ -173,11 +173,11 @@ function word(value: number): Buffer {
 }
 
 function readFrameHeader(input: Buffer): FrameHeader {
-  if (input.length < HEADER_BYTES) throw corrupt('it is cut off')
+  if (input.length < HEADER_BYTES) throw corrupt('it is truncated')
   if (input.readUInt32LE(0) !== MAGIC) throw corrupt('it is not an LZ4 frame')
   const flags = input[FLG_AT]!
   const checksumAt = HEADER_BYTES - 1 + (flags & CONTENT_SIZE_FLAG ? CONTENT_SIZE_BYTES : 0)
-  if (checksumAt >= input.length) throw corrupt('it is cut off')
+  if (checksumAt >= input.length) throw corrupt('it is truncated')
   if (input[checksumAt] !== headerChecksum(input, checksumAt)) throw corrupt('its header checksum is wrong')
   checkFlags(flags)
   return {
@@ -206,12 +206,12 @@ function headerChecksum(buffer: Buffer, end: number): number {
 
 /** The size of a block without the flag. 0 is the end mark. */
 function blockSizeAt(input: Buffer, at: number): number {
-  if (at + WORD_BYTES > input.length) throw corrupt('it is cut off')
+  if (at + WORD_BYTES > input.length) throw corrupt('it is truncated')
   return input.readUInt32LE(at) % STORED_FLAG
 }
 
 function checkBlock(input: Buffer, start: number, end: number): void {
-  if (end + CHECKSUM_BYTES > input.length) throw corrupt('it is cut off')
+  if (end + CHECKSUM_BYTES > input.length) throw corrupt('it is truncated')
   if (xxh32(input, start, end) !== input.readUInt32LE(end)) throw corrupt('a block checksum is wrong')
 }
 

@@ -10,7 +10,7 @@ export type RecordFault = keyof typeof FAULTS
 const FAULTS = {
   'records-missing': 'the section ends before the last record',
   'bytes-left': 'bytes follow the last record',
-  'varint-overflow': 'a variable-length integer is too long or cut off',
+  'varint-overflow': 'a variable-length integer is too long or truncated',
   'record-length': 'its length is impossible or reaches past the section',
   'length-mismatch': 'its fields do not fill its length exactly',
   'offset-delta': 'its offset does not follow the one before',
@@ -30,7 +30,7 @@ export class RecordFormatError extends Error {
   }
 }
 
-/** A whole sentence's tail for error messages to clients. */
+/** Describes a fault, for use at the end of an error message to a client. */
 export function faultText(fault: RecordFault): string {
   return FAULTS[fault]
 }
@@ -47,8 +47,8 @@ const TAIL_BYTES_MIN = 2
 type ViewConstructor = new (memory: ArrayBufferLike, at: number, length: number) => Buffer
 
 /**
- * `Buffer` names its own constructor for views as its species, as each typed array does. `subarray` looks the memory up in each call, and
- * takes half as long again.
+ * Like every typed array, `Buffer` exposes its view constructor as its species. `subarray` looks up the memory on each call, and takes 50 %
+ * longer.
  */
 const BufferView = (Buffer as unknown as { readonly [Symbol.species]: ViewConstructor })[Symbol.species]
 
@@ -111,8 +111,8 @@ export class RecordCursor {
   }
 
   /**
-   * Moves to the next record if it has no headers, and all its integers have one or two bytes. Returns false for any other. Nearly all
-   * records are so, and this takes a fifth of the time, because it keeps everything in local variables (as plain-records.ts).
+   * Moves to the next record if it has no headers and all its integers have one or two bytes. Returns false otherwise. Nearly all records
+   * qualify, and this path takes a fifth of the time, because it uses only local variables (like plain-records.ts).
    */
   #nextPlain(): boolean {
     const { buffer, end } = this

@@ -61,7 +61,7 @@ test('damaged records in pieces give the records or the error that they give in 
   assert.ok(errors > 100)
 })
 
-test('bytes behind the last record are refused, also if they are a piece of their own', () => {
+test('bytes behind the last record are rejected, also if they are a piece of their own', () => {
   const batch = batchOf([BLOCK_BYTES - 50])
   for (const more of [1, 100, BLOCK_BYTES]) {
     const longer = Buffer.concat([batch, Buffer.alloc(more)])

@@ -1,16 +1,16 @@
 /**
- * Owns the way through records whose bytes are in several pieces of memory: the blocks of an lz4 frame. A record that is cut off at the end
- * of a piece is joined in memory of its own. All others are read where they are.
+ * Iterates over records that span several buffers: the blocks of an lz4 frame. A record that crosses a buffer boundary is copied into its
+ * own buffer. All others are read in place.
  */
 import { RecordCursor } from './record-cursor.ts'
 
-/** Of the length field of a record. */
+/** The maximum size of a record's length field. */
 const LENGTH_BYTES_MAX = 5
 const EMPTY = Buffer.alloc(0)
 
 export class RecordPieces {
   readonly #pieces: readonly Buffer[]
-  /** What no cursor has yet begins here. */
+  /** The start of the bytes that no cursor covers yet. */
   #index = 0
   #at = 0
 
@@ -18,7 +18,7 @@ export class RecordPieces {
     this.#pieces = pieces
   }
 
-  /** Whether there are bytes that no cursor has. */
+  /** Whether there are bytes that no cursor covers yet. */
   get hasMore(): boolean {
     return this.#index < this.#pieces.length
   }
@@ -29,8 +29,8 @@ export class RecordPieces {
   }
 
   /**
-   * Continues behind a cursor that has no next record: with a cursor for this record if it is only cut off, else for the next piece. Returns
-   * null if there is nothing more, or if the record is malformed.
+   * Continues after an exhausted cursor: returns a cursor for the current record if it crosses a boundary, or else for the next piece.
+   * Returns null at the end, or if the record is malformed.
    */
   after({ buffer, end, fault, startAt, position }: RecordCursor): RecordCursor | null {
     const rest = buffer.subarray(fault === undefined ? position : startAt, end)
@@ -38,7 +38,7 @@ export class RecordPieces {
     return bytes === null ? null : new RecordCursor(bytes, 0, bytes.length)
   }
 
-  /** The whole record that begins with these bytes. Null if nothing of it is missing, or if its end is. */
+  /** Assembles the record that starts with these bytes. Returns null if they already hold the whole record, or if its end is missing. */
   #joined(begin: Buffer): Buffer | null {
     let head = begin
     while (sizeOf(head) === Number.POSITIVE_INFINITY && head.length < LENGTH_BYTES_MAX) {
@@ -58,7 +58,7 @@ export class RecordPieces {
     return Buffer.concat(parts)
   }
 
-  /** The next bytes, at most so many, and not beyond the end of a piece. */
+  /** Takes at most `bytesMax` further bytes, without crossing the end of a piece. */
   #take(bytesMax: number): Buffer | null {
     const piece = this.#pieces[this.#index]
     if (piece === undefined) return null
@@ -72,7 +72,7 @@ export class RecordPieces {
   }
 }
 
-/** The size of the record that begins with these bytes, with its length field. Infinity if they do not tell it. */
+/** Returns the size of the record that starts with these bytes, including its length field, or Infinity if that field is incomplete. */
 function sizeOf(bytes: Buffer): number {
   let raw = 0
   for (let at = 0; at < Math.min(bytes.length, LENGTH_BYTES_MAX); at++) {

@@ -171,12 +171,12 @@ test('reading a damaged batch gives records or a typed error', () => {
   }
 })
 
-test('a batch with a codec that does not exist is refused', () => {
+test('a batch with a codec that does not exist is rejected', () => {
   const batch = Buffer.from(goldenPlain)
   batch[22] = 5
   assert.throws(() => readRecords(batch), DecompressionError)
 })
 
-test('a batch that decompresses to more than decompressedBytesMax is refused', () => {
+test('a batch that decompresses to more than decompressedBytesMax is rejected', () => {
   assert.throws(() => readRecords(goldenCompressed.gzip, { decompressedBytesMax: 50 }), { kind: 'too-large' })
 })

@@ -134,7 +134,7 @@ export function recordsSection(batch: Buffer, options: ReadRecordsOptions = {}):
   return codec === 'none' ? section : decompress(codec, section, decompressOptions(options))
 }
 
-/** As `recordsSection`, in pieces that follow each other. A record may begin in one and end in a later one. */
+/** Like `recordsSection`, but returns consecutive pieces. A record may span several of them. */
 function sectionPieces(batch: Buffer, options: ReadRecordsOptions): readonly Buffer[] {
   const { codec, section } = packedSection(batch)
   return codec === 'none' ? [section] : decompressInPieces(codec, section, decompressOptions(options))
@@ -166,14 +166,14 @@ export function* recordsOf(batch: Buffer, options: ReadRecordsOptions = {}): Gen
   }
 }
 
-/** Goes through the records of a batch, and allocates nothing for a record that is not asked for. Offsets may have gaps. */
+/** Iterates over the records of a batch, and allocates nothing for records that are not accessed. Offsets may have gaps. */
 export class RecordReader {
-  /** Has the key and the value of the current record. Another one has the records of the next piece of a compressed batch. */
+  /** Points at the key and value of the current record. It is replaced for each piece of a compressed batch. */
   cursor: RecordCursor
-  /** Of the current record. */
+  /** The offset of the current record. */
   offset = -1
   timestamp = -1
-  /** Of all records, uncompressed. */
+  /** The uncompressed size of all records. */
   readonly sizeBytes: number
   readonly #pieces: RecordPieces
   readonly #count: number
@@ -213,7 +213,7 @@ export class RecordReader {
     return this.cursor.headerCount === 0 ? NO_HEADERS : this.cursor.headers()
   }
 
-  /** The next record is not whole in the piece of the cursor, or is malformed. */
+  /** Called when the next record crosses the end of the cursor's piece, or is malformed. */
   #nextPiece(): void {
     for (;;) {
       const next = this.#pieces.after(this.cursor)

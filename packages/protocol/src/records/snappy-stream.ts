@@ -19,7 +19,7 @@ import { DecompressionError, refuseOver } from './decompression-error.ts'
 
 interface SnappyModule {
   compressSync(block: Buffer, options: { readonly copyOutputData: boolean }): Buffer
-  /** In Node's thread pool. */
+  /** Runs in Node's thread pool. */
   compress(block: Buffer, options: { readonly copyOutputData: boolean }): Promise<Buffer>
   uncompressSync(block: Buffer, options: { readonly copyOutputData: boolean }): Buffer
 }
@@ -41,13 +41,13 @@ const SIZE_BYTES_MAX = 5
 /** The densest element of a block has 3 bytes and gives 64 bytes. */
 const EXPANSION_MAX = 22
 
-/** A xerial stream with blocks of 32 KiB, like that of the Java client, in pieces that follow each other. */
+/** Writes a xerial stream with 32 KiB blocks, like the Java client. Returns consecutive chunks. */
 export function compressSnappy(input: Buffer): Buffer[] {
   const snappy = snappyModule.load()
   return streamOf(blocksToWrite(input).map((block) => snappy.compressSync(block, NATIVE_OPTIONS)))
 }
 
-/** As `compressSnappy`, in Node's thread pool. */
+/** Like `compressSnappy`, in Node's thread pool. */
 export async function compressSnappyInPool(input: Buffer): Promise<Buffer[]> {
   const snappy = snappyModule.load()
   return streamOf(await Promise.all(blocksToWrite(input).map((block) => snappy.compress(block, NATIVE_OPTIONS))))
@@ -107,7 +107,7 @@ function forEachBlock(input: Buffer, visit: (block: Buffer) => void): void {
       continue
     }
     const end = at + WORD_BYTES + size
-    if (size < 0 || end > input.length) throw corrupt('a chunk is cut off')
+    if (size < 0 || end > input.length) throw corrupt('a chunk is truncated')
     visit(input.subarray(at + WORD_BYTES, end))
     at = end
   }
@@ -135,7 +135,7 @@ function decompressedSize(block: Buffer): number {
   throw corrupt('a block has no size')
 }
 
-/** Refuses a block that announces more than its bytes can give, before memory is allocated for it. */
+/** Rejects a block that declares more than its bytes can expand to, before memory is allocated for it. */
 function checkExpansion(block: Buffer): void {
   if (decompressedSize(block) > block.length * EXPANSION_MAX) throw corrupt('a block claims more than it can hold')
 }

@@ -3,7 +3,7 @@ import type { ScramMechanism } from './scram.ts'
 
 export const SCRAM_CODES: { readonly [M in ScramMechanism]: number } = { 'SCRAM-SHA-256': 1, 'SCRAM-SHA-512': 2 }
 
-/** Null for a code that stands for no mechanism. */
+/** Returns null for an unknown code. */
 export function scramOfCode(code: number): ScramMechanism | null {
   const names = Object.keys(SCRAM_CODES) as ScramMechanism[]
   return names.find((name) => SCRAM_CODES[name] === code) ?? null

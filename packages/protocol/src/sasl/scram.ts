@@ -20,7 +20,7 @@ export interface ScramCredential {
 
 export const SCRAM_ITERATIONS_MIN = 4096
 export const SCRAM_ITERATIONS_MAX = 16_384
-/** A server could ask a client for more, to keep it busy. */
+/** A malicious server could request more iterations, to exhaust the client's CPU. */
 const CLIENT_ITERATIONS_MAX = 1_000_000
 
 const HASHES: { readonly [M in ScramMechanism]: { readonly name: string; readonly bytes: number } } = {
@@ -49,7 +49,7 @@ export function scramCredential(
   return { salt, iterations, storedKey, serverKey: hmac(mechanism, salted, 'Server Key') }
 }
 
-/** Whether the proof was made from the password behind the stored key. `messages` is what both sides have said. */
+/** Whether the proof was derived from the same password as the stored key. `messages` is the AuthMessage of RFC 5802. */
 export function isProof(
   mechanism: ScramMechanism,
   storedKey: Buffer,
@@ -77,7 +77,7 @@ export function scramFields(message: string): ReadonlyMap<string, string> {
   return new Map(message.split(',').map((field) => [field.slice(0, 1), field.slice(2)]))
 }
 
-/** The other side has sent something that is no SCRAM, or does not know the password. */
+/** The peer sent a malformed SCRAM message, or an invalid signature. */
 export class ScramError extends Error {
   override readonly name = 'ScramError'
 }
@@ -86,7 +86,7 @@ export interface ScramLogin {
   readonly username: string
   readonly password: string
   readonly nonce: string
-  /** Whether they are the id and the HMAC of a delegation token of Kafka. */
+  /** Whether the credentials are the id and HMAC of a Kafka delegation token. */
   readonly tokenauth?: boolean
 }
 
@@ -114,9 +114,9 @@ export class ScramClient {
     const fields = scramFields(serverFirst)
     const [nonce = '', salt = '', iterations = 0] = [fields.get('r'), fields.get('s'), Number(fields.get('i'))]
     if (!nonce.startsWith(this.#nonce) || nonce === this.#nonce)
-      throw new ScramError('The broker has sent a wrong nonce')
+      throw new ScramError('SCRAM authentication failed: the broker\'s nonce is invalid')
     if (!(iterations >= SCRAM_ITERATIONS_MIN && iterations <= CLIENT_ITERATIONS_MAX)) {
-      throw new ScramError(`The broker asks for ${iterations} iterations`)
+      throw new ScramError(`SCRAM authentication failed: the broker requests ${iterations} iterations`)
     }
     const parts = { password: this.#password, salt: Buffer.from(salt, 'base64'), iterations }
     const salted = saltedPassword(this.#mechanism, parts)
@@ -128,9 +128,9 @@ export class ScramClient {
     return `${withoutProof},p=${proof.toString('base64')}`
   }
 
-  /** Throws ScramError if the server does not know the password: it is another one than it says. */
+  /** Throws ScramError if the server's signature is invalid, which means that the server is not authentic. */
   verify(serverFinal: string): void {
     const signature = Buffer.from(scramFields(serverFinal).get('v') ?? '', 'base64')
-    if (this.#signature?.equals(signature) !== true) throw new ScramError('The broker does not know the password')
+    if (this.#signature?.equals(signature) !== true) throw new ScramError('SCRAM authentication failed: the broker\'s signature is invalid')
   }
 }

@@ -35,7 +35,7 @@ export function versionsOf(message: AnyMessage): number[] {
   return Array.from({ length: last - first + 1 }, (_, index) => first + index)
 }
 
-/** Values that the version can carry; fields that it lacks are left out, and now and then those that may be. */
+/** Values that the version can carry; fields that it lacks are omitted, and now and then those that may be. */
 export function arbitraryOf(table: Table, version: number): fc.Arbitrary<Value> {
   const rows = Object.entries(table).filter(([, field]) => isCarried(field, version))
   const fields = rows.map(([name, field]) => {

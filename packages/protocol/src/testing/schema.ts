@@ -1,6 +1,6 @@
 /**
  * The fields of a message as lines of text, made from our table or from Kafka's schema, so that the two can be compared. A line has
- * everything that decides the bytes of a field, or what happens if it is left out.
+ * everything that decides the bytes of a field, or what happens if it is omitted.
  */
 import { createHash } from 'node:crypto'
 import type { AnyApi } from '../codec.ts'

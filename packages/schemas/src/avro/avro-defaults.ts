@@ -1,16 +1,16 @@
-/** The defaults of fields stand as JSON in an Avro schema. This file makes Avro's bytes of them, which are read as those of a record. */
+/** An Avro schema gives field defaults as JSON. This file encodes them as Avro binary, which is then decoded like a record. */
 import { FormatError } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import type { AvroField, AvroType } from './avro-schema.ts'
 
-/** Throws FormatError if the default has another type than the field. */
+/** Throws FormatError if the default does not match the field's type. */
 export function defaultBytes({ name, type, default: value }: AvroField): Buffer {
   const to = new ByteWriter()
   if (!write(to, type, value)) throw new FormatError(`the default of the field "${name}" does not fit its type`)
   return to.take()
 }
 
-/** False if the value has another type. */
+/** Returns false if the value does not match the type. */
 function write(to: ByteWriter, type: AvroType, value: unknown): boolean {
   switch (type.kind) {
     case 'null':
@@ -46,7 +46,7 @@ function isInteger(value: unknown, bits: 32 | 64): value is number | bigint {
 
 function writeParts(to: ByteWriter, type: AvroType, value: unknown): boolean {
   if (type.kind === 'union') {
-    // Usually the first type. Newer versions of Avro allow each one.
+    // A default usually matches the first branch. Newer versions of Avro allow any branch.
     const index = type.branches.findIndex((branch) => write(new ByteWriter(), branch, value))
     to.zigzag(index)
     return index >= 0 && write(to, type.branches[index]!, value)
@@ -60,7 +60,7 @@ function writeParts(to: ByteWriter, type: AvroType, value: unknown): boolean {
   }
   if (typeof value !== 'object' || value === null) return false
   if (type.kind === 'array') return Array.isArray(value) && writeItems(to, value, (item) => write(to, type.items, item))
-  // Schemas in use have `[]` for an empty map.
+  // Real-world schemas use `[]` for an empty map.
   if (Array.isArray(value) && value.length > 0) return false
   if (type.kind === 'map') {
     return writeItems(to, Object.entries(value), ([name, item]) => {

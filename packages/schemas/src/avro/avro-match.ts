@@ -1,4 +1,4 @@
-/** Which types of two Avro schemas belong together when values of one are read as the other, by the rules of Avro's specification. */
+/** Avro schema resolution: matches the types of a writer schema to those of a reader schema, as the specification defines. */
 import { FormatError } from '../byte-reader.ts'
 import {
   type AvroType,
@@ -11,7 +11,7 @@ import {
   type UnionType,
 } from './avro-schema.ts'
 
-/** What a type may be read as. Other types only as themselves. */
+/** The allowed type promotions. Other types are read only as themselves. */
 export const PROMOTIONS: Readonly<Partial<Record<AvroType['kind'], readonly PrimitiveKind[]>>> = {
   int: ['int', 'long', 'float', 'double'],
   long: ['long', 'float', 'double'],
@@ -25,7 +25,7 @@ interface Named {
   readonly aliases: readonly string[]
 }
 
-/** For each field that was written, the place of the wanted field that gets its value; −1 if there is none. */
+/** Returns, for each writer field, the index of the matching reader field, or −1 if there is none. */
 export function fieldPlaces(written: RecordType, wanted: RecordType): number[] {
   const places = written.fields.map(({ name }) => wanted.fields.findIndex((field) => field.name === name))
   for (const [place, { aliases }] of wanted.fields.entries()) {
@@ -36,7 +36,7 @@ export function fieldPlaces(written: RecordType, wanted: RecordType): number[] {
   return places
 }
 
-/** The branch that a written type is read as: one of the same name if there is one. −1 if none fits. */
+/** Returns the reader branch for a writer type, preferring one of the same name, or −1 if none matches. */
 export function branchFor(written: AvroType, wanted: UnionType): number {
   // A double holds more integers than a float.
   const promotions = (PROMOTIONS[written.kind] ?? []).toSorted((a, b) => Number(a === 'float') - Number(b === 'float'))
@@ -59,26 +59,26 @@ export function hasSeveralRecords({ branches }: UnionType): boolean {
   return branches.filter(({ kind }) => kind === 'record').length > 1
 }
 
-/** Throws FormatError unless the wanted type is a record of the same name, or has one as a branch. */
+/** Throws FormatError unless the reader type is a record of the same name, or a union that contains one. */
 export function checkRecordIsWanted(written: RecordType, wanted: AvroType): void {
   const candidates = wanted.kind === 'union' ? wanted.branches : [wanted]
   if (candidates.some((type) => type.kind === 'record' && hasName(written, type))) return
-  throw new FormatError(`${written.name} was written, and the wanted schema has no record of this name there`)
+  throw new FormatError(`the writer schema has ${written.name}, but the reader schema has no record of this name there`)
 }
 
-/** Throws FormatError if an enumeration or a fixed type is another one. A record without alternatives may have any name, as in Java. */
+/** Throws FormatError if the names of two enums or fixed types differ. A record without alternatives may have any name, as in Java. */
 export function checkNames(written: Named, wanted: Named): void {
-  if (!hasName(written, wanted)) throw new FormatError(`${written.name} was written, and ${wanted.name} is wanted`)
+  if (!hasName(written, wanted)) throw new FormatError(`the writer schema has ${written.name}, but the reader schema has ${wanted.name}`)
 }
 
 /** Throws FormatError if the same bytes have another meaning, such as an integer in another unit. */
 export function checkLogical(written: PrimitiveType | FixedType, wanted: PrimitiveType | FixedType): void {
   const isDecimal = written.logical?.as === 'decimal' || wanted.logical?.as === 'decimal'
-  // A logical type may be added or removed. But the bytes of a decimal are no text.
+  // A logical type may be added or removed, but the bytes of a decimal are not a string.
   const isPlain = written.logical === null || wanted.logical === null
   if (isPlain && !(isDecimal && written.kind !== wanted.kind)) return
   const [before, after] = [written, wanted].map(({ kind, logical }) => (logical === null ? kind : meaningOf(logical)))
-  if (before !== after) throw new FormatError(`${before} was written, and ${after} is wanted`)
+  if (before !== after) throw new FormatError(`the writer schema has ${before}, but the reader schema has ${after}`)
 }
 
 function meaningOf(logical: Logical): string {

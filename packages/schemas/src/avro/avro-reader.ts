@@ -1,9 +1,9 @@
 /**
- * Decodes Avro's binary form. A schema becomes functions once, and each of them reads one type. The values may have been written with
- * another schema than the one that they are read as: avro-match.ts says which of its types belong together.
+ * Decodes Avro's binary encoding. A schema is compiled once into functions that each read one type. The writer schema may differ from the
+ * reader schema: avro-match.ts resolves their types.
  *
- * The library avsc is not used: it reserves memory for as many items as a count says, so a record of four bytes stops it. Its encoder
- * makes the bytes of the tests.
+ * The avsc library is not used: it allocates memory for as many items as a count declares, so a four-byte record can crash it. The tests
+ * use its encoder.
  */
 import { ByteReader, FormatError } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
@@ -33,7 +33,7 @@ const BOOLEANS = [false, true]
 
 export type Read<T> = (from: ByteReader) => T
 
-/** `written` is the schema of the bytes. Throws FormatError if the two schemas do not fit. */
+/** `written` is the writer schema, and `wanted` the reader schema. Throws FormatError if they are incompatible. */
 export function avroReader<T>(make: ValueMaker<T>, written: AvroType, wanted: AvroType = written): Read<T> {
   if (written.kind !== 'bytes' || written.logical !== null) return new Compiler(make).read(written, wanted)
   // Confluent's serializer writes the bytes without their length if they are the whole value.
@@ -49,7 +49,7 @@ export function avroReader<T>(make: ValueMaker<T>, written: AvroType, wanted: Av
 
 class Compiler<T> {
   readonly #make: ValueMaker<T>
-  /** Records by the type that was written, then by the one that is wanted. */
+  /** Record readers by writer type, then by reader type. */
   readonly #records = new Map<AvroType, Map<AvroType, { read: Read<T> | null }>>()
 
   constructor(make: ValueMaker<T>) {
@@ -74,7 +74,7 @@ class Compiler<T> {
     return this.#primitive(written as PrimitiveType, wanted as PrimitiveType)
   }
 
-  /** A branch that does not fit the wanted type is an error only for the values that have it. */
+  /** A branch that does not match the reader type is an error only for values of that branch. */
   #fromUnion(written: UnionType, wanted: AvroType): Read<T> {
     const readers = written.branches.map((branch, index): Read<T> => {
       if (written === wanted) return this.#named(this.read(branch, branch), written.names[index]!)
@@ -101,7 +101,7 @@ class Compiler<T> {
     return name === null ? read : (from) => make.named(name, read(from))
   }
 
-  /** A record may hold itself: its reader is used before it is complete. */
+  /** A record may be recursive, so its reader is used before it is complete. */
   #knownRecord(written: RecordType, wanted: RecordType): Read<T> {
     const readers = this.#records.get(written) ?? new Map<AvroType, { read: Read<T> | null }>()
     this.#records.set(written, readers)
@@ -138,7 +138,7 @@ class Compiler<T> {
     }
   }
 
-  /** Each record gets a value of its own, as the program may change it. */
+  /** Each record gets its own copy of the default, because the application may mutate it. */
   #default(field: AvroField, { name }: RecordType): () => T {
     if (field.default === undefined) {
       throw new FormatError(`${name} was written without the field "${field.name}", which has no default`)
@@ -184,7 +184,7 @@ class Compiler<T> {
   #primitive(written: PrimitiveType, wanted: PrimitiveType): Read<T> {
     const make = this.#make
     if (!(PROMOTIONS[written.kind] ?? [written.kind]).includes(wanted.kind)) {
-      throw new FormatError(`${written.kind} was written, and ${wanted.kind} is wanted`)
+      throw new FormatError(`the writer schema has ${written.kind}, but the reader schema has ${wanted.kind}`)
     }
     checkLogical(written, wanted)
     switch (wanted.kind) {
@@ -237,11 +237,11 @@ class Compiler<T> {
 
 function oneOf<Item>(all: readonly Item[], index: number): Item {
   const found = all[index]
-  if (found === undefined) throw new FormatError(`the schema has no choice ${index}`)
+  if (found === undefined) throw new FormatError(`the schema has no union branch or enum symbol ${index}`)
   return found
 }
 
-/** Items come in blocks, with a count before each block. A negative count has the length of the block behind it. */
+/** Items come in blocks, each preceded by a count. A negative count is followed by the block's size in bytes. */
 function forItems(from: ByteReader, read: () => void): void {
   from.enter()
   for (;;) {
@@ -255,7 +255,7 @@ function forItems(from: ByteReader, read: () => void): void {
 
 type Skip = (from: ByteReader) => undefined
 
-/** Passes over values that were written, and that nobody wants. */
+/** Skips values that the reader schema does not need. */
 function avroSkipper(type: AvroType, records: Map<RecordType, { skip: Skip | null }> = new Map()): Skip {
   switch (type.kind) {
     case 'null':
@@ -301,7 +301,7 @@ function skipItems(skip: Skip): Skip {
   return (from) => {
     from.enter()
     for (let count = Number(from.zigzag()); count !== 0; count = Number(from.zigzag())) {
-      // The block tells its length.
+      // The block declares its size.
       if (count < 0) from.skip(Number(from.zigzag()))
       else for (let left = from.expect(count); left > 0; left--) skip(from)
     }
@@ -313,12 +313,12 @@ function skipOneOf(branches: readonly Skip[]): Skip {
   return (from) => {
     const index = Number(from.zigzag())
     const skip = branches[index]
-    if (skip === undefined) throw new FormatError(`the schema has no choice ${index}`)
+    if (skip === undefined) throw new FormatError(`the schema has no union branch or enum symbol ${index}`)
     skip(from)
   }
 }
 
-/** A record may hold itself. */
+/** A record may be recursive. */
 function skipRecord(type: RecordType, records: Map<RecordType, { skip: Skip | null }>): Skip {
   const known = records.get(type)
   if (known !== undefined) return (from) => known.skip!(from)

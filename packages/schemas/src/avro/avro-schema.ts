@@ -1,6 +1,4 @@
-/**
- * Reads schemas of Avro: names, namespaces and logical types are resolved once, so that the reader and the writer see a graph of types.
- */
+/** Parses Avro schemas. Names, namespaces and logical types are resolved once, so that the reader and the writer see a graph of types. */
 import { FormatError } from '../byte-reader.ts'
 import type { StoredTime } from '../value-maker.ts'
 
@@ -17,7 +15,7 @@ export interface PrimitiveType {
 }
 
 interface NamedType {
-  /** With its namespace. */
+  /** The full name, including the namespace. */
   readonly name: string
   /** Earlier names, with their namespaces. */
   readonly aliases: readonly string[]
@@ -44,14 +42,14 @@ export interface AvroField {
   readonly name: string
   readonly aliases: readonly string[]
   readonly type: AvroType
-  /** Undefined if there is none: null is a default like others. */
+  /** Undefined if there is no default, because null is a valid default. */
   readonly default: unknown
 }
 
 export interface UnionType {
   readonly kind: 'union'
   readonly branches: readonly AvroType[]
-  /** For each branch the name that its values stand below, or null. */
+  /** For each branch, the property name that wraps its values, or null. */
   readonly names: readonly (string | null)[]
 }
 
@@ -72,8 +70,8 @@ const UUID_BYTES = 16
 const SCALE_MAX = 1_000
 
 /**
- * `references` are the schemas whose types the schema uses, each one behind those that it uses itself. Throws SyntaxError or FormatError
- * if the schema is none.
+ * `references` are the schemas whose types this schema uses, in dependency order. Throws SyntaxError or FormatError if the schema is
+ * invalid.
  */
 export function parseAvro(schema: string, references: readonly string[] = []): AvroType {
   const parser = new Parser()
@@ -83,7 +81,7 @@ export function parseAvro(schema: string, references: readonly string[] = []): A
   return type
 }
 
-/** A primitive type may stand there as a plain word, without the quotes of JSON. */
+/** A primitive type may be given as a bare word, without JSON quotes. */
 function readJson(schema: string): unknown {
   return PRIMITIVES.includes(schema) ? schema : JSON.parse(schema, withBigints)
 }
@@ -93,7 +91,7 @@ function withBigints(_name: string, value: unknown, { source = '' }: { source?: 
   return typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? BigInt(source) : value
 }
 
-/** Without its namespace. */
+/** Returns the name without its namespace. */
 export function shortName(name: string): string {
   return name.slice(name.lastIndexOf('.') + 1)
 }
@@ -103,11 +101,11 @@ class Parser {
   /** Types that are used before they are defined. */
   readonly #awaited: { readonly type: AvroType; readonly names: readonly string[] }[] = []
 
-  /** `namespace` is that of the type around it. */
+  /** `namespace` is that of the enclosing type. */
   typeOf(schema: unknown, namespace: string): AvroType {
     if (typeof schema === 'string') return primitive(schema, {}) ?? this.#use(schema, namespace)
     if (Array.isArray(schema)) return unionOf(schema.map((branch) => this.typeOf(branch, namespace)))
-    if (!isJson(schema)) throw new FormatError('the schema has something that is no type')
+    if (!isJson(schema)) throw new FormatError('the schema contains an invalid type')
     switch (schema['type']) {
       case 'record':
       case 'error':
@@ -141,7 +139,7 @@ class Parser {
     return type
   }
 
-  /** A type that has a name may hold itself, so it is known before its fields are. */
+  /** A named type may be recursive, so it is registered before its fields are parsed. */
   #define(schema: Json, around: string): AvroType {
     const { name, namespace: own, aliases = [] } = schema
     if (typeof name !== 'string') throw new FormatError('the schema has a type without a name')
@@ -183,7 +181,7 @@ class Parser {
   }
 }
 
-/** Only where several types have objects as values, a value stands below the name of its type. */
+/** Values are wrapped in their type name only if several branches have objects as values. */
 function unionOf(branches: readonly AvroType[]): AvroType {
   // A branch may be a type that is defined later.
   return {
@@ -208,7 +206,7 @@ function primitive(name: unknown, schema: Json): PrimitiveType | null {
   return { kind: name as PrimitiveKind, logical: logicalOf(name, schema) }
 }
 
-/** What the type means besides its form. Null for a meaning that is unknown or does not fit: Avro ignores it then. */
+/** Returns the logical type, or null if it is unknown or invalid, in which case Avro ignores it. */
 function logicalOf(kind: string, { logicalType, scale = 0, precision }: Json): Logical | null {
   if (typeof logicalType !== 'string') return null
   if (logicalType === 'uuid') return kind === 'string' || kind === 'fixed16' ? { as: 'uuid' } : null

@@ -1,6 +1,6 @@
 /**
- * Encodes values of a program into Avro's binary form. A schema becomes functions once. A value that does not fit is an error that names
- * the field, and so is a field that the schema does not have: it would be lost.
+ * Encodes application values in Avro's binary encoding. A schema is compiled once into functions. A value that does not match is an error
+ * that names the field. So is a field that the schema lacks, because it would be lost.
  */
 import { nearest } from '@ottla/base'
 import { msOfDate } from '@ottla/base/time'
@@ -25,7 +25,7 @@ import type {
   UnionType,
 } from './avro-schema.ts'
 
-/** Throws ValueError if the value has another type. What was written before is of no use then. */
+/** Throws ValueError if the value does not match the type. The output written so far is then invalid. */
 export type Write = (to: ByteWriter, value: unknown) => void
 
 const INT_MIN = -(2 ** 31)
@@ -40,7 +40,7 @@ export function avroWriter(type: AvroType): Write {
 }
 
 class Compiler {
-  /** A record may hold itself. */
+  /** A record may be recursive. */
   readonly #records = new Map<RecordType, { write: Write | null }>()
 
   write(type: AvroType): Write {
@@ -150,7 +150,9 @@ class Compiler {
   }
 }
 
-/** Returns the index of the branch for a value, or −1. A branch that returns the value unchanged goes before one that converts it. */
+/**
+ * Returns the index of the branch for a value, or −1. A branch that round-trips the value unchanged is preferred to one that converts it.
+ */
 function branchChooser({ branches }: UnionType, writers: readonly Write[]): (value: unknown) => number {
   const tests = branches.map((branch, index) => ({ branch, index, fits: testOf(branch) }))
   const hasChoice = branches.filter(({ kind }) => kind !== 'null').length > 1
@@ -165,7 +167,10 @@ function branchChooser({ branches }: UnionType, writers: readonly Write[]): (val
   return (value) => order.find(({ fits }) => fits(value))?.index ?? -1
 }
 
-/** For values that fit the type. Null if the type converts none. The values of a logical type are texts or Dates. */
+/**
+ * Tests whether a matching value round-trips unchanged. Null if the type never converts values. Logical types have strings or Dates as
+ * values.
+ */
 function roundTripTest(type: AvroType, write: Write): ((value: unknown) => boolean) | null {
   if (type.kind === 'float') return (value) => Math.fround(value as number) === value
   if (!('logical' in type) || type.logical === null) return null
@@ -205,7 +210,7 @@ function unionText({ branches }: UnionType): string {
   return branches.map((branch) => ('name' in branch ? branch.name : branch.kind)).join(' or ')
 }
 
-/** Whether a value may be of this type, by a look at its outside. */
+/** A shallow check of whether a value may be of this type. */
 function testOf(type: AvroType): (value: unknown) => boolean {
   switch (type.kind) {
     case 'null':
@@ -235,7 +240,7 @@ const TYPES: Readonly<Partial<Record<AvroType['kind'], string>>> = {
   double: 'number',
 }
 
-/** A type without parts: its writer says whether the value fits, and writes to nowhere. An error takes longer than a look. */
+/** Tests a scalar type by running its writer and discarding the output. Throwing is slower than a shallow check. */
 function partlessTest(write: Write, { kind, logical }: PrimitiveType | FixedType): (value: unknown) => boolean {
   const needed = logical === null ? TYPES[kind] : undefined
   if (needed !== undefined) return (value) => typeof value === needed
@@ -273,7 +278,7 @@ function fixedWriter({ name, size, logical }: FixedType): Write {
 function fixedBytes(logical: Logical, size: number, value: unknown): Uint8Array {
   if (logical.as === 'uuid') return Buffer.from(uuidFrom(value).replaceAll('-', ''), 'hex')
   const bytes = decimalBytes(logical, value)
-  // The sign goes on to the left.
+  // Sign-extends the value.
   return Buffer.concat([Buffer.alloc(Math.max(0, size - bytes.length), bytes[0]! > 127 ? 255 : 0), bytes])
 }
 
@@ -313,14 +318,14 @@ function integerWriter(kind: 'int' | 'long', logical: Logical | null): Write {
 function integerFrom(value: unknown, kind: 'int' | 'long'): number | bigint {
   if (kind === 'int') {
     if (Number.isInteger(value) && Number(value) >= INT_MIN && Number(value) <= INT_MAX) return value as number
-    throw wrongType('a whole number with 32 bits', value)
+    throw wrongType('a 32-bit integer', value)
   }
   if (Number.isSafeInteger(value)) return value as number
   if (typeof value === 'bigint' && BigInt.asIntN(LONG_BITS, value) === value) return value
-  throw wrongType('a whole number with 64 bits', value)
+  throw wrongType('a 64-bit integer', value)
 }
 
-/** As plain-values.ts gives it, or the stored integer itself. */
+/** Accepts the form that plain-values.ts returns, or the stored integer itself. */
 function storedTime(time: StoredTime, kind: 'int' | 'long', value: unknown): number | bigint {
   const ms = time.of === 'instant' ? msOfDate(value) : null
   if (ms !== null || typeof value === 'string') {
@@ -358,7 +363,7 @@ function uuidFrom(value: unknown): string {
 
 function decimalBytes(logical: Logical, value: unknown): Buffer {
   if (logical.as !== 'decimal' || (typeof value !== 'string' && typeof value !== 'number')) {
-    throw wrongType('a decimal number as text', value)
+    throw wrongType('a decimal number as a string', value)
   }
   const { scale, precision } = logical
   const unscaled = decimalFromText(String(value), scale)

@@ -100,7 +100,7 @@ test('each logical type has a value that loses no digit', () => {
   }
 })
 
-test('large integers keep their digits, or are refused', () => {
+test('large integers keep their digits, or are rejected', () => {
   const large = 9_223_372_036_854_775_807n
   const bytes = encode('long', large)
   assert.throws(() => decode('long', bytes), /9223372036854775807 does not fit into a number: take longs: 'bigint'/)
@@ -217,7 +217,7 @@ test('a name that JavaScript gives a meaning is a name like others', () => {
   assert.equal('polluted' in decoded, false)
 })
 
-test('any bytes are decoded or refused, also where a part of them is passed over', () => {
+test('any bytes are decoded or rejected, also where a part of them is passed over', () => {
   const schema = record([
     { name: 'a', type: { type: 'array', items: ['null', 'string', { type: 'map', values: 'null' }] } },
   ])

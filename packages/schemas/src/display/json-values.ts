@@ -1,18 +1,18 @@
-/** Writes decoded values as JSON text, for people: each digit of a number stays, and bytes are a text if they hold one. */
+/** Formats decoded values as JSON for display: numbers keep all digits, and bytes are shown as text if they are printable. */
 import { isUtf8 } from 'node:buffer'
 
 const ESCAPE = '\x1b'
 /** Text may have tabs and line ends, and Escape, which begins the colours of a terminal, but no other control character. */
 const BINARY = new RegExp(`[^\\P{Cc}\\t\\n\\r${ESCAPE}\\u007f-\\u009f]`, 'u')
 
-/** Null if the bytes are no text that people read. */
+/** Returns null if the bytes are not printable text. */
 export function plainText(bytes: Buffer): string | null {
   if (!isUtf8(bytes)) return null
   const text = bytes.toString()
   return BINARY.test(text) ? null : text
 }
 
-/** Bytes that are no text are written as `0x01ff`. */
+/** Bytes that are not text are written as `0x01ff`. */
 export function bytesJson(bytes: Buffer): string {
   return JSON.stringify(plainText(bytes) ?? `0x${bytes.toString('hex')}`)
 }
@@ -25,7 +25,7 @@ export function listJson(items: readonly string[]): string {
   return `[${items.join(',')}]`
 }
 
-/** NaN and the infinite numbers are texts, as JSON has no number for them. */
+/** NaN and the infinities become strings, because JSON cannot represent them. */
 export function numberJson(value: number): string {
   if (!Number.isFinite(value)) return `"${value}"`
   return Object.is(value, -0) ? '-0' : String(value)

@@ -1,9 +1,9 @@
 /**
- * Decodes MessagePack into JSON text. Nothing marks such bytes, so only a map whose names are texts, and that fills them to the end,
- * counts as MessagePack.
+ * Decodes MessagePack into JSON text. MessagePack has no magic number, so only a map with string keys that spans all the bytes is
+ * recognized.
  *
- * The library @msgpack/msgpack is not used: it reserves memory for as many items as a count says, so that 500 bytes take a gigabyte.
- * Its encoder makes the bytes of the tests.
+ * The @msgpack/msgpack library is not used: it allocates memory for as many items as a count declares, so 500 bytes can take a gigabyte.
+ * The tests use its encoder.
  */
 import { ByteReader, FormatError } from '../byte-reader.ts'
 import { instantText } from '../time-text.ts'
@@ -11,13 +11,13 @@ import { bytesJson, floatJson, listJson, numberJson, objectJson, plainText } fro
 
 const TIMESTAMP = -1
 
-/** Whether it begins as a map that is not empty. */
+/** Whether the bytes start with a non-empty map. */
 export function mayBeMessagePack(bytes: Buffer): boolean {
   const first = bytes[0]
   return first !== undefined && ((first > 0x80 && first < 0x90) || first === 0xde || first === 0xdf)
 }
 
-/** Null if the bytes are something else. */
+/** Returns null if the bytes are not MessagePack. */
 export function messagePackJson(bytes: Buffer): string | null {
   if (!mayBeMessagePack(bytes)) return null
   const from = new ByteReader(bytes)
@@ -35,7 +35,7 @@ type Read = (from: ByteReader) => string
 
 const big = (from: ByteReader, bytes: number): number => from.take(bytes).readUIntBE(0, bytes)
 
-/** By the first byte, from 0xc0 on. */
+/** Readers indexed by the first byte, starting at 0xc0. */
 const FORMS: readonly (Read | null)[] = [
   () => 'null',
   null,
@@ -79,13 +79,13 @@ function valueJson(from: ByteReader): string {
   if (first < 0xc0) return text(from, first - 0xa0)
   if (first >= 0xe0) return String(first - 0x100)
   const read = FORMS[first - 0xc0]
-  if (read == null) throw new FormatError('no value begins so')
+  if (read == null) throw new FormatError('invalid type byte')
   return read(from)
 }
 
 function text(from: ByteReader, length: number): string {
   const found = plainText(from.take(length))
-  if (found === null) throw new FormatError('a text has other bytes')
+  if (found === null) throw new FormatError('a string is not printable text')
   return JSON.stringify(found)
 }
 
@@ -99,7 +99,7 @@ function list(from: ByteReader, count: number): string {
 function map(from: ByteReader, count: number): string {
   const field = (): string => {
     const name = valueJson(from)
-    if (!name.startsWith('"')) throw new FormatError('a name is no text')
+    if (!name.startsWith('"')) throw new FormatError('a map key is not a string')
     return `${name}:${valueJson(from)}`
   }
   from.enter()

@@ -1,6 +1,6 @@
 /**
- * JSON Schema with a schema registry. ajv checks values when they are sent, and when they are read as a given schema. Records come from
- * anybody, so no check may take for ever: patterns run in linear time (`re2js`), and so does `uniqueItems`.
+ * JSON Schema with a schema registry. ajv validates values when they are sent, and when they are read with a given schema. Records are
+ * untrusted, so validation time must be bounded: patterns run in linear time (`re2js`), and so does `uniqueItems`.
  */
 import { LazyModule } from '@ottla/base'
 import { msOfDate } from '@ottla/base/time'
@@ -15,7 +15,7 @@ import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 
 /** A number holds every literal with up to 15 digits and an exponent of up to two. */
 const LONG_LITERAL = /[\d.]{16}|\d[eE][+-]?\d{3}/
-/** Of `toExponential`. */
+/** The maximum number of digits of `toExponential`. */
 const DIGITS_MAX = 101
 /** Enough to identify any double. */
 const DOUBLE_DIGITS = 17
@@ -42,14 +42,14 @@ export class JsonKind implements SchemaKind {
     const { title } = jsonOf(schema.text) as { title?: unknown }
     const encode = (value: unknown): Buffer => {
       const text = stringifyExactly(value)
-      // As its readers get it: a Date is a text there.
+      // Validate the value as consumers will see it, where a Date is a string.
       check(validate, JSON.parse(text))
       return Buffer.from(text)
     }
     return { recordName: typeof title === 'string' ? title : null, place: NO_PLACE, encode }
   }
 
-  /** The schema that was written is not needed to read JSON. */
+  /** The writer schema is not needed to read JSON. */
   reader(): Decode {
     return (_head: ByteReader, body: ByteReader) => {
       const value = parseExactly(UTF8.decode(body.take(body.left)))
@@ -80,7 +80,7 @@ function validator({ text, references }: RegisteredSchema): ValidateFunction {
 function newAjv(draft: string, options: Options): Ajv | Ajv2019 | Ajv2020 {
   if (draft.includes('2020-12')) return new Ajv2020(options)
   if (draft.includes('2019-09')) return new Ajv2019(options)
-  if (draft.includes('draft-04')) throw new FormatError('the schema is of draft 4, and needs to be of draft 6 or newer')
+  if (draft.includes('draft-04')) throw new FormatError('the schema uses draft 4, but draft 6 or newer is required')
   return new Ajv(options)
 }
 
@@ -89,7 +89,7 @@ function jsonOf(text: string): Json {
   const schema: unknown = JSON.parse(text)
   if (typeof schema === 'boolean') return schema ? {} : { not: {} }
   if (typeof schema === 'object' && schema !== null && !Array.isArray(schema)) return schema as Json
-  throw new FormatError('the schema is no object')
+  throw new FormatError('the schema is not an object')
 }
 
 function linearPattern(pattern: string): { test(text: string): boolean } {
@@ -98,7 +98,7 @@ function linearPattern(pattern: string): { test(text: string): boolean } {
     const compiled = RE2JS.compile(RE2JS.translateRegExp(pattern))
     return { test: (text) => compiled.matcher(text).find() }
   } catch (cause) {
-    const reason = `the pattern ${JSON.stringify(pattern)} could take for ever on some texts: ${(cause as Error).message}`
+    const reason = `the pattern ${JSON.stringify(pattern)} cannot be matched in linear time: ${(cause as Error).message}`
     throw new FormatError(reason, { cause })
   }
 }
@@ -155,7 +155,7 @@ function holds(value: number, literal: string): boolean {
   return digits === digitsOf(String(value)) || digits === digitsOf(value.toExponential(digits.length - 1))
 }
 
-/** The significant ones. */
+/** Returns the significant digits. */
 function digitsOf(literal: string): string {
   const digits = literal.replace(/[eE].*/, '').replaceAll(/[-.]/g, '')
   let end = digits.length
@@ -163,11 +163,11 @@ function digitsOf(literal: string): string {
   return digits.slice(0, end).replace(/^0+/, '')
 }
 
-/** Properties that are undefined and methods of classes are left out. An object with `toJSON`, such as a Date, is what that returns. */
+/** Properties that are undefined and methods of classes are omitted. An object with `toJSON`, such as a Date, is what that returns. */
 function stringifyExactly(value: unknown): string {
   const text = JSON.stringify(value)
-  if (text === undefined) throw new ValueError(`JSON has no form for a value of the type ${typeof value}`)
-  // Only now, as JSON.stringify rejects a value that holds itself.
+  if (text === undefined) throw new ValueError(`Cannot encode a value of type ${typeof value} as JSON`)
+  // This runs second, because JSON.stringify rejects circular values.
   checkEncodable(jsonForm(value, ''))
   return text
 }
@@ -186,7 +186,7 @@ function checkEncodable(value: unknown): void {
   if (value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value)) return
   if (tagOf(value) === 'Date') throw new ValueError('the Date is invalid')
   const isList = Array.isArray(value)
-  if (!isList && !hasProperties(value)) throw wrongType('a value of JSON', value)
+  if (!isList && !hasProperties(value)) throw wrongType('a JSON value', value)
   for (const [name, given] of isList ? value.entries() : Object.entries(value)) {
     const part = jsonForm(given, String(name))
     if (!isList && (part === undefined || (typeof part === 'function' && isInstance(value)))) continue

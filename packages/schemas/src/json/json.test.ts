@@ -29,14 +29,14 @@ test('values are checked in the form that readers get', () => {
   assert.equal(moved(true, 5), 5)
 })
 
-test('schemas of all drafts since the sixth are understood, and an older one is refused', () => {
+test('schemas of all drafts since the sixth are understood, and an older one is rejected', () => {
   const drafts = ['http://json-schema.org/draft-06/schema#', 'http://json-schema.org/draft-07/schema#']
   drafts.push(...['2019-09', '2020-12'].map((draft) => `https://json-schema.org/draft/${draft}/schema`))
   for (const $schema of drafts) assert.throws(() => moved({ $schema, type: 'integer' }, 'x'), /must be integer/)
   assert.throws(() => moved({ $schema: 'http://json-schema.org/draft-04/schema#' }, 5), /draft 4/)
 })
 
-test('no record keeps the program busy for ever', () => {
+test('no record keeps the application busy indefinitely', () => {
   // With the patterns of JavaScript this would take years.
   assert.throws(() => read({ pattern: '^(a+)+$' }, JSON.stringify(`${'a'.repeat(5_000)}!`)), /must match pattern/)
   const lists = Array.from({ length: 100_000 }, (_, index) => ({ a: [index], b: 1 }))

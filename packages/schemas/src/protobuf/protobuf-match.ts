@@ -8,7 +8,7 @@ import type { Properties } from '../exact-values.ts'
 import { isMapEntry, keyText } from './protobuf-reader.ts'
 import { isClosed } from './protobuf-schema.ts'
 
-/** Throws FormatError if the wanted schema reads another value than the one that was written. */
+/** Throws FormatError if the reader schema would read a different value than was written. */
 export type Check = (bytes: Buffer) => void
 
 /** A field, or the key or value of a map, with the values that a message has in it. */
@@ -65,7 +65,7 @@ function valueField(field: Field): Field {
 
 function compare(before: Values, after: Values, path: string): void {
   const changed = (): FormatError =>
-    new FormatError(`${path} was written as ${before.type}, and the wanted schema would change its value`)
+    new FormatError(`${path} was written as ${before.type}, and the reader schema would change its value`)
   // Bytes may hold an encoded message.
   const isEmbedded =
     (before.message === null) !== (after.message === null) && [before.type, after.type].includes('bytes')
@@ -88,7 +88,7 @@ function compare(before: Values, after: Values, path: string): void {
 
 const NO_VALUES: Values = { type: '', message: null, items: [] }
 
-/** The values of a field. For a map also its keys, both in the order of the keys. With `asMap`, a list of entries counts as a map. */
+/** Returns the values of a field and, for a map, its keys, both in key order. With `asMap`, a list of entries is treated as a map. */
 function valuesOf(field: Field, message: Properties, asMap: boolean): Values[] {
   const value = Object.hasOwn(message, field.name) ? message[field.name] : undefined
   if (field instanceof protobuf.MapField) {

@@ -1,11 +1,11 @@
-/** Decodes messages of Protobuf with protobufjs, which reads the bytes. What becomes of the values is the maker's matter. */
+/** Decodes Protobuf messages with protobufjs. A ValueMaker converts the values. */
 import protobuf, { type Field, type Message } from 'protobufjs'
 import type { ValueMaker } from '../value-maker.ts'
 
 export interface MessageStyle {
-  /** `proto`: names as in the schema. `camel`: as programs in JavaScript write them. */
+  /** `proto`: field names as in the schema. `camel`: in camel case, as is usual in JavaScript. */
   readonly names: 'proto' | 'camel'
-  /** Whether a list or map without items is a value, and not left out. */
+  /** Whether empty lists and maps are included rather than omitted. */
   readonly showsEmpty: boolean
 }
 
@@ -96,10 +96,7 @@ export class MessageReader<T> {
   }
 }
 
-/**
- * In schemas that a registry has made of a compiler's descriptor, a map is a list of such messages, which count when the place of a message
- * is told.
- */
+/** In schemas that a registry generated from a descriptor, a map is a list of entry messages, which are included in message indexes. */
 export function isMapEntry(field: Field): field is Field & { readonly resolvedType: protobuf.Type } {
   return (
     field.repeated && field.resolvedType instanceof protobuf.Type && field.resolvedType.options?.['map_entry'] === true
@@ -111,7 +108,7 @@ function ownValue(stored: Readonly<Record<string, unknown>>, field: Field): unkn
   return field.bytes ? Buffer.alloc(0) : field.defaultValue
 }
 
-/** The library makes eight characters of a 64-bit key. */
+/** The library represents a 64-bit key as eight characters. */
 export function keyText(keyType: string, key: string): string {
   return keyType.endsWith('64') ? String(protobuf.util.longFromHash(key, /^u|^fixed/.test(keyType))) : key
 }
@@ -122,7 +119,7 @@ export function fieldName({ name, parent }: Field, names: MessageStyle['names'])
   return camel !== name && Object.hasOwn((parent as protobuf.Type).fields, camel) ? name : camel
 }
 
-/** The library has an object for an integer of 64 bits. */
+/** The library represents a 64-bit integer as an object. */
 function integer(value: unknown): number | bigint {
   if (typeof value === 'number') return value
   const number = Number(value)

@@ -1,6 +1,6 @@
 /**
- * Reads schemas of Protobuf, which are the text of a `.proto` file, and finds the message that a record has. Only code that is loaded
- * with the first schema of this kind may import it: protobufjs is large.
+ * Parses Protobuf schemas (`.proto` files), and finds a record's message type. Only lazily loaded code may import this file, because
+ * protobufjs is large.
  */
 import protobuf from 'protobufjs'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
@@ -12,13 +12,13 @@ export interface ProtobufSchema {
   readonly messages: readonly protobuf.Type[]
 }
 
-/** Throws an error if the schema is none, or lacks an import that it needs. */
+/** Throws if the schema is invalid, or a required import is missing. */
 export function parseProtobuf(schema: string, references: readonly ReferencedSchema[] = []): ProtobufSchema {
   const root = new protobuf.Root()
   const imported = new Map(references.map(({ name, text }) => [name, text]))
   const own = protobuf.parse(schema, root, { keepCase: true })
   const file = own.package === undefined ? root : root.lookup(own.package)
-  // Types of other files in the same package come behind them.
+  // Types from other files of the same package follow them.
   const messages = file instanceof protobuf.Namespace ? messagesOf(file) : []
   const known = new Set<string>()
   const add = (names: readonly string[]): void => {
@@ -48,7 +48,7 @@ function messagesOf(namespace: protobuf.NamespaceBase): protobuf.Type[] {
   return namespace.nestedArray.filter((one): one is protobuf.Type => one instanceof protobuf.Type)
 }
 
-/** A message has a place in its schema: the index of each message on the way to it. A single 0 stands for the first one. */
+/** Reads the message indexes: the path to a message in its schema. A single 0 denotes the first message. */
 export function readPlace(from: ByteReader): readonly number[] {
   const count = from.expect(Math.abs(Number(from.zigzag())))
   return count === 0 ? [0] : Array.from({ length: count }, () => Number(from.zigzag()))
@@ -57,7 +57,7 @@ export function readPlace(from: ByteReader): readonly number[] {
 export function messageAt({ messages }: ProtobufSchema, place: readonly number[]): protobuf.Type {
   let type: protobuf.Type | undefined
   for (const index of place) type = (type === undefined ? messages : messagesOf(type))[index]
-  if (type === undefined) throw new FormatError(`the schema has no message at place ${place.join('.')}`)
+  if (type === undefined) throw new FormatError(`the schema has no message at index ${place.join('.')}`)
   return type
 }
 

@@ -1,4 +1,4 @@
-/** Encodes values of a program as messages of Protobuf. A value that does not fit, and a field that the message lacks, is an error. */
+/** Encodes application values as Protobuf messages. A value that does not match, or a field that the message lacks, is an error. */
 import { nearest } from '@ottla/base'
 import { msOfDate } from '@ottla/base/time'
 import protobuf, { type Field } from 'protobufjs'
@@ -10,7 +10,7 @@ import { isClosed } from './protobuf-schema.ts'
 
 const NANOS_PER_MS = 1_000_000n
 const NANOS_PER_SECOND = 1_000_000_000n
-/** As protobufjs has it: a value that holds itself ends here. */
+/** The same limit as in protobufjs. It stops circular values. */
 const DEPTH_MAX = 100
 
 /** Throws ValueError. */
@@ -105,7 +105,7 @@ function part<T>(name: string | number, make: () => T): T {
   }
 }
 
-/** The names of an object are texts, also where the keys of a map are numbers. */
+/** Object keys are strings, even if the map's keys are numbers. */
 function checkedKey(keyType: string, name: string): string {
   if (keyType === 'string') return part(name, () => utf8Text(name))
   // `007` would be read as `7`, and might replace that entry.
@@ -148,11 +148,11 @@ function enumValue(type: protobuf.Enum, value: unknown): unknown {
   return number
 }
 
-/** The library takes integers of 64 bits in two halves. */
+/** The library takes 64-bit integers as two halves. */
 function integer(type: string, value: unknown): unknown {
   const bits = type.endsWith('64') ? 64 : 32
   const isUnsigned = /^u|^fixed/.test(type)
-  const needed = `a whole number${isUnsigned ? ' from 0 on' : ''} with ${bits} bits`
+  const needed = `${isUnsigned ? 'an unsigned' : 'a'} ${bits}-bit integer`
   if (!Number.isSafeInteger(value) && typeof value !== 'bigint') throw wrongType(needed, value)
   const exact = BigInt(value as number | bigint)
   const stored = isUnsigned ? BigInt.asUintN(bits, exact) : BigInt.asIntN(bits, exact)

@@ -50,7 +50,7 @@ test('values of each type come back', () => {
   assert.deepEqual(moved({ at: date }), { ...ZERO, at: '1969-12-31T23:59:59.999000000Z' })
 })
 
-test('integers of 64 bits keep their digits, or are refused', () => {
+test('integers of 64 bits keep their digits, or are rejected', () => {
   const large = { id: -(2n ** 63n), bigNumber: 2n ** 64n - 1n, fixed: 2n ** 63n }
   assert.deepEqual(moved(large, { longs: 'bigint' }), { ...EMPTY, low: 0, ...large })
   assert.throws(() => moved(large), /-9223372036854775808 does not fit into a number/)

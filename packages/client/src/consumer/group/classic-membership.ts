@@ -1,13 +1,13 @@
 /**
  * Owns one member of a classic group. It joins, assigns the partitions if it is the group's leader, syncs, and sends
- * heartbeats. It joins again if the group rebalances, if its subscription changes, or if the group has removed it
+ * heartbeats. It rejoins if the group rebalances, if its subscription changes, or if the group has removed it
  * (KIP-394, KIP-345, KIP-429).
  *
  * ```
  * eager        revoke all → JoinGroup → SyncGroup → read what was assigned
  * cooperative  JoinGroup (reading goes on) → SyncGroup → revoke what went → read what is new → JoinGroup if some went
  * ```
- * Heartbeats are sent from one SyncGroup to the next JoinGroup, also while a slow program still processes records of
+ * Heartbeats are sent from one SyncGroup to the next JoinGroup, also while a slow application still processes records of
  * revoked partitions. While the coordinator holds a JoinGroup, no heartbeats are needed.
  */
 
@@ -39,7 +39,7 @@ import { WakeableSleep } from './wakeable-sleep.ts'
 
 /** The JoinGroup timeout beyond the rebalance timeout, in ms. It covers the group's initial delay. */
 const REBALANCE_MARGIN_MS = 10_000
-/** Between two checks of the subscribed topics, in ms. */
+/** The interval between checks of the subscribed topics, in ms. */
 const WATCH_INTERVAL_MS = 1_000
 /** From this version on LeaveGroup has a list of members. */
 const LEAVE_LIST_VERSION_MIN = 3
@@ -302,7 +302,7 @@ export class ClassicMembership implements Membership {
     return [...counts, ...racks].join('\n')
   }
 
-  /** If the look-up fails, the next check tries again. */
+  /** If the lookup fails, the next check retries. */
   async #look(options: { now?: boolean; also?: readonly string[] }): Promise<void> {
     try {
       await this.#topics.look({ ...options, signal: this.#signal })
@@ -311,7 +311,7 @@ export class ClassicMembership implements Membership {
     }
   }
 
-  /** Returns null if the request has failed and the member will join again. */
+  /** Returns null if the request has failed and the member will rejoin. */
   async #attempt<T>(answer: Promise<T>): Promise<T | null> {
     try {
       return await answer

@@ -135,7 +135,7 @@ export class ConsumerMembership implements Membership {
     const error = errorName(answer.errorCode)
     if (error !== 'NONE') return await this.#onError(error, answer.errorMessage)
     this.#failures = 0
-    // The program may have changed the subscription meanwhile.
+    // The application may have changed the subscription meanwhile.
     this.#saysAll = subscription !== this.#subscription
     if (saidOwned !== null) this.#saysOwned = this.#owned !== saidOwned
     this.#epoch = answer.memberEpoch

@@ -38,7 +38,7 @@ export interface MemberSubscription {
   readonly topics: readonly string[]
   /** The member's partitions, or its previous ones. */
   readonly owned: readonly GroupPartition[]
-  /** The generation of the assignment with these partitions; −1 when unknown. */
+  /** The generation of the assignment with these partitions; −1 if unknown. */
   readonly generation: number
   /** Null if the member has no rack. */
   readonly rack: string | null

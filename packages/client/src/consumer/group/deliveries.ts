@@ -1,6 +1,6 @@
 /**
  * Owns what the application works on: up to one batch of each partition. A batch leaves the fetcher and gets its lease in one step, without
- * an await. What the application does not finish is delivered again.
+ * an await. What the application does not finish is redelivered.
  */
 import { assert } from '@ottla/base'
 import { AsyncValue } from '@ottla/base/call-scope'

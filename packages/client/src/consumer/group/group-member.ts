@@ -66,7 +66,7 @@ export class GroupMember implements CallHost {
   /** Whether a reader has received the error that ended the member. */
   #hasToldError = false
 
-  /** Begins to join. */
+  /** Starts joining. */
   constructor({ client, coordinator, options, protocol, atStart }: GroupMemberOptions) {
     this.#client = client
     this.#options = options
@@ -322,7 +322,7 @@ export class GroupMember implements CallHost {
     await this.#leaving
   }
 
-  /** The program first processes the awaited records and batches. */
+  /** The application first processes the awaited records and batches. */
   async #leave(error: Error, awaited: readonly Delivery[]): Promise<void> {
     this.#endReason = error
     const going = this.partitions.all
@@ -337,7 +337,7 @@ export class GroupMember implements CallHost {
       if (this.#options.autoCommit !== false) await this.#autoCommit(going, signal)
       await this.#commits.underWay
     })
-    // The program still works on a record. Other members get it too.
+    // The application still works on a record. Other members get it too.
     const late = new Set(awaited.filter((one) => !one.hasEnded && !one.isBlockedByLeave).map(({ owned }) => owned))
     const isLost = (owned: OwnedPartition): boolean => error instanceof ProcessingTimeoutError || late.has(owned)
     const [lost, revoked] = [going.filter(isLost), going.filter((owned) => !isLost(owned))]
@@ -379,8 +379,8 @@ function asError(error: unknown): Error {
 type Callback = (partitions: readonly GroupPartition[]) => void | Promise<void>
 
 /**
- * Calls the program's `onAssigned`, `onRevoked` and `onLost`: one after another, in the order of the
- * events. An error in a callback ends the consumer, because the program may not know any more which partitions it has.
+ * Calls the application's `onAssigned`, `onRevoked` and `onLost`: one after another, in the order of the
+ * events. An error in a callback ends the consumer, because the application may not know any more which partitions it has.
  */
 class RebalanceCallbacks {
   readonly #onError: (error: Error) => void

@@ -2,7 +2,7 @@
 
 export interface StoredOffset {
   readonly offset: number
-  /** −1 when unknown. */
+  /** −1 if unknown. */
   readonly leaderEpoch: number
 }
 

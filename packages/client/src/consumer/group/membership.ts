@@ -27,11 +27,11 @@ export interface MembershipHost {
    * committed, so that the partitions can be reassigned. A call of `lose` ends the wait.
    */
   revoke(partitions: readonly GroupPartition[]): Promise<void>
-  /** Other members may already read all of our partitions. Stops to deliver records, and commits nothing. */
+  /** Other members may already read all of our partitions. Stops delivering records, and commits nothing. */
   lose(): Promise<void>
-  /** Starts to read the partitions. */
+  /** Starts reading the partitions. */
   assign(partitions: readonly GroupPartition[]): Promise<void>
-  /** The member cannot continue. The program gets the error. */
+  /** The member cannot continue. The application gets the error. */
   fail(error: Error): void
 }
 

@@ -112,7 +112,7 @@ export class OffsetCommits {
   #isWorthRetrying(error: ErrorName, isOther: boolean): boolean {
     if (REBALANCING.includes(error)) return true
     if (THROWN_OUT.includes(error)) return isOther
-    // If the topic is created again, its offsets will be different.
+    // If the topic is recreated, its offsets will be different.
     return error !== 'UNKNOWN_TOPIC_OR_PARTITION' && new ProtocolError(error).retriable
   }
 

@@ -11,7 +11,7 @@ import { byTopic, type GroupPartition, groupError, type MemberIdentity } from '.
 export interface CommittedOffset extends GroupPartition {
   /** The first record that the group has not processed. */
   readonly offset: number
-  /** −1 when unknown. */
+  /** −1 if unknown. */
   readonly leaderEpoch: number
   readonly metadata: string
   /** The id of the topic that the offset belongs to. Absent if the offset was requested by topic name. @internal */
@@ -93,7 +93,7 @@ export function checkOffsets(offsets: readonly NewOffset[], group: string): void
   const wrong = offsets.find(({ offset }) => !Number.isSafeInteger(offset) || offset < 0)
   if (wrong === undefined) return
   const where = `"${wrong.topic}-${wrong.partition}" in group "${group}"`
-  throw new RangeError(`Cannot commit offset ${wrong.offset} of ${where}: give a whole number from 0 on`)
+  throw new RangeError(`Cannot commit offset ${wrong.offset} of ${where}: give a non-negative integer`)
 }
 
 /** Converts offsets to the form of OffsetCommit and TxnOffsetCommit, whose newer versions identify topics by id. */

@@ -112,7 +112,7 @@ export class OwnedPartitions {
     this.changes.notifyAll()
   }
 
-  /** Stops to deliver records of the partitions. */
+  /** Stops delivering records of the partitions. */
   stop(going: readonly OwnedPartition[]): void {
     for (const owned of going) owned.stop()
     this.#options.fetcher.remove(going.map(({ position }) => position).filter((position) => position !== null))
@@ -230,7 +230,7 @@ export class OwnedPartitions {
       atStart?.startOf(owned, client.metadata.topic(owned.topic)?.topicId ?? ZERO_UUID) ?? 'beginning'
     const found = new Map<string, { offset: number }>()
     for (const [at, same] of Map.groupBy(some, targetOf)) {
-      // `begin` tries again, together with all other partitions that have not begun.
+      // `begin` retries, together with all other partitions that have not begun.
       const asking = { isolation, signal, timeoutMs: 0 }
       const offsets = typeof at === 'number' ? same.map(() => at) : await startOffsets(client, same, { at, ...asking })
       for (const [index, owned] of same.entries()) found.set(partitionKey(owned), { offset: offsets[index]! })
@@ -238,7 +238,7 @@ export class OwnedPartitions {
     this.#start(some, found)
   }
 
-  /** Partitions without a leader are left out. */
+  /** Partitions without a leader are omitted. */
   async #leadersOf(open: readonly OwnedPartition[]): Promise<Map<OwnedPartition, number>> {
     const { client, signal } = this.#options
     for (const name of new Set(open.map(({ topic }) => topic))) {

@@ -21,7 +21,7 @@ function doubted(progress: PartitionProgress, batch = span(2, 4)): void {
   assert.equal(progress.needsLookup, true)
 }
 
-test('a lease stays interrupted after a resume, and its rest comes again', () => {
+test('a lease stays interrupted after a resume, and its rest is redelivered', () => {
   const progress = started()
   const lease = progress.begin(span(5, 9))!
   progress.pause()
@@ -119,7 +119,7 @@ test('a commit without a response was stored if the group has the same offset wi
   assert.equal(progress.doneOffset, 4)
 })
 
-test('a commit without a response counts as stored also for the first records of a recreated topic', () => {
+test('a commit without a response is treated as stored also for the first records of a recreated topic', () => {
   const progress = started()
   progress.topicRecreated()
   doubted(progress)

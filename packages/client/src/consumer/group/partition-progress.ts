@@ -165,7 +165,7 @@ export class PartitionProgress {
     return this.#lease
   }
 
-  /** Ends the lease. Returns whether the batch has to be delivered again, from the first record that is not processed. */
+  /** Ends the lease. Returns whether the batch has to be redelivered, from the first record that is not processed. */
   end(lease: Lease, { isExhausted }: { readonly isExhausted: boolean }): boolean {
     assert(lease === this.#lease, 'A lease ends once')
     const isVoid = lease.state === 'void'
@@ -262,7 +262,7 @@ export class PartitionProgress {
     return { offset, leaderEpoch: this.#leaderEpoch }
   }
 
-  /** As `uncommitted`, but includes what a loop has received. */
+  /** Like `uncommitted`, but includes what a loop has received. */
   uncommittedWithHanded(): StoredOffset | null {
     return this.#handed === null || this.isLost ? this.uncommitted() : this.#handed
   }

@@ -17,7 +17,7 @@ for (const subscription of [{ topics: ['t', 'later'] }, { pattern: '.*' }])
     assert.equal(atStart.startOf(place(0, 'later'), OTHER_ID), 'beginning')
   })
 
-test('no partition counts as added if its topic could not be described', async () => {
+test('no partition is treated as added if its topic could not be described', async () => {
   const { time, open, broker } = await fakeCluster()
   broker.on(Metadata, () => metadataAnswer({ names: ['t'], partitions: 0, error: 'TOPIC_AUTHORIZATION_FAILED' }))
   const atStart = await settled(time, PartitionsAtStart.ask(await open(), { topics: ['t'] }), 100)

@@ -43,7 +43,7 @@ export function stickyAssignor(
   return assign(members, claims(members, counts), { counts, ...options })
 }
 
-/** As `stickyAssignor`, without partitions that another member has to revoke first. The next rebalance assigns them. */
+/** Like `stickyAssignor`, without partitions that another member has to revoke first. The next rebalance assigns them. */
 export function cooperativeStickyAssignor(
   members: readonly AssignorMember[],
   counts: PartitionCounts,

@@ -9,7 +9,7 @@ import type { TopicMetadata } from '../../metadata.ts'
 import type { PartitionCounts, PartitionRacks } from './assignor.ts'
 import type { Subscription } from './membership.ts'
 
-/** Between two checks for new topics, in ms. */
+/** The interval between checks for new topics, in ms. */
 const LOOK_INTERVAL_MS = 5_000
 
 export class SubscribedTopics {
@@ -25,7 +25,7 @@ export class SubscribedTopics {
     this.#names = 'topics' in subscription ? [...new Set(subscription.topics)] : []
   }
 
-  /** As of the last look-up. */
+  /** As of the last lookup. */
   get names(): readonly string[] {
     return this.#names
   }
@@ -51,7 +51,7 @@ export class SubscribedTopics {
     await this.learn([...this.#names, ...(options.also ?? [])], { signal })
   }
 
-  /** Adds the topics to the client's metadata. Missing topics are left out. */
+  /** Adds the topics to the client's metadata. Missing topics are omitted. */
   async learn(names: readonly string[], abort: { signal: AbortSignal }): Promise<void> {
     for (const name of names) {
       if (this.#find(name) !== undefined) continue
@@ -65,7 +65,7 @@ export class SubscribedTopics {
     }
   }
 
-  /** Topics that do not exist are left out. */
+  /** Topics that do not exist are omitted. */
   counts(names: Iterable<string>): PartitionCounts {
     const counts = new Map<string, number>()
     for (const name of names) {

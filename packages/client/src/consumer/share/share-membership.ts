@@ -30,7 +30,7 @@ const LEAVE_EPOCH = -1
 /** Until the coordinator sends its own interval, in ms. */
 const HEARTBEAT_INTERVAL_MS = 3_000
 
-/** The group does not know the member any more. It joins again, and keeps the records that it has. */
+/** The group does not know the member any more. It rejoins, and keeps the records that it has. */
 const FORGOTTEN: ReadonlySet<ErrorName> = new Set(['FENCED_MEMBER_EPOCH', 'UNKNOWN_MEMBER_ID', 'GROUP_ID_NOT_FOUND'])
 
 export class ShareMembership {

@@ -51,7 +51,7 @@ export class ShareRecord implements ConsumerRecord {
     return this.#held.signal
   }
 
-  /** Whether the program has accepted, released or rejected the record. */
+  /** Whether the application has accepted, released or rejected the record. */
   get isSettled(): boolean {
     return this.#held.isSettled
   }
