@@ -67,7 +67,7 @@ test('four kinds of clients authenticate, and a wrong password is reported', {
     const before = broker.logLines.length
     const wrong = { ...sasl, password: 'open;barley' }
     await assert.rejects(openClient({ bootstrap, ssl, sasl: wrong }), AuthenticationError)
-    await assert.rejects(openClient({ bootstrap, ssl }), /does it want a login/)
+    await assert.rejects(openClient({ bootstrap, ssl }), /does it require SASL authentication/)
     const other = new Kafka({ brokers: [bootstrap], ssl, sasl: wrong, logLevel: logLevel.NOTHING }).admin()
     await assert.rejects(
       other.connect().then(() => other.listTopics()),

@@ -49,7 +49,7 @@ test('an application learns of connections, retries and throttling, and counters
   await settled(time, producer.send('t', { value: 'c' }), 2000)
   assert.deepEqual(types(), ['connected', 'connected', 'send-retried', 'send-repeated', 'throttled'])
   assert.deepEqual(events[3] satisfies ClientFacts | undefined, { ...events[2], type: 'send-repeated' })
-  assert.match(events[2]!.message, /2 records for "t-0" are sent again: .*NOT_ENOUGH_REPLICAS/)
+  assert.match(events[2]!.message, /Retrying 2 records for "t-0": .*NOT_ENOUGH_REPLICAS/)
   broker.hangUp()
   await time.settle()
   const lost = events.at(-1)!
@@ -94,7 +94,7 @@ test('a group tells of its rebalances, and why a consumer has left it', async ()
     ofGroup.map(({ type }) => type),
     ['assigned', 'consumer-failed', 'lost', 'assigned', 'revoked'],
   )
-  assert.match(ofGroup[0]!.message, /^Group "\w+": this member reads "t-0", "t-1"$/)
+  assert.match(ofGroup[0]!.message, /^Group "\w+": this member was assigned "t-0", "t-1"$/)
   assert.match(ofGroup[1]!.message, /the consumer has left: .*processingTimeoutMs/)
 })
 

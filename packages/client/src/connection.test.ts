@@ -43,7 +43,7 @@ test('the highest version that both sides speak is used, within the bounds of th
   assert.equal(connection.versionOf(Metadata), 9)
   assert.equal(connection.versionOf(Metadata, { versionMax: 5 }), 5)
   assert.throws(() => connection.versionOf(Metadata, { versionMin: 10 }), UnsupportedVersionError)
-  assert.throws(() => connection.versionOf(DescribeCluster), /does not know DescribeCluster/)
+  assert.throws(() => connection.versionOf(DescribeCluster), /does not support DescribeCluster/)
 })
 
 test('a broker that does not know our ApiVersions is asked again in the version that it names', async () => {

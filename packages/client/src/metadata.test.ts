@@ -116,7 +116,7 @@ test('a reader that continues after a long time learns that its topic is gone', 
   await refreshed()
   await time.run(LONG_MS)
   assert.deepEqual(await refreshed(), [])
-  await assert.rejects(settled(time, fetcher.next({ ends: false }), 60_000), /"t" does not exist any more/)
+  await assert.rejects(settled(time, fetcher.next({ ends: false }), 60_000), /"t" no longer exists/)
 })
 
 test('brokers that are lost are connected to again, and not more often than the backoff allows', async () => {

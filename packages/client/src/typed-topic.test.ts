@@ -71,8 +71,8 @@ test('a record that cannot be decoded is an error with its place and its bytes',
 })
 
 test('formats reject what they cannot store', () => {
-  assert.throws(() => formats.json().encode(undefined), /JSON has no form/)
+  assert.throws(() => formats.json().encode(undefined), /Cannot encode a value of type undefined as JSON/)
   const slow = { '~standard': { version: 1, vendor: 'test', validate: async (value: unknown) => ({ value }) } } as const
-  assert.throws(() => formats.json(slow).encode({}), /answers at once/)
+  assert.throws(() => formats.json(slow).encode({}), /use a synchronous schema/)
   assert.equal(formats.text.decode(Buffer.from('Grüße')), 'Grüße')
 })

@@ -122,7 +122,7 @@ test('strings of all lengths and scripts are read back', () => {
 
 test('a compact string that Java would reject is rejected', () => {
   const reader = new Reader(Buffer.concat([Buffer.from('818002', 'hex'), Buffer.alloc(0x8000)]))
-  assert.throws(() => reader.compactString(), /32767 is the most/)
+  assert.throws(() => reader.compactString(), /the maximum is 32767/)
 })
 
 test('UUIDs are base64url text', () => {

@@ -69,7 +69,7 @@ test('a share group is reset to the beginning, consumes its records, and is dele
   assert.match(records[0]!, /"value":/)
 
   const [parted] = await deleteGroupOffsets(it.client, 'work', { partitions: [{ topic: 't', partition: 0 }] })
-  assert.match(parted!.error!.message, /forgets whole topics/)
+  assert.match(parted!.error!.message, /deletes offsets of whole topics only/)
   const forgotten = await it.run('group', 'delete-offsets', 'work', '--topic', 't')
   assert.deepEqual([forgotten.code, forgotten.error], [0, ''])
   assert.deepEqual(await it.offsets(), [])

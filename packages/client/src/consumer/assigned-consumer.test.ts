@@ -16,7 +16,7 @@ import { AssignedConsumer, type AssignedConsumerOptions } from './assigned-consu
 import type { ConsumerRecord } from './fetched-batch.ts'
 import { CorruptBatchError } from './partition-position.ts'
 
-const FAILURE = new Error('the database is away')
+const FAILURE = new Error('the database is unavailable')
 
 type FetchRequest = RequestOf<typeof Fetch>
 type FetchPartition = ResponseInputOf<typeof Fetch>['responses'][number]['partitions'][number]

@@ -8,7 +8,7 @@ import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
 type Fixture = Awaited<ReturnType<typeof classicFixture>>
 
-const FAILURE = new Error('the database is away')
+const FAILURE = new Error('the database is unavailable')
 const STOP = new Error('enough')
 
 /** A member that has partition 0 alone: six records in two batches. */
@@ -186,7 +186,7 @@ test('forEach: a record of a partition that is lost while its handler fails is r
 test('forEach: a handler that takes too long costs the member its place; its record is not committed', async () => {
   const it = await member({ processingTimeoutMs: 8000 })
   const reading = it.consumer.forEach(async ({ offset }) => await it.time.sleep(offset === 1 ? 20_000 : 10))
-  const ended = assert.rejects(reading, /the program asked for no records in 8000 ms/)
+  const ended = assert.rejects(reading, /the application requested no records in 8000 ms/)
   await it.time.run(15_000)
   assert.deepEqual(it.happened().slice(-2), ['lost 0', 'leave m'])
   await settled(it.time, ended, 20_000)

@@ -276,7 +276,7 @@ test('an application that asks for nothing leaves the group, and is told', async
   assert.ok(it.happened().includes('leave m'))
   await assert.rejects(async () => {
     for (;;) await records.next()
-  }, /the program asked for no records in 8000 ms.*processingTimeoutMs/)
+  }, /the application requested no records in 8000 ms.*processingTimeoutMs/)
 })
 
 test('a reader that leaves in the middle of a batch and comes back misses nothing', async () => {

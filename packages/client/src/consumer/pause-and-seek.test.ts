@@ -163,7 +163,7 @@ test('onAssigned can choose where to begin', async () => {
 
 test('a partition that the member does not have, and an offset that is none, are rejected', async () => {
   const it = await member()
-  assert.throws(() => it.consumer.pause(places(7)), /Cannot pause "t-7": the member does not have this partition/)
+  assert.throws(() => it.consumer.pause(places(7)), /Cannot pause "t-7": the partition is not assigned to this member/)
   await assert.rejects(it.consumer.seek(0, places(7)), /Cannot seek in "t-7"/)
   for (const offset of [-1, 1.5, Number.NaN]) await assert.rejects(it.consumer.seek(offset), RangeError)
   it.consumer.resume(places(7))

@@ -10,7 +10,7 @@ import type { ConsumerRecord } from './fetched-batch.ts'
 import { deadLetterOf } from './group/dead-letters.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
-const FAILURE = new Error('the database is away')
+const FAILURE = new Error('the database is unavailable')
 const ALL = [0, 1, 2, 3, 4, 5]
 const BACKOFF = { firstMs: 1000, maxMs: 4000 }
 

@@ -7,7 +7,7 @@ import { classicFixture, END, nextFixture, places } from '../testing/group-fixtu
 import type { ConsumerRecord } from './fetched-batch.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
-const FAILURE = new Error('the database is away')
+const FAILURE = new Error('the database is unavailable')
 
 /** A member with three partitions of six records, and a handler that can be kept at given records. */
 async function member<Fixture extends Awaited<ReturnType<typeof classicFixture>>>(

@@ -126,13 +126,13 @@ test('each kind of schema writes what it reads, and rejects what does not fit', 
   }
   const proto = 'syntax = "proto3"; package shop; message Other {} message Order { string book = 1; int32 count = 2; }'
   const formats = [
-    [registry.avro<Order>(ORDER), 'AVRO', /count: a whole number with 32 bits is needed, not "x"/],
+    [registry.avro<Order>(ORDER), 'AVRO', /count: a 32-bit integer is needed, not "x"/],
     [
       registry.json<Order>({ ...json, properties: { ...json.properties, book: { type: 'string' } } }),
       'JSON',
       /count: must be integer/,
     ],
-    [registry.protobuf<Order>(proto, { message: 'Order' }), 'PROTOBUF', /count: a whole number with 32 bits/],
+    [registry.protobuf<Order>(proto, { message: 'Order' }), 'PROTOBUF', /count: a 32-bit integer/],
   ] as const
   for (const [format, , reason] of formats) {
     const topic = orders(format)
@@ -194,7 +194,7 @@ test('records are read as the schema of the application has them, whatever they 
   const refund = 'syntax = "proto3"; message Refund { int32 count = 2; }'
   const other = await orders(registry.protobuf(refund)).encode({ value: { count: 2 } })
   const order = orders(registry.protobuf('syntax = "proto3"; message Order { int32 count = 2; }'))
-  await assert.rejects(decoded(order, other), /the message is Refund, and Order is wanted/)
+  await assert.rejects(decoded(order, other), /the message is Refund, but the reader schema has Order/)
 })
 
 test('schemas use others by references', async () => {
@@ -322,12 +322,12 @@ test('what the application has done wrong makes no record look bad', async () =>
   const auth = { token: () => Promise.reject(new Error('No identity provider')) }
   const locked = new SchemaRegistry({ url: 'http://a', auth, timeoutMs: 0, ports })
   for (const [format, reason] of [
-    [registry.avro({ type: 'record' }), /The schema that the program gives cannot be used: .* without a name/],
+    [registry.avro({ type: 'record' }), /The application.s schema cannot be used: .* without a name/],
     [registry.protobuf('message'), /cannot be used/],
     [registry.protobuf('syntax = "proto3"; message A {}', { message: 'B' }), /no message "B", but A/],
     [registry.json({ pattern: '(?=a)b' }), /the pattern "\(\?=a\)b" could take for ever/],
     [registry.avro(99), /Cannot get schema 99: .*Schema not found/],
-    [locked.avro(), /There is no token for the registry: No identity provider/],
+    [locked.avro(), /Cannot get a token for the registry: No identity provider/],
   ] as const) {
     await assert.rejects(orders(format).decode(record), (error: Error) => {
       assert.match(error.message, reason)
@@ -409,7 +409,7 @@ test('wrong options are rejected with the right name', () => {
   const wrong = (options: object) => () => new SchemaRegistry(options as SchemaRegistryOptions)
   assert.throws(wrong({ host: 'http://a' }), /no option "host": did you mean "url"\?/)
   assert.throws(wrong({}), /needs an address/)
-  assert.throws(wrong({ url: 'registry:8081' }), /"registry:8081" is no address like http/)
+  assert.throws(wrong({ url: 'registry:8081' }), /"registry:8081" is not a URL like http/)
   assert.throws(wrong({ url: 'http://a', ssl: { cert: 'x', kei: 'y' } }), /ssl has no option/)
 })
 

@@ -115,7 +115,7 @@ test('Protobuf is shown by the message that the bytes name, with its imports', a
       '"state":"PAID","rates":{"-7":1.1},"some":[-9223372036854775808],"raw":"0xff","is_paid":false,"cash":""}',
   )
   assert.equal(read(Buffer.from([0])), '{}')
-  assert.throws(() => read(Buffer.from([2, 16])), /no message at place 8/)
+  assert.throws(() => read(Buffer.from([2, 16])), /no message at index 8/)
 })
 
 test('MessagePack is a map that fills its bytes, and nothing else', async () => {

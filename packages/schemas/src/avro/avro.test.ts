@@ -103,7 +103,7 @@ test('each logical type has a value that loses no digit', () => {
 test('large integers keep their digits, or are rejected', () => {
   const large = 9_223_372_036_854_775_807n
   const bytes = encode('long', large)
-  assert.throws(() => decode('long', bytes), /9223372036854775807 does not fit into a number: take longs: 'bigint'/)
+  assert.throws(() => decode('long', bytes), /9223372036854775807 does not fit into a number: use longs: 'bigint'/)
   assert.equal(decode('long', bytes, { longs: 'bigint' }), large)
   assert.equal(decode('long', encode('long', 5), { longs: 'bigint' }), 5n)
   assert.equal(decode('int', encode('int', 5), { longs: 'bigint' }), 5)
@@ -123,7 +123,7 @@ test('a value that does not fit names the field and what it needs', () => {
   ])
   const lines = [{ count: 1 }]
   for (const [value, reason] of [
-    [{ lines: [{ count: 1 }, { count: '2' }] }, 'lines.1.count: a whole number with 32 bits is needed, not "2"'],
+    [{ lines: [{ count: 1 }, { count: '2' }] }, 'lines.1.count: a 32-bit integer is needed, not "2"'],
     [{}, 'lines: a list is missing'],
     [{ lines, state: 'LOST' }, 'state: one of OPEN, PAID (shop.State) is needed, not "LOST"'],
     [{ lines, note: 5 }, 'note: null or string is needed, not 5'],
@@ -182,12 +182,12 @@ test('schemas that do not fit say why', () => {
   const micros = { type: 'long', logicalType: 'timestamp-micros' }
   const fixed = (name: string, size: number) => ({ type: 'fixed', name, size })
   for (const [value, written, wanted, reason] of [
-    ['x', 'string', 'int', /string was written, and int is wanted/],
+    ['x', 'string', 'int', /the writer schema has string, but the reader schema has int/],
     [5, millis, micros, /3 digits of a second was written, and a time \(instant\) with 6/],
     [{}, record([]), record([{ name: 'id', type: 'int' }]), /written without the field "id", which has no default/],
     [Buffer.alloc(2), fixed('A', 2), fixed('A', 3), /A has 3 bytes/],
-    [Buffer.alloc(2), fixed('A', 2), fixed('B', 2), /A was written, and B is wanted/],
-    ['x', ['string', 'int'], 'long', /string was written, and long is wanted/],
+    [Buffer.alloc(2), fixed('A', 2), fixed('B', 2), /the writer schema has A, but the reader schema has B/],
+    ['x', ['string', 'int'], 'long', /the writer schema has string, but the reader schema has long/],
     [true, 'boolean', ['null', 'string'], /no type of the union fits boolean/],
   ] as const) {
     assert.throws(() => moved(value, written, wanted), reason)

@@ -25,7 +25,7 @@ test('values are checked in the form that readers get', () => {
   assert.deepEqual(moved(schema, { at: dateOf(0), gone: undefined }), { at: '1970-01-01T00:00:00.000Z' })
   assert.throws(() => moved(schema, {}), /must have required property 'at'/)
   assert.throws(() => read(schema, '{"at":5}'), /at: must be string/)
-  assert.throws(() => moved({}, undefined), /JSON has no form/)
+  assert.throws(() => moved({}, undefined), /Cannot encode a value of type undefined as JSON/)
   assert.equal(moved(true, 5), 5)
 })
 

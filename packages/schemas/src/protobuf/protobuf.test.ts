@@ -58,15 +58,15 @@ test('integers of 64 bits keep their digits, or are rejected', () => {
 
 test('a value that does not fit names the field and what it needs', () => {
   for (const [value, reason] of [
-    [{ id: 'x' }, 'id: a whole number with 64 bits is needed, not "x"'],
-    [{ bigNumber: -1 }, 'bigNumber: a whole number from 0 on with 64 bits is needed, not -1'],
-    [{ more: [{}, { count: 1.5 }] }, 'more.1.count: a whole number with 32 bits is needed, not 1.5'],
+    [{ id: 'x' }, 'id: a 64-bit integer is needed, not "x"'],
+    [{ bigNumber: -1 }, 'bigNumber: an unsigned 64-bit integer is needed, not -1'],
+    [{ more: [{}, { count: 1.5 }] }, 'more.1.count: a 32-bit integer is needed, not 1.5'],
     [{ lines: { a: 5 } }, 'lines.a: an object (Line) is needed, not 5'],
     [{ names: { x: 'y' } }, 'names.x: a key of the type int64 is needed'],
     [{ state: 'LOST' }, 'state: one of OPEN, PAID (State) is needed, not "LOST"'],
     [{ card: 'a', cash: 'b' }, 'card and cash exclude each other (how)'],
     [{ bigNumbers: 5 }, 'bigNumbers: Order has no such field: did you mean "bigNumber"?'],
-    [{ at: 'today' }, 'at: "today" is no time like "2026-05-01T12:00:00.123Z"'],
+    [{ at: 'today' }, 'at: "today" is not a time like "2026-05-01T12:00:00.123Z"'],
   ] as const) {
     assert.throws(() => moved(value), { message: reason })
   }
