@@ -38,7 +38,9 @@ function parseAddress(text: string): Address {
   const host = match?.[1] ?? match?.[2]
   const port = match?.[3] === undefined ? DEFAULT_PORT : Number(match[3])
   if (host === undefined || port < 1 || port > 65535) {
-    throw new AddressError(`"${text}" is not a broker address: give HOST:PORT, an IPv6 host in brackets as in [::1]:9092`)
+    throw new AddressError(
+      `"${text}" is not a broker address: give HOST:PORT, an IPv6 host in brackets as in [::1]:9092`,
+    )
   }
   return { host, port }
 }

@@ -143,7 +143,8 @@ export class Coordinator {
     const request = { keyType: KEY_TYPES[this.#of], ...key }
     const answer = await connection.request(FindCoordinator, request, { ...bounds, ...abort })
     const row = isList ? answer.coordinators[0] : answer
-    if (row === undefined) throw new ProtocolError('UNKNOWN_SERVER_ERROR', `${this.#name} is missing from the broker's response`)
+    if (row === undefined)
+      throw new ProtocolError('UNKNOWN_SERVER_ERROR', `${this.#name} is missing from the broker's response`)
     const error = errorName(row.errorCode)
     if (error === 'NONE') return row.nodeId
     throw new ProtocolError(error, `${this.#name} was not found: ${row.errorMessage ?? error} (${error})`)

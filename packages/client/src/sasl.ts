@@ -75,7 +75,9 @@ async function agree(connection: SaslChannel, mechanism: string): Promise<void> 
     throw new AuthenticationError(`Cannot authenticate to ${address}: the listener does not use SASL`)
   }
   if (code !== 0) {
-    throw new AuthenticationError(`Cannot authenticate to ${address} with ${mechanism}: it accepts ${mechanisms.join(', ')}`)
+    throw new AuthenticationError(
+      `Cannot authenticate to ${address} with ${mechanism}: it accepts ${mechanisms.join(', ')}`,
+    )
   }
 }
 

@@ -254,7 +254,8 @@ function notNull(size: number): number {
 }
 
 function stringSize(size: number): number {
-  if (size > stringBytesMax) throw new DecodeError(`Cannot read string of ${size} bytes: the maximum is ${stringBytesMax}`)
+  if (size > stringBytesMax)
+    throw new DecodeError(`Cannot read string of ${size} bytes: the maximum is ${stringBytesMax}`)
   return size
 }
 

@@ -292,7 +292,11 @@ export class Sender {
   ): void {
     const { queue, topicId } = sent
     const reason = answer?.recordErrors[0]?.batchIndexErrorMessage ?? answer?.errorMessage ?? null
-    const failure = produceError(sent, error, answer === undefined ? 'the partition is missing from the response' : reason)
+    const failure = produceError(
+      sent,
+      error,
+      answer === undefined ? 'the partition is missing from the response' : reason,
+    )
     if (failure.retriable && !isBusy(failure)) this.#leaders.refresh()
     const place = { topic: queue.topic, topicId, partition: queue.partition }
     const told = answer && { ...from, leader: answer.currentLeader }
@@ -370,7 +374,8 @@ export class Sender {
     const cause = this.#unreachable.get(leaderId) ?? lastError
     const error = this.#client.metadata.topic(queue.topic)?.error ?? 'NONE'
     const reason =
-      cause?.message ?? (error === 'NONE' ? 'its leader could not be reached' : `the topic's metadata has the error ${error}`)
+      cause?.message ??
+      (error === 'NONE' ? 'its leader could not be reached' : `the topic's metadata has the error ${error}`)
     const where = `"${queue.topic}-${queue.partition}"`
     const text = `Cannot deliver to ${where} in ${this.#options.deliveryTimeoutMs} ms: ${reason}`
     return new DeliveryTimeoutError(text, cause === null ? {} : { cause })

@@ -100,7 +100,10 @@ test('a record whose topic is not known within deliveryTimeoutMs fails with what
   const failure = { name: 'DeliveryTimeoutError', message: /"t" in 3000 ms: Topic "t" does not exist: create it/ }
   await assert.rejects(settled(time, producer.send('t', { value: 'a' }), 4000), failure)
   broker.on(Metadata, () => null)
-  const silence = { name: 'DeliveryTimeoutError', message: /"other" in 3000 ms: no broker has returned metadata for the topic/ }
+  const silence = {
+    name: 'DeliveryTimeoutError',
+    message: /"other" in 3000 ms: no broker has returned metadata for the topic/,
+  }
   await assert.rejects(settled(time, producer.send('other', { value: 'a' }), 4000), silence)
 })
 

@@ -21,7 +21,7 @@ export async function schemaOf(
   answer: Readonly<Record<string, unknown>>,
 ): Promise<RegisteredSchema & { readonly id: number; readonly guid: string | null }> {
   const { schema: text, schemaType: type = 'AVRO', references = [], id, guid = null } = answer
-  if (typeof text !== 'string') throw new SchemaRegistryError('The registry\'s response contains no schema', 'refused')
+  if (typeof text !== 'string') throw new SchemaRegistryError("The registry's response contains no schema", 'refused')
   const found = await referencedSchemas(registry, references as readonly SchemaReference[])
   return { type: String(type), text, references: found, id: Number(id), guid: guid === null ? null : String(guid) }
 }

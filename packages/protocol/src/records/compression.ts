@@ -154,7 +154,8 @@ function gunzip(input: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
 
 function unzstd(input: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
   const frames = zstdFrames(input, FRAMES_MAX)
-  if (frames === null) throw new DecompressionError('zstd', 'corrupt', { reason: 'it does not consist of complete frames' })
+  if (frames === null)
+    throw new DecompressionError('zstd', 'corrupt', { reason: 'it does not consist of complete frames' })
   if (frames.length === 1) return unzstdFrame(frames[0]!, maxBytes, scratch)
   // Many versions of Node stop after the first frame, without an error.
   const parts: Buffer[] = []

@@ -114,7 +114,7 @@ export class ScramClient {
     const fields = scramFields(serverFirst)
     const [nonce = '', salt = '', iterations = 0] = [fields.get('r'), fields.get('s'), Number(fields.get('i'))]
     if (!nonce.startsWith(this.#nonce) || nonce === this.#nonce)
-      throw new ScramError('SCRAM authentication failed: the broker\'s nonce is invalid')
+      throw new ScramError("SCRAM authentication failed: the broker's nonce is invalid")
     if (!(iterations >= SCRAM_ITERATIONS_MIN && iterations <= CLIENT_ITERATIONS_MAX)) {
       throw new ScramError(`SCRAM authentication failed: the broker requests ${iterations} iterations`)
     }
@@ -131,6 +131,7 @@ export class ScramClient {
   /** Throws ScramError if the server's signature is invalid, which means that the server is not authentic. */
   verify(serverFinal: string): void {
     const signature = Buffer.from(scramFields(serverFinal).get('v') ?? '', 'base64')
-    if (this.#signature?.equals(signature) !== true) throw new ScramError('SCRAM authentication failed: the broker\'s signature is invalid')
+    if (this.#signature?.equals(signature) !== true)
+      throw new ScramError("SCRAM authentication failed: the broker's signature is invalid")
   }
 }

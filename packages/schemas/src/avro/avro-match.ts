@@ -68,7 +68,8 @@ export function checkRecordIsWanted(written: RecordType, wanted: AvroType): void
 
 /** Throws FormatError if the names of two enums or fixed types differ. A record without alternatives may have any name, as in Java. */
 export function checkNames(written: Named, wanted: Named): void {
-  if (!hasName(written, wanted)) throw new FormatError(`the writer schema has ${written.name}, but the reader schema has ${wanted.name}`)
+  if (!hasName(written, wanted))
+    throw new FormatError(`the writer schema has ${written.name}, but the reader schema has ${wanted.name}`)
 }
 
 /** Throws FormatError if the same bytes have another meaning, such as an integer in another unit. */

@@ -39,7 +39,9 @@ export class ProtobufKind implements SchemaKind {
     return (head: ByteReader, body: ByteReader) => {
       const type = messageAt(schema, readPlace(head))
       if (wanted !== null && wanted.fullName !== type.fullName) {
-        throw new FormatError(`the message is ${type.fullName.slice(1)}, but the reader schema has ${wanted.fullName.slice(1)}`)
+        throw new FormatError(
+          `the message is ${type.fullName.slice(1)}, but the reader schema has ${wanted.fullName.slice(1)}`,
+        )
       }
       const bytes = body.take(body.left)
       if (wanted !== null) getOrInsert(checks, type, () => resolutionCheck(type, wanted))(bytes)

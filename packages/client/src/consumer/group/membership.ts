@@ -69,7 +69,7 @@ const ADVICE: Partial<Record<ErrorName, string>> = {
   FENCED_INSTANCE_ID: 'another member has taken over this group.instance.id: give each member one of its own',
   UNRELEASED_INSTANCE_ID:
     'a live member holds this group.instance.id: stop it, wait for its session to end, or give each member one of its own',
-  GROUP_MAX_SIZE_REACHED: 'the group has reached the broker\'s maximum group size',
+  GROUP_MAX_SIZE_REACHED: "the group has reached the broker's maximum group size",
   INCONSISTENT_GROUP_PROTOCOL:
     "the group's other members share no assignor with this one, or use another protocol type",
   INVALID_SESSION_TIMEOUT: "sessionTimeoutMs lies outside the broker's group.min/max.session.timeout.ms",
