@@ -36,7 +36,7 @@ test('a burst waits in the log until the service has read it', async () => {
   assert.ok(lines.some((line) => /lag \d+/.test(line)))
 })
 
-test('one reader understands the orders of two schemas, and passes over what is no order', async () => {
+test('one consumer reads the orders of two schemas, and skips an invalid record', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
   const fake = new FakeRegistry()
   const server = createServer(async (request, response) => {

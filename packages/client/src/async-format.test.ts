@@ -100,7 +100,7 @@ test('a transaction fails with a record that cannot be encoded, and leaves none 
   assert.deepEqual(id.committed, ['next'])
 })
 
-test('a late format decodes with promises, and only a registry that does not respond rejects', async () => {
+test('an asynchronous format decodes with promises, and rejects only if the registry is unavailable', async () => {
   const { topic } = slowTopic()
   const record = (value: string | null): ConsumerRecord => {
     const bytes = value === null ? null : Buffer.from(value)

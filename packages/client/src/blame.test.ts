@@ -4,7 +4,7 @@ import { ProtocolError } from '@ottla/protocol'
 import { blameOf } from './blame.ts'
 import * as errors from './errors.ts'
 
-test('each error of the client says what is to blame, and only one blames the record', () => {
+test('each client error has a blame class, and only one blames the record', () => {
   const ofRecord = Object.entries(errors).filter(([, Class]) => blameOf(Reflect.construct(Class, ['why'])) === 'record')
   assert.deepEqual(
     ofRecord.map(([name]) => name),

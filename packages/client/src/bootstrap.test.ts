@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AddressError, addressText, parseBootstrap } from './bootstrap.ts'
 
-test('host names, IPv4 and bracketed IPv6 addresses are understood, the port is 9092 unless given', () => {
+test('parses host names, IPv4 and bracketed IPv6 addresses, with the default port 9092', () => {
   assert.deepEqual(parseBootstrap('a:1, 10.0.0.1:65535,[::1]:9093,[fe80::1%eth0],b'), [
     { host: 'a', port: 1 },
     { host: '10.0.0.1', port: 65535 },
@@ -12,7 +12,7 @@ test('host names, IPv4 and bracketed IPv6 addresses are understood, the port is 
   ])
 })
 
-test('addresses are taken as a broker prints them, and as it is configured with them', () => {
+test('accepts addresses in the forms that brokers print and are configured with', () => {
   const addresses = [
     { host: 'a', port: 1 },
     { host: '::1', port: 2 },
@@ -21,7 +21,7 @@ test('addresses are taken as a broker prints them, and as it is configured with 
   assert.deepEqual(parseBootstrap('PLAINTEXT://a:1,PLAINTEXT://[::1]:2'), addresses)
 })
 
-test('a text that is not an address is rejected with the right form', () => {
+test('rejects an invalid address and shows the expected form', () => {
   for (const text of [
     '',
     ',',
@@ -40,7 +40,7 @@ test('a text that is not an address is rejected with the right form', () => {
   }
 })
 
-test('addresses are written as they are read', () => {
+test('formats addresses in the form that it parses', () => {
   assert.equal(addressText({ host: '::1', port: 9 }), '[::1]:9')
   assert.equal(addressText({ host: 'a', port: 9 }), 'a:9')
 })

@@ -41,7 +41,7 @@ async function fixture() {
   }
 }
 
-test('an application learns of connections, retries and throttling, and counters say how much was sent', async () => {
+test('emits events for connections, retries and throttling, and counts what was sent', async () => {
   const { time, producer, broker, events, types, client, refuse, throttle, kafka } = await fixture()
   refuse(2)
   await settled(time, producer.sendBatch('t', [{ value: 'a' }, { value: 'b' }]), 2000)
@@ -72,7 +72,7 @@ test('a lost connection with requests in flight is a warning', async () => {
   await failure
 })
 
-test('a group tells of its rebalances, and why a consumer has left it', async () => {
+test('emits events for rebalances, and for a consumer that leaves after an error', async () => {
   const heard: ClientEvent[] = []
   const listen = (message: unknown): void => void heard.push(message as ClientEvent)
   subscribe('ottla:client', listen)
@@ -98,7 +98,7 @@ test('a group tells of its rebalances, and why a consumer has left it', async ()
   assert.match(ofGroup[1]!.message, /the consumer has left: .*processingTimeoutMs/)
 })
 
-test('the channel ottla:client has the events of all clients', async () => {
+test('the channel ottla:client receives the events of all clients', async () => {
   const heard: unknown[] = []
   const listen = (message: unknown): void => void heard.push(message)
   subscribe('ottla:client', listen)

@@ -36,7 +36,7 @@ async function fixture() {
 
 const question = { topics: [{ name: 't' }] }
 
-test('the highest version that both sides speak is used, within the bounds of the caller', async () => {
+test('uses the highest version that both sides support, within the caller\'s bounds', async () => {
   const { broker, opened } = await fixture()
   broker.on(Metadata, () => metadataAnswer({ names: ['t'], partitions: 1 }), [1, 9])
   const connection = await opened()
@@ -46,7 +46,7 @@ test('the highest version that both sides speak is used, within the bounds of th
   assert.throws(() => connection.versionOf(DescribeCluster), /does not support DescribeCluster/)
 })
 
-test('a broker that does not know our ApiVersions is asked again in the version that it names', async () => {
+test('retries ApiVersions in the version that an older broker returns', async () => {
   const { broker, opened } = await fixture()
   broker.on(ApiVersions, () => ({ errorCode: 0, apiKeys: [{ apiKey: 3, minVersion: 0, maxVersion: 4 }] }), [0, 2])
   const connection = await opened()
@@ -57,7 +57,7 @@ test('a broker that does not know our ApiVersions is asked again in the version 
   assert.equal(connection.versionOf(Metadata), 4)
 })
 
-test('pipelined requests get their own answers, also where correlation ids wrap around', async () => {
+test('matches pipelined requests to their responses, even when correlation ids wrap around', async () => {
   const { time, broker, opened } = await fixture()
   broker.on(Metadata, ({ topics }) => metadataAnswer({ names: topics!.map(({ name }) => name!), partitions: 1 }))
   const connection = await opened({ firstCorrelationId: 0x7fff_ffff - 10 })
@@ -86,7 +86,7 @@ test('no more requests are in flight than inFlightMax, and one beyond waitingMax
   )
 })
 
-test('a lost connection fails everything that is pending, and everything after it', async () => {
+test('a lost connection fails all pending and later requests', async () => {
   const { time, broker, opened } = await fixture()
   broker.on(Metadata, () => 'hang-up')
   const connection = await opened()
@@ -98,7 +98,7 @@ test('a lost connection fails everything that is pending, and everything after i
   await assert.rejects(connection.request(Metadata, question), ConnectionClosedError)
 })
 
-test('the time for which a broker reads nothing because of a quota is not counted as silence', async () => {
+test('a broker is not considered unresponsive while it throttles the client', async () => {
   const { time, broker, opened } = await fixture()
   const answer = metadataAnswer({ names: ['t'], partitions: 1 })
   let readsAtMs = 0
@@ -115,7 +115,7 @@ test('the time for which a broker reads nothing because of a quota is not counte
   await settled(time, Promise.all([...both, connection.request(Metadata, question)]), 50_000)
 })
 
-test('a request without an answer in its time fails by name and closes the connection', async () => {
+test('a request timeout names the API and closes the connection', async () => {
   const { time, broker, opened } = await fixture()
   broker.on(Metadata, () => null)
   const connection = await opened()
@@ -132,7 +132,7 @@ test('a request without an answer in its time fails by name and closes the conne
   assert.equal(time.pendingTimers, 0)
 })
 
-test('a request that has no response is waited for in the same way until its bytes are taken', async () => {
+test('a request without a response times out if it cannot be written', async () => {
   const { time, network, broker, opened } = await fixture()
   broker.on(Produce, () => null)
   const connection = await opened({ inFlightMax: 1 })
@@ -153,7 +153,7 @@ test('a request that has no response is waited for in the same way until its byt
   assert.equal(time.pendingTimers, 0)
 })
 
-test('an aborted request gives up its response, and later answers still find their requests', async () => {
+test('discards the response of an aborted request, and still matches later responses', async () => {
   const { time, broker, opened } = await fixture()
   broker.on(Metadata, ({ topics }) => metadataAnswer({ names: [topics![0]!.name!], partitions: 1 }))
   const connection = await opened()
@@ -166,7 +166,7 @@ test('an aborted request gives up its response, and later answers still find the
   assert.equal((await settled(time, second)).topics[0]!.name, 'b')
 })
 
-test('a broker that accepts and stays silent is given up after connectTimeoutMs', async () => {
+test('times out after connectTimeoutMs if a broker accepts the connection but does not respond', async () => {
   const { time, broker, open } = await fixture()
   broker.on(ApiVersions, () => null)
   const failure = assert.rejects(open({ connectTimeoutMs: 1000 }), RequestTimeoutError)
@@ -194,7 +194,7 @@ test("a server that does not speak Kafka's protocol closes the connection with a
   await failure
 })
 
-/** A host `line:9092` that passes all that `broker` answers on, ten bytes each 100 ms, until `isCut`. */
+/** A proxy at `line:9092` that forwards the responses of `broker` at ten bytes per 100 ms, until `isCut`. */
 async function slowLine({ time, network }: Awaited<ReturnType<typeof fixture>>): Promise<{ isCut: boolean }> {
   const state = { isCut: false }
   const host = network.join('line')
@@ -223,7 +223,7 @@ async function slowLine({ time, network }: Awaited<ReturnType<typeof fixture>>):
   return state
 }
 
-test('a long answer on a slow line is waited for while its bytes come, and given up when they stop', async () => {
+test('a long response on a slow link times out only when its bytes stop arriving', async () => {
   const it = await fixture()
   const names = Array.from({ length: 20 }, (_, index) => `topic ${index}`)
   it.broker.on(Metadata, () => metadataAnswer({ names, partitions: 1 }))

@@ -24,7 +24,7 @@ function readIn(chunks: Buffer[], bytesMax = 1000): Buffer[] {
   return frames
 }
 
-test('frames do not depend on how the stream was cut, and outlive the bytes they came in', () => {
+test('frames do not depend on chunk boundaries, and outlive the input buffer', () => {
   const bodies = fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 6 })
   fc.assert(
     fc.property(bodies, fc.integer({ min: 1, max: 50 }), (arrays, step) => {
@@ -38,7 +38,7 @@ test('frames do not depend on how the stream was cut, and outlive the bytes they
   )
 })
 
-test('bytes that are read into the room of a frame are not copied, and do not depend on how the stream was cut', () => {
+test('bytes read directly into a frame\'s buffer are not copied, whatever the chunk boundaries', () => {
   const bodies = fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 6 })
   fc.assert(
     fc.property(bodies, fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1 }), (arrays, steps) => {
@@ -67,7 +67,7 @@ test('a frame larger than what is reserved at once arrives whole', () => {
   assert.ok(readIn(chunks, body.length)[0]!.equals(body))
 })
 
-test('a frame of the maximum is read and one byte more is rejected before its body comes', () => {
+test('a frame of the maximum size is read, and a larger one is rejected before its body arrives', () => {
   assert.equal(readIn([framed(Buffer.alloc(10))], 10).length, 1)
   assert.throws(() => readIn([framed(Buffer.alloc(11)).subarray(0, 4)], 10), FrameSizeError)
   assert.throws(() => readIn([Buffer.from([0xff, 0xff, 0xff, 0xff])]), FrameSizeError)

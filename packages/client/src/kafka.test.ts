@@ -20,7 +20,7 @@ async function fixture(options: Partial<KafkaOptions> = {}) {
   return { ...cluster, kafka: new Kafka({ brokers: ['broker:9092'], ports: cluster.ports, ...options }) }
 }
 
-test('all that one Kafka gives shares a client, which the first call opens', async () => {
+test('everything created from one Kafka shares a client, which the first call opens', async () => {
   const { time, kafka, broker } = await fixture()
   assert.equal(broker.asked.length, 0)
   const [producer, admin, client] = await settled(time, Promise.all([kafka.producer(), kafka.admin(), kafka.client()]))
@@ -101,7 +101,7 @@ test('a Kafka that was never used closes, and one that could not connect retries
   await settled(time, kafka.close())
 })
 
-test('the addresses of brokers are needed, by their own name', () => {
+test('the brokers option is required, under that name', () => {
   assert.throws(
     () => new Kafka({ bootstrap: 'a:1' } as unknown as KafkaOptions),
     /name the brokers with brokers: \['HOST:PORT'/,

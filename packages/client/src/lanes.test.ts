@@ -1,4 +1,4 @@
-/** What one client asks for at once does not wait for each other where the cluster takes its time. */
+/** A slow request does not block a client's other concurrent requests. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
@@ -11,7 +11,7 @@ import { Producer } from './producer/producer.ts'
 import { FakeBroker, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './testing/fake-broker.ts'
 import { transactionFixture } from './testing/transaction-fixture.ts'
 
-test('records are acknowledged while the cluster takes its time to create a topic', async () => {
+test('records are acknowledged during a slow topic creation', async () => {
   const { time, broker, open } = await fakeCluster()
   const created = Promise.withResolvers<void>()
   const partitionResponses = [{ index: 0, errorCode: 0, baseOffset: 0 }]
@@ -81,7 +81,7 @@ test('a change of the cluster goes to a broker with an open connection', async (
   assert.deepEqual([broker.count(CreateTopics), second.count(CreateTopics)], [0, 10])
 })
 
-test('a slow change of the cluster is waited for, even if the broker lists another name than the one it was reached by', async () => {
+test('a slow cluster change is awaited, even if the broker advertises another name than the bootstrap address', async () => {
   const { time, network, broker: service, open } = await fakeCluster()
   const listed = await FakeBroker.start(network.join('listed'), 9092)
   const brokers = [{ nodeId: 1, host: 'listed', port: 9092 }]
@@ -97,7 +97,7 @@ test('a slow change of the cluster is waited for, even if the broker lists anoth
   assert.equal(created?.error, null)
 })
 
-test('a lane that is closed while it connects leaves no connection behind', async () => {
+test('a lane that is closed while connecting leaks no connection', async () => {
   const { time, network, open } = await fakeCluster()
   const client = await open()
   const before = network.openEnds

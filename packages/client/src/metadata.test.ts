@@ -11,7 +11,7 @@ import { BrokersUnreachableError } from './errors.ts'
 import { listOffsets } from './offsets.ts'
 import { FakeBroker, fakeCluster, metadataAnswer, settled } from './testing/fake-broker.ts'
 
-test('a bootstrap broker that is down or silent is passed over', async () => {
+test('skips a bootstrap broker that is down or unresponsive', async () => {
   const { time, network, ports } = await fakeCluster()
   const silent = await FakeBroker.start(network.join('silent'), 9092)
   silent.on(ApiVersions, () => null)
@@ -21,7 +21,7 @@ test('a bootstrap broker that is down or silent is passed over', async () => {
   }
 })
 
-test('if no broker answers, the error names every address', async () => {
+test('if no broker responds, the error lists every address', async () => {
   const { time, ports } = await fakeCluster()
   const opening = openClient({ bootstrap: 'down:1,gone:2', ports })
   await assert.rejects(
@@ -30,7 +30,7 @@ test('if no broker answers, the error names every address', async () => {
   )
 })
 
-test('refreshes at the same time share one request, and later ones keep a minimum distance', async () => {
+test('concurrent refreshes share one request, and later ones are rate-limited', async () => {
   const { time, broker, open } = await fakeCluster()
   const client = await open()
   const before = broker.count(Metadata)
@@ -41,7 +41,7 @@ test('refreshes at the same time share one request, and later ones keep a minimu
   assert.equal(broker.count(Metadata), before + 1)
 })
 
-test('an older leader epoch is not believed, unless the topic is another one', async () => {
+test('an older leader epoch is ignored, unless the topic id has changed', async () => {
   const { time, broker, open } = await fakeCluster()
   const client = await open()
   const withEpoch = (leaderEpoch: number, topicId?: string) => {
@@ -66,7 +66,7 @@ test('an older leader epoch is not believed, unless the topic is another one', a
   assert.equal(await learn(withEpoch(0, 'bbbbbbbbbbbbbbbbbbbbbA')), 0)
 })
 
-test('the request for a topic is repeated if the broker closes the connection', async () => {
+test('a topic\'s metadata request is retried if the broker closes the connection', async () => {
   const { time, broker, open } = await fakeCluster()
   const client = await open()
   let asked = 0
@@ -98,7 +98,7 @@ async function withGoneTopic() {
 
 const LONG_MS = 300_000
 
-test('a topic that is gone is not asked for any more once nobody uses it', async () => {
+test('a deleted topic is evicted once it is no longer used', async () => {
   const { time, client, refreshed } = await withGoneTopic()
   assert.deepEqual(await refreshed(), ['t'])
   await time.run(LONG_MS / 2)
@@ -119,7 +119,7 @@ test('a reader that continues after a long time learns that its topic is gone', 
   await assert.rejects(settled(time, fetcher.next({ ends: false }), 60_000), /"t" no longer exists/)
 })
 
-test('brokers that are lost are connected to again, and not more often than the backoff allows', async () => {
+test('reconnects to lost brokers, no more often than the backoff allows', async () => {
   const { time, network, broker, open } = await fakeCluster()
   const client = await open()
   assert.ok(await settled(time, client.connections.to(1, 'main')))
@@ -157,7 +157,7 @@ test('two queries for one partition go into two requests, as brokers demand', as
   )
 })
 
-test('a partition that the topic does not have is rejected by its number', async () => {
+test('a nonexistent partition is rejected with its number', async () => {
   const { time, open } = await fakeCluster()
   const client = await open()
   const asking = listOffsets(client, [{ topic: 't', partition: 3, at: 'end' }])

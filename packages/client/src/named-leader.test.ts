@@ -12,14 +12,17 @@ import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } f
 
 const NEXT = { nodeId: 2, host: 'next', port: 9092 }
 
-/** Broker 1 is known to lead; 2 does, and nobody tells but 1 with its refusals. What was asked is `<broker> <api>`. */
+/**
+ * The metadata says that broker 1 leads, but broker 2 does, and only broker 1's errors reveal that. Requests are logged as `<broker>
+ * <api>`.
+ */
 async function fixture(hint: { leaderId: number; leaderEpoch: number } = { leaderId: 2, leaderEpoch: 1 }) {
   const cluster = await fakeCluster()
   const next = await FakeBroker.start(cluster.network.join('next'), 9092)
   const [log, asked] = [new FakeLog(), [] as string[]]
   const state = { error: 'NOT_LEADER_OR_FOLLOWER' as 'NOT_LEADER_OR_FOLLOWER' | 'FENCED_LEADER_EPOCH', hint }
   const refusal = () => ({ errorCode: errorCode(state.error), currentLeader: state.hint })
-  // As one that lags: what it answers is older than the hint.
+  // Like a lagging broker, it returns metadata that is older than the hint.
   cluster.broker.on(Metadata, () => metadataAnswer({ names: ['t'], partitions: 1 }))
   const on = (broker: FakeBroker, id: number): void => {
     const nodeEndpoints = [NEXT]
@@ -57,7 +60,7 @@ function record(): Buffer {
   return bytes
 }
 
-test('a producer that is told the leader sends again there at once', async () => {
+test('a producer retries immediately at the leader from a leader hint', async () => {
   const w = await fixture()
   const producer = new Producer(w.client)
   await settled(w.time, producer.send('t', { value: 'v' }))
@@ -75,7 +78,7 @@ test('several batches that were rejected at one time all go to the leader at onc
   )
 })
 
-test('a consumer that is told the leader asks there at once, with either error', async () => {
+test('a consumer fetches immediately from the leader in a leader hint, with either error', async () => {
   for (const error of ['NOT_LEADER_OR_FOLLOWER', 'FENCED_LEADER_EPOCH'] as const) {
     const w = await fixture()
     w.state.error = error

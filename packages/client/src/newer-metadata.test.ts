@@ -1,4 +1,4 @@
-/** That what has changed since a topic was first asked for is found out where lookups and admin calls need it. */
+/** Offset lookups and admin calls detect changes since a topic's metadata was cached. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
@@ -33,13 +33,13 @@ test('offsets of a partition that was added to a known topic are found', async (
   await assert.rejects(missing, /has no partition 2: it has 2/)
 })
 
-test("a group's lag is told for a partition that was added to a known topic", async () => {
+test("a group's lag includes a partition that was added to a known topic", async () => {
   const { time, client } = await grownTopic()
   const ends = await settled(time, endOffsets(client, [{ topic: 't', partition: 1 }]), 1000)
   assert.deepEqual([...ends.values()], [5])
 })
 
-test('records are deleted where the partition is led now, not where it was led when the client first asked', async () => {
+test('records are deleted on the current leader, not on the cached one', async () => {
   const { time, network, broker, open } = await fakeCluster()
   const other = await FakeBroker.start(network.join('b2'), 9092)
   let leaderId = 1

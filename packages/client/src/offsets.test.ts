@@ -21,7 +21,7 @@ test('a lookup of offsets waits for a broker that is being restarted', async () 
   assert.equal((await settled(time, asking, 5000))[0]?.offset, 7)
 })
 
-test('for a time before 1970 the first record is found, and not the end', async () => {
+test('a timestamp before the Unix epoch finds the first record, not the end', async () => {
   const { time, broker, open } = await fakeCluster()
   const asked: number[] = []
   broker.on(ListOffsets, ({ topics }) => {

@@ -45,7 +45,7 @@ async function loggedIn(more: { inFlightMax?: number } = {}) {
   return { time, state, connection, asked }
 }
 
-test('a client logs in again with the first request near the end of its session, and the requests keep their order', async () => {
+test('re-authenticates with the first request near the end of the session, and preserves request order', async () => {
   const { time, connection, asked } = await loggedIn({ inFlightMax: 1 })
   await time.run(SESSION_MS * 0.84)
   await settled(time, connection.request(Metadata, QUESTION))
@@ -59,7 +59,7 @@ test('a client logs in again with the first request near the end of its session,
   assert.deepEqual(asked(), ['Metadata'])
 })
 
-test('a client also logs in again before a request that has waited for a place until then', async () => {
+test('also re-authenticates before a request that was queued until then', async () => {
   const { time, state, connection, asked } = await loggedIn({ inFlightMax: 1 })
   const gate = deferred<void>()
   state.answers = gate.promise
@@ -70,7 +70,7 @@ test('a client also logs in again before a request that has waited for a place u
   assert.deepEqual(asked(), ['Metadata', 'SaslHandshake', 'SaslAuthenticate', 'Metadata'])
 })
 
-test('requests that wait for a login fail if the broker rejects it', async () => {
+test('requests that wait for re-authentication fail if the broker rejects it', async () => {
   const { time, state, connection } = await loggedIn()
   state.refuses = true
   await time.run(SESSION_MS)

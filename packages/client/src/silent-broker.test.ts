@@ -1,4 +1,4 @@
-/** What a client does about a broker that takes requests and answers nothing: one that stands still, or is cut off. */
+/** How a client handles a broker that accepts requests but never responds, because it is stalled or partitioned. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
@@ -14,10 +14,10 @@ import type { ProducerOptions } from './producer/producer-options.ts'
 import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './testing/fake-broker.ts'
 
 const REQUEST_MS = 30_000
-/** A look every second at who has been silent for two, and the way of what was in flight. */
+/** A check every second for brokers that have been unresponsive for two, plus the latency of what was in flight. */
 const NOTICED_MS = 5_000
 
-/** Two brokers with one log, as if replicated; `state` is what both say of the cluster. */
+/** Two brokers with one log, as if replicated. `state` is the cluster metadata that both report. */
 async function fixture(bootstrap: string, options: ProducerOptions = {}) {
   const { time, network, broker: first, ports } = await fakeCluster()
   const second = await FakeBroker.start(network.join('second'), 9092)
@@ -54,7 +54,7 @@ function answerOf({ leaderId, listed }: { leaderId: number; listed: readonly num
 }
 
 for (const bootstrap of ['second:9092', 'broker:9092,second:9092', 'broker:9092']) {
-  test(`a batch at a leader that stands still goes to the next one once the cluster has it (bootstrap ${bootstrap})`, async () => {
+  test(`a batch at a stalled leader goes to the next leader once that is elected (bootstrap ${bootstrap})`, async () => {
     const { time, first, log, state, producer } = await fixture(bootstrap)
     await settled(time, producer.send('t', { value: 'before' }))
     first.standStill()
@@ -68,7 +68,7 @@ for (const bootstrap of ['second:9092', 'broker:9092,second:9092', 'broker:9092'
   })
 }
 
-test('a batch that needs no response, and that its leader does not take, goes to the next one', async () => {
+test('a batch with acks 0 that its leader does not read goes to the next leader', async () => {
   const { time, network, log, state, producer } = await fixture('second:9092', { acks: 0 })
   await settled(time, producer.send('t', { value: 'before' }))
   network.cut('client', 'broker')
@@ -80,7 +80,7 @@ test('a batch that needs no response, and that its leader does not take, goes to
   assert.deepEqual(log.values, ['before', 'under way'])
 })
 
-test('a connection attempt that nobody answers is given up with its broker', async () => {
+test('an unanswered connection attempt is aborted when its broker leaves the cluster', async () => {
   const { time, first, log, state, producer } = await fixture('second:9092')
   first.standStill()
   const sending = producer.send('t', { value: 'x' })
@@ -90,7 +90,7 @@ test('a connection attempt that nobody answers is given up with its broker', asy
   assert.deepEqual(log.values, ['x'])
 })
 
-test('a broker that is slow, and still of the cluster, is waited for', async () => {
+test('waits for a slow broker that is still in the cluster', async () => {
   const { time, first, log, producer } = await fixture('second:9092')
   await settled(time, producer.send('t', { value: 'before' }))
   const answers = first.count(Produce)
@@ -109,7 +109,7 @@ test('a broker that is slow, and still of the cluster, is waited for', async () 
   assert.equal(first.count(Produce) - answers, 1)
 })
 
-test('metadata is asked of another broker where the first one does not respond', async () => {
+test('fetches metadata from another broker if the first does not respond', async () => {
   const { time, first, second, client } = await fixture('broker:9092')
   await settled(time, client.metadata.refresh(), 1_000)
   first.standStill()
@@ -118,7 +118,7 @@ test('metadata is asked of another broker where the first one does not respond',
   assert.ok(second.count(Metadata) > before)
 })
 
-test('an unresponsive broker is not asked again if a timer fires a moment early', async () => {
+test('an unresponsive broker is not retried if a timer fires slightly early', async () => {
   const { time, first, second, client } = await fixture('broker:9092')
   await settled(time, client.metadata.refresh(), 1_000)
   first.standStill()
@@ -129,7 +129,7 @@ test('an unresponsive broker is not asked again if a timer fires a moment early'
   assert.ok(second.count(Metadata) > before)
 })
 
-test('a broker that waits for records as long as it was asked to is not silent', async () => {
+test('a broker that holds a fetch for the requested wait time is not considered unresponsive', async () => {
   const { time, broker, open } = await fakeCluster()
   broker.on(Fetch, async ({ maxWaitMs }) => {
     await time.sleep(maxWaitMs)
@@ -149,7 +149,7 @@ test('a broker that waits for records as long as it was asked to is not silent',
   await reading
 })
 
-test('if every broker is unresponsive, they are not asked again and again', async () => {
+test('does not refresh metadata repeatedly if every broker is unresponsive', async () => {
   const { time, first, second, producer } = await fixture('broker:9092,second:9092')
   await settled(time, producer.send('t', { value: 'before' }))
   first.standStill()

@@ -51,7 +51,7 @@ function producer(sent: ProducerRecord[]) {
 const MESSAGING = { 'messaging.system': 'kafka', 'messaging.destination.name': 'orders' }
 const PLACE = { 'messaging.destination.partition.id': '2', 'messaging.kafka.offset': 7 }
 
-test('a trace goes with a record from the span that sends it to the span that processes it', async () => {
+test('the trace context propagates from the send span to the process span', async () => {
   const { api, spans } = fakeApi()
   const tracing = new Tracing(api)
   const sent: ProducerRecord[] = []

@@ -10,7 +10,7 @@ interface Order {
   readonly count: number
 }
 
-/** Takes is treated as text, too, and gives numbers, as schemas that convert do. */
+/** Also accepts counts as strings, and returns numbers, like a transforming schema. */
 const orderSchema: StandardSchema<{ book: string; count: number | string }, Order> = {
   '~standard': {
     version: 1,
@@ -56,7 +56,7 @@ test('a tombstone has no value to decode, and a record without a key no key', ()
   assert.deepEqual([order.error, order.key, order.value], [null, null, null])
 })
 
-test('a record that cannot be decoded is an error with its place and its bytes', () => {
+test('a decoding error includes the record\'s position and bytes', () => {
   for (const [record, reason] of [
     [{ value: '{"book"' }, /value of the record at offset 7 of "orders-0": .*JSON/],
     [{ value: '{"count":1}' }, /value .*book: no text/],

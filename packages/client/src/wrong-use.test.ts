@@ -1,4 +1,4 @@
-/** What applications without types, or with habits from other libraries, are told. */
+/** The errors for JavaScript applications, and for option names of other libraries. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NetworkError } from '@ottla/base/network'
@@ -25,14 +25,14 @@ import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 import type { SslOptions } from './ssl.ts'
 import { fakeCluster, metadataAnswer, settled } from './testing/fake-broker.ts'
 
-test('a client that is told its brokers by another name does not connect to this machine', async () => {
+test('a client given its brokers under a wrong option name does not connect to localhost', async () => {
   for (const name of ['brokers', 'bootstrapServers', 'bootstrap.servers']) {
     const opening = openClient({ [name]: 'kafka:9092' } as ClientOptions)
     await assert.rejects(opening, new RegExp(`has no option "${name}": name the brokers with bootstrap`))
   }
 })
 
-test('brokers and topics of the wrong type are rejected with the form that they have', async () => {
+test('brokers and topics of the wrong type are rejected with the expected form', async () => {
   const bootstrap = ['kafka:9092'] as unknown as string
   await assert.rejects(openClient({ bootstrap }), /one text, 'HOST:PORT,HOST:PORT'/)
   const { open } = await fakeCluster()
@@ -93,7 +93,7 @@ interface OptionTypes {
 
 type NamesOfTypes = { [Of in keyof OptionTypes]: Record<keyof OptionTypes[Of], boolean> }
 
-// The first line does not compile if an option is missing in `OPTION_NAMES`, the second if a name there is no option.
+// The first line does not compile if an option is missing from `OPTION_NAMES`, and the second if a name there is not an option.
 OPTION_NAMES satisfies NamesOfTypes
 OPTION_NAMES as NamesOfTypes satisfies typeof OPTION_NAMES
 
@@ -104,7 +104,7 @@ test('an object that older applications pass may have other fields, and one for 
   assert.throws(() => new Kafka({ brokers: 'kafka:9092', tenant: 'a' } as never), /its options are .*brokers/)
 })
 
-test('headers in another form are rejected with the form that they have', async () => {
+test('malformed headers are rejected with the expected form', async () => {
   const { time, open } = await fakeCluster()
   const producer = new Producer(await open())
   for (const headers of [{ trace: '1' }, [{ key: 'n', value: 5 }], [['trace', '1']], [null]]) {
@@ -148,10 +148,10 @@ test('a record for a client that was disposed fails at once', async () => {
 })
 
 for (const [code, outcome, withinMs] of [
-  ['ENOTFOUND', 'no machine knows', 6000],
-  ['EAI_AGAIN', 'nobody can look up', 40_000],
+  ['ENOTFOUND', 'does not exist', 6000],
+  ['EAI_AGAIN', 'cannot be resolved', 40_000],
 ] as const) {
-  test(`a name that the brokers advertise and ${outcome} is told as such within ${withinMs} ms`, async () => {
+  test(`an advertised host name that ${outcome} is reported as such within ${withinMs} ms`, async () => {
     const { time, open, broker, ports } = await fakeCluster()
     const answer = metadataAnswer({ names: ['t'], partitions: 1 })
     broker.on(Metadata, () => ({ ...answer, brokers: [{ nodeId: 1, host: 'kafka.invalid', port: 9092 }] }))
@@ -166,7 +166,7 @@ for (const [code, outcome, withinMs] of [
   })
 }
 
-test('a function for administration that gets an object of kafkajs, or one name, says what it takes', async () => {
+test('an admin function that receives a kafkajs object, or a single name, shows its usage', async () => {
   const { open } = await fakeCluster()
   const client = await open()
   const rows: [call: Promise<unknown>, told: RegExp][] = [

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { clientOptions, consumerOptions, producerOptions } from './kafkajs-options.ts'
 import { producerRecord, receivedMessage } from './messages.ts'
 
-test('a header with several values comes and goes as a list, whatever its name', () => {
+test('a header with several values round-trips as an array, whatever its name', () => {
   const headers = { a: ['1', Buffer.from('2')], ['__proto__']: 'x', empty: null, count: 3 }
   const record = producerRecord({ value: 'v', headers, timestamp: '5' })
   assert.deepEqual(record, {
@@ -31,7 +31,7 @@ test('a header with several values comes and goes as a list, whatever its name',
   ])
 })
 
-test("kafkajs's options have their names in Ottla's client", async () => {
+test("kafkajs options are mapped to those of Ottla's client", async () => {
   const { sasl, ...client } = clientOptions({
     connectionTimeout: 1,
     requestTimeout: 2,

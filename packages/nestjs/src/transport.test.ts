@@ -93,7 +93,7 @@ test('a message whose handler fails is redelivered, and goes to the topic for de
   assert.deepEqual(buried, ['bad'])
 })
 
-test('closing a server finishes the message in hand and commits it; the next server goes on behind it', async () => {
+test('closing a server finishes and commits the current message, and the next server resumes after it', async () => {
   const seen: string[] = []
   const begun = deferred<void>()
   const end = deferred<void>()
@@ -164,7 +164,7 @@ test('a handler commits, pauses and resumes by the consumer of its context, as w
   )
 })
 
-test('options that Ottla cannot obey are rejected when the server starts', async () => {
+test('unsupported options are rejected when the server starts', async () => {
   const client = { brokers: [broker.bootstrap], ssl: { rejectUnauthorized: false } }
   await assert.rejects(listening('ottla', options('refused', { client }), {}), /rejectUnauthorized/)
 })

@@ -20,7 +20,7 @@ import { Writer } from './writer.ts'
 
 const header = { correlationId: 77, clientId: 'client' }
 
-test('header versions follow the flexibility of the body, but ApiVersions answers with version 0', () => {
+test('header versions follow the flexibility of the body, but ApiVersions responses use version 0', () => {
   assert.deepEqual([requestHeaderVersion(Metadata, 8), requestHeaderVersion(Metadata, 9)], [1, 2])
   assert.deepEqual([responseHeaderVersion(Metadata, 8), responseHeaderVersion(Metadata, 9)], [0, 1])
   assert.deepEqual([requestHeaderVersion(ApiVersions, 2), requestHeaderVersion(ApiVersions, 3)], [1, 2])

@@ -44,7 +44,7 @@ const mutations: readonly Mutation[] = [
   },
 ]
 
-/** Reads one frame. Answers whether it was taken; anything but a value or a DecodeError fails the test. */
+/** Reads one frame, and returns whether it was accepted. Anything but a value or a DecodeError fails the test. */
 function attack(codec: Codec<Value, Value>, frame: Buffer, tools: { reader: Reader; writer: Writer }): boolean {
   const { reader, writer } = tools
   reader.reset(frame)

@@ -79,7 +79,7 @@ test('a value made for another version is written, or rejected, by compiled and 
   assert.ok(refused > 100 * samplesPerVersion, `${refused} values were refused`)
 })
 
-test('a message that is cut off anywhere is rejected', () => {
+test('a message that is truncated anywhere is rejected', () => {
   forEachVersion((message, version) => {
     const codec = codecOf(message, version)
     const [value] = fc.sample(arbitraryOf(message.table, version), { numRuns: 1, seed })

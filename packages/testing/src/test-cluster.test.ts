@@ -118,7 +118,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
   })
 }
 
-test('groups have caught up when a chain of them is through, whatever transaction markers follow', async () => {
+test('a chain of groups catches up, whatever transaction markers follow', async () => {
   await using cluster = await TestCluster.start({ topics: [{ name: 'orders', partitions: 3 }, { name: 'invoices' }] })
   await using kafka = clientOf(cluster)
   const producer = await kafka.producer({ transactionalId: 'billing' })
@@ -312,7 +312,7 @@ test('a reset ends the delay of a response', async () => {
   assert.deepEqual(await values(cluster), [])
 })
 
-test('a group has not caught up with a record behind an open transaction', async () => {
+test('a group has not caught up with a record after an open transaction', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   const seen = handled(await kafka.consumer({ ...GROUP, isolation: 'read_committed' }))

@@ -8,7 +8,7 @@ import { FakeBroker, fakeCluster, metadataAnswer, settled } from '../testing/fak
 import { listPartitionReassignments } from './reassignments.ts'
 import { createTopics } from './topics.ts'
 
-/** Two brokers that forward nothing, as with ZooKeeper; the client knows the first one as controller, which it was. */
+/** Two brokers that do not forward requests, as with ZooKeeper. The client's metadata still has the first one as controller. */
 async function fixture(controllerId: number) {
   const { time, network, broker, open } = await fakeCluster()
   const brokers = [broker, await FakeBroker.start(network.join('b2'), 9092)]
@@ -32,7 +32,7 @@ test('a request for the controller goes to the controller if the first broker re
   assert.deepEqual(await settled(time, listPartitionReassignments(client), 1000), [])
 })
 
-test('a refusal by the controller itself is reported, and the request is not sent again', async () => {
+test('an error from the controller itself is reported, and the request is not retried', async () => {
   const { time, client, brokers } = await fixture(-1)
   const [created] = await settled(time, createTopics(client, [{ name: 'n' }]), 1000)
   assert.equal(created?.error?.error, 'NOT_CONTROLLER')

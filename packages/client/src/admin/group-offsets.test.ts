@@ -53,7 +53,7 @@ test('the offsets of a group can be listed while a transaction is about to chang
   assert.deepEqual([row?.offset, row?.lag], [3, 2])
 })
 
-test('a group continues at a time, and at the end where all records are older', async () => {
+test('a group is reset to a timestamp, or to the end if all records are older', async () => {
   const { time, client, committed } = await fixture()
   const reset = resetGroupOffsets(client, 'g', { topics: ['t'], to: { timestampMs: 1000 } })
   const rows = await settled(time, reset, 1000)
@@ -73,7 +73,7 @@ test('a group continues at a time, and at the end where all records are older', 
   )
 })
 
-test('an offset that is negative or no whole number is rejected, and nothing is changed', async () => {
+test('a negative or fractional offset is rejected, and nothing is changed', async () => {
   const { time, client, committed } = await fixture()
   for (const offset of [-1, 1.5, Number.NaN]) {
     const offsets = [

@@ -9,10 +9,10 @@ import { encodeAssignment } from '../consumer/group/consumer-protocol.ts'
 import { fakeCluster, settled } from '../testing/fake-broker.ts'
 import { deleteGroups, describeGroups, removeMembers } from './groups.ts'
 
-/** What becomes of the first attempt; `lost`: it is carried out, and the connection breaks before the response. */
+/** What happens to the first attempt. With `lost`, it is executed, and the connection closes before the response. */
 type First = 'answered' | 'lost' | ErrorName
 
-/** The coordinator of the group `g` with the members `a` and `b`, each of which can be taken away once. */
+/** The coordinator of group `g` with the members `a` and `b`, each of which can be removed once. */
 async function fixture(first: First) {
   const { broker, open, time } = await fakeCluster()
   const [groups, members] = [new Set(['g']), new Set(['a', 'b'])]
@@ -57,7 +57,7 @@ test('a group is treated as deleted if the response was lost and the group is go
   assert.deepEqual(await (await fixture('lost')).remove('g'), [null])
 })
 
-test('members count as removed if the response was lost and they are gone', async () => {
+test('members are treated as removed if the response was lost and they are gone', async () => {
   assert.deepEqual(await (await fixture('lost')).expel('a', 'b'), [null, null])
 })
 
@@ -68,7 +68,7 @@ test('a group that never existed is reported as unknown, also after a retry', as
   }
 })
 
-test('an assignment that cannot be read is missing for its member alone', async () => {
+test('an unreadable assignment affects only its own member', async () => {
   const { broker, open, time } = await fakeCluster()
   broker.on(FindCoordinator, ({ coordinatorKeys }) => ({
     coordinators: coordinatorKeys.map((key) => ({ key, nodeId: 1, host: 'broker', port: 9092, errorCode: 0 })),

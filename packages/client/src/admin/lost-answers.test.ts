@@ -59,7 +59,7 @@ async function fixture(fate: (typeof FATES)[number]) {
 }
 
 for (const fate of FATES) {
-  test(`a topic is created, and partitions are added, although the first request was ${fate} without an answer`, async () => {
+  test(`a topic is created, and partitions are added, although the first request was ${fate} without a response`, async () => {
     const { client, time } = await fixture(fate)
     const creating = createTopics(client, [{ name: 'new', partitions: 3, replicationFactor: 1 }])
     const [created] = await settled(time, creating, 2000)
@@ -77,7 +77,7 @@ test('a topic with other partitions that exists already is reported, also after 
   assert.equal(created?.error?.error, 'TOPIC_ALREADY_EXISTS')
 })
 
-test('a deletion without a response is never sent again: the client looks whether the topic is gone', async () => {
+test('a deletion whose response is lost is never retried: the client checks whether the topic is gone', async () => {
   const { client, time, topics, broker } = await fixture('carried out')
   const [deleted] = await settled(time, deleteTopics(client, ['old']), 2000)
   assert.deepEqual([deleted?.error, topics.size, broker.count(DeleteTopics)], [null, 0, 1])

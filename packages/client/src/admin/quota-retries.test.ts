@@ -34,7 +34,7 @@ async function fixture() {
 const NAMES = ['a', 'b', 'c']
 const IN_TURN = [['a at 0', 'b at 0', 'c at 0'], ['b at 5000', 'c at 5000'], ['c at 10000']]
 
-test('topics beyond the quota for changes are created, enlarged and deleted once the client has paid', async () => {
+test('topics that exceed the mutation quota are created, expanded and deleted after the throttle time', async () => {
   const calls = [
     (client: Parameters<typeof createTopics>[0]) =>
       createTopics(
@@ -59,7 +59,7 @@ test('topics beyond the quota for changes are created, enlarged and deleted once
   }
 })
 
-test('a client that cannot pay before its timeout hears at once what was rejected', async () => {
+test('a quota error is returned immediately if the throttle time exceeds the timeout', async () => {
   const { time, client, asked } = await fixture()
   const creating = createTopics(
     client,

@@ -8,7 +8,7 @@ import { abortTransaction, listTransactions } from './transactions.ts'
 
 const EMPTY_LIST = { errorCode: 0, unknownStateFilters: [], transactionStates: [] }
 
-test('a list waits for a coordinator that still loads its transactions', async () => {
+test('listing waits for a coordinator that is still loading its transactions', async () => {
   const { broker, open, time } = await fakeCluster()
   const row = { transactionalId: 'a', producerId: 3, transactionState: 'Ongoing' }
   broker.on(ListTransactions, () =>
@@ -20,7 +20,7 @@ test('a list waits for a coordinator that still loads its transactions', async (
   assert.deepEqual(found, [{ transactionalId: 'a', coordinatorId: 1, producerId: 3, state: 'Ongoing' }])
 })
 
-test('a filter that an older broker does not know is an error: the list would be too long', async () => {
+test('a filter that an older broker does not support is an error, rather than being ignored', async () => {
   const { broker, open, time } = await fakeCluster()
   broker.on(ListTransactions, () => EMPTY_LIST, [0, 0])
   const client = await open()

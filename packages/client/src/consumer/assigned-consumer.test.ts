@@ -98,24 +98,24 @@ test('everything from beginning to end is read once and in order, then reading e
   assert.deepEqual(await all(), ['0:a', '1:b', '2:c', '3:d', '4:e', '5:f'])
 })
 
-test('records of the first batch below the asked offset, and of the last from until on, are omitted', async () => {
+test('omits records below the requested offset, and from until on', async () => {
   const { read } = await fixture(log)
   assert.deepEqual(await (await read({ from: 1, until: 5 })).all(), ['1:b', '2:c', '3:d', '4:e'])
 })
 
-test('an empty range ends at once', async () => {
+test('an empty range ends immediately', async () => {
   const { read, broker } = await fixture(log)
   assert.deepEqual(await (await read({ from: 'end' })).all(), [])
   assert.equal(broker.count(Fetch), 0)
 })
 
-test('a time is looked up, and the end is taken where no record is as new', async () => {
+test('resolves a timestamp, and uses the end offset if all records are older', async () => {
   const { read } = await fixture(log)
   assert.deepEqual(await (await read({ from: { timestampMs: 1004 } })).all(), ['4:e', '5:f'])
   assert.deepEqual(await (await read({ from: { timestampMs: 9999 } })).all(), [])
 })
 
-test('a batch that is cut off at the end of a response is fetched again', async () => {
+test('a batch that is truncated at the end of a response is fetched again', async () => {
   const { read, script } = await fixture(log)
   let cuts = 0
   script.answer = (_request, plain) => {
@@ -126,7 +126,7 @@ test('a batch that is cut off at the end of a response is fetched again', async 
   assert.equal(cuts, 2)
 })
 
-test('an offset out of range fails with what to do, or goes on where the policy says', async () => {
+test('an out-of-range offset fails with advice, or is reset according to the policy', async () => {
   const { read } = await fixture(log.slice(1), 3)
   await assert.rejects(
     (await read({ from: 1 })).all(),
@@ -139,7 +139,7 @@ test('an offset out of range fails with what to do, or goes on where the policy 
   assert.deepEqual(await (await read({ from: 1 }, { onOutOfRange: 'end' })).all(), [])
 })
 
-test('a log that no longer begins behind what was read, once another leads, is not read again', async () => {
+test('does not reread records when a new leader has a lower log start offset', async () => {
   const { read, script } = await fixture(log)
   const answers = [
     (plain: () => Partial<FetchPartition>) => ({ records: (plain().records as Buffer).subarray(0, log[0]!.length) }),
@@ -150,13 +150,13 @@ test('a log that no longer begins behind what was read, once another leads, is n
   assert.deepEqual(await all(), ['0:a', '1:b', '2:c', '3:d', '4:e', '5:f'])
 })
 
-test('control batches are not shown, and reading ends behind them', async () => {
+test('control batches are hidden, and reading ends after them', async () => {
   const marker = { commit: true, producerId: 9, producerEpoch: 0, coordinatorEpoch: 0, timestampMs: 0 }
   const { read } = await fixture([...log, buildEndTransactionBatch({ ...marker, baseOffset: 6 })])
   assert.deepEqual((await (await read({})).all()).length, 6)
 })
 
-test('read_committed leaves out what an aborted transaction wrote, and only that', async () => {
+test('read_committed omits exactly the records of aborted transactions', async () => {
   const transactional = { transactional: true, producerId: 9, producerEpoch: 0, baseSequence: 0 }
   const marker = { commit: false, producerId: 9, producerEpoch: 0, coordinatorEpoch: 0, timestampMs: 0 }
   const batches = [
@@ -171,7 +171,7 @@ test('read_committed leaves out what an aborted transaction wrote, and only that
   assert.deepEqual(await (await read({}, { isolation: 'read_committed' })).all(), ['1:plain', '3:committed'])
 })
 
-test('errors that pass are waited out, and metadata is asked again', async () => {
+test('retries transient errors and refreshes the metadata', async () => {
   const { read, script, broker } = await fixture(log)
   let left = 3
   script.answer = (_request, plain) => (left-- > 0 ? { errorCode: errorCode('NOT_LEADER_OR_FOLLOWER') } : plain())
@@ -180,7 +180,7 @@ test('errors that pass are waited out, and metadata is asked again', async () =>
   assert.ok(broker.count(Metadata) > before)
 })
 
-test('a lost connection is made again and nothing is skipped or repeated', async () => {
+test('reconnects after a lost connection without skipping or duplicating records', async () => {
   const { read, script, broker, time } = await fixture(log)
   let left = 1
   script.answer = (_request, plain) => {
@@ -191,13 +191,13 @@ test('a lost connection is made again and nothing is skipped or repeated', async
   assert.equal((await settled(time, gather(consumer), 5000)).length, 6)
 })
 
-test('an error that will not pass ends reading', async () => {
+test('a non-retriable error ends reading', async () => {
   const { read, script } = await fixture(log)
   script.answer = () => ({ errorCode: errorCode('TOPIC_AUTHORIZATION_FAILED' satisfies ErrorName) })
   await assert.rejects((await read({})).all(), /TOPIC_AUTHORIZATION_FAILED/)
 })
 
-test('a batch with a wrong checksum is reported with its place instead of being shown', async () => {
+test('a batch with a wrong checksum is reported with its position and not delivered', async () => {
   const damaged = Buffer.from(log[1]!)
   damaged[damaged.length - 1]! ^= 1
   const { read } = await fixture([log[0]!, damaged])
@@ -207,7 +207,7 @@ test('a batch with a wrong checksum is reported with its place instead of being 
   )
 })
 
-test('a new leader is told the epoch of our newest record, and a log that was cut back is reported', async () => {
+test('sends the last fetched epoch to a new leader, and reports log truncation', async () => {
   const { read, script, broker, time, client } = await fixture(log)
   const epochs: number[] = []
   script.answer = (request, plain) => {
@@ -235,7 +235,7 @@ test('a new leader is told the epoch of our newest record, and a log that was cu
   assert.ok(epochs.includes(0))
 })
 
-test('fetching stops while the reader is behind by bufferBytesMax, and goes on when it reads', async () => {
+test('fetching stops when bufferBytesMax is reached, and resumes when the reader continues', async () => {
   const { read, time, broker } = await fixture(log)
   const { consumer } = await read({ until: 100 }, { bufferBytesMax: 100 })
   const batches = consumer.batches()
@@ -264,7 +264,7 @@ test('an aborted wait ends with the reason, disposing ends the reader and leaves
   assert.equal(time.pendingTimers, 0)
 })
 
-test('a reader that leaves in the middle of a batch, or fails there, and comes back misses nothing', async () => {
+test('a reader that stops or fails in the middle of a batch misses nothing when it resumes', async () => {
   const { read, time } = await fixture(log)
   const { consumer, all } = await read({})
   const first = consumer.records()
@@ -301,7 +301,7 @@ test('a record or batch whose handler fails is the first one that the next reade
   assert.deepEqual(await all(), ['5:f'])
 })
 
-test('forEach ends at the end, and by its signal behind the record in hand', async () => {
+test('forEach ends at the end position, or on abort after the current record', async () => {
   const { read, time } = await fixture(log)
   const { consumer } = await read({})
   const stop = new AbortController()
@@ -317,7 +317,7 @@ test('forEach ends at the end, and by its signal behind the record in hand', asy
   assert.deepEqual(seen, [0, 1, 2, 3, 4, 5])
 })
 
-test('a reader that does not go on gets the reason before the next record, and the rest stays for another', async () => {
+test('an aborted reader rejects before the next record, and leaves the rest for the next reader', async () => {
   const { read, time } = await fixture(log)
   const { consumer, all } = await read({})
   const patience = new AbortController()
@@ -328,7 +328,7 @@ test('a reader that does not go on gets the reason before the next record, and t
   assert.deepEqual(await all(), ['1:b', '2:c', '3:d', '4:e', '5:f'])
 })
 
-test('a reader waits for no other reader of its client that has nothing to read, and leaves no connection behind', async () => {
+test('a reader is not blocked by an idle reader of the same client, and leaks no connection', async () => {
   const { time, network, read } = await fixture(log)
   const idle = (await read({ from: 'end', until: 100 })).consumer
   const waiting = assert.rejects(idle.batches().next(), /disposed/)
@@ -343,7 +343,7 @@ test('a reader waits for no other reader of its client that has nothing to read,
   await waiting
 })
 
-test('a reader with given offsets reads on while one of its partitions has no leader', async () => {
+test('a reader with explicit offsets continues while one of its partitions has no leader', async () => {
   const { time, broker, client } = await fixture(log)
   const answer = metadataAnswer({ names: ['t'], partitions: 2 })
   const topics = answer.topics.map((topic) => ({
@@ -358,7 +358,7 @@ test('a reader with given offsets reads on while one of its partitions has no le
   await assert.rejects(settled(time, beyond, 1000), /has no partition 2: it has 2/)
 })
 
-test('readers that have come to their end keep no connection, whether somebody disposes of them or not', async () => {
+test('readers that have reached their end close their connections, even if they are not disposed', async () => {
   const { time, network, read } = await fixture(log)
   const before = network.openEnds
   for (let count = 0; count < 3; count++) {

@@ -23,7 +23,7 @@ for (const [name, open] of [
   ['classic', classicFixture],
   ['consumer protocol', nextFixture],
 ] as const) {
-  test(`${name}: after a handler was too slow, the next forEach joins again and begins with its record`, async () => {
+  test(`${name}: after a processing timeout, the next forEach rejoins and starts with the same record`, async () => {
     const it = await open()
     it.script.assigned = places(0)
     const consumer = await it.join({ processingTimeoutMs: 8000 })
@@ -43,7 +43,7 @@ for (const [name, open] of [
   })
 }
 
-test('an error that ends the member is told once, then the next forEach rejoins', async () => {
+test('an error that ends the member is reported once, and the next forEach rejoins', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
@@ -60,7 +60,7 @@ test('an error that ends the member is told once, then the next forEach rejoins'
   await reading
 })
 
-test('a member whose instance id another application has taken does not come back', async () => {
+test('a member whose instance id was taken over does not rejoin', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ groupInstanceId: 'one' })
   it.script.heartbeat = 'FENCED_INSTANCE_ID'
@@ -73,7 +73,7 @@ test('a member whose instance id another application has taken does not come bac
   assert.deepEqual(it.happened(), [])
 })
 
-test('an application that has not read for too long reads on, also in a loop of its own', async () => {
+test('an application that was idle beyond the processing timeout can resume reading, even in its own loop', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join({ processingTimeoutMs: 8000 })
@@ -85,7 +85,7 @@ test('an application that has not read for too long reads on, also in a loop of 
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a consumer that has left does not come back', async () => {
+test('a consumer that has left does not rejoin', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ processingTimeoutMs: 8000 })
   await slowOnce(it, consumer)
@@ -101,7 +101,7 @@ test('a consumer that has left does not come back', async () => {
   assert.deepEqual(it.happened(), [])
 })
 
-test('a paused consumer that comes back is still paused', async () => {
+test('a paused consumer stays paused when it rejoins', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ processingTimeoutMs: 8000 })
   await slowOnce(it, consumer)
@@ -122,7 +122,7 @@ function serveTwoTopics({ broker }: Fixture): void {
   })
 }
 
-test('classic: subscribe tells the group the new topics, and the member keeps what it has', async () => {
+test('classic: subscribe sends the new topics, and the member keeps its partitions', async () => {
   const it = await classicFixture()
   serveTwoTopics(it)
   const consumer = await it.join()
@@ -137,7 +137,7 @@ test('classic: subscribe tells the group the new topics, and the member keeps wh
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('consumer protocol: subscribe tells the group the new topics with the next heartbeat, at once', async () => {
+test('consumer protocol: subscribe sends the new topics in an immediate heartbeat', async () => {
   const it = await nextFixture()
   serveTwoTopics(it as Fixture)
   const consumer = await it.join()
@@ -151,7 +151,7 @@ test('consumer protocol: subscribe tells the group the new topics with the next 
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a consumer with a pattern, and a text in place of a list, are rejected by subscribe', async () => {
+test('subscribe rejects a consumer with a pattern, and a string instead of an array', async () => {
   const it = await classicFixture()
   const joining = GroupConsumer.join(it.client, { group: 'g', pattern: 't', protocol: 'classic' })
   const byPattern = await settled(it.time, joining, 1000)

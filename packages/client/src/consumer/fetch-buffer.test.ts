@@ -26,7 +26,7 @@ function push(buffer: FetchBuffer, batches: readonly FetchedBatch[]): void {
 
 const nameOf = (one: FetchedBatch | undefined) => one && `${one.partition}:${one.header.baseOffset}`
 
-/** Takes all batches, one by one, and says which ones. */
+/** Takes all batches, one at a time, and returns which they were. */
 function drain(buffer: FetchBuffer): (string | undefined)[] {
   const names = []
   for (let one = buffer.shift(); one !== undefined; one = buffer.shift()) {
@@ -36,7 +36,7 @@ function drain(buffer: FetchBuffer): (string | undefined)[] {
   return names
 }
 
-test('a reader that is always behind keeps no batch that it has taken', () => {
+test('a reader that always lags does not retain consumed batches', () => {
   const buffer = new FetchBuffer()
   push(buffer, [batch(), batch()])
   for (let taken = 0; taken < 3000; taken++) {
@@ -69,7 +69,7 @@ test('a partition has no further batch while the reader works on one, and what i
   assert.equal(buffer.bytes, 0)
 })
 
-test('a partition that is not read any more leaves nothing behind', () => {
+test('removing a partition frees its batches', () => {
   const buffer = new FetchBuffer()
   push(buffer, [batch(0, 0), batch(0, 1), batch(1, 0), batch(2, 0)])
   const taken = buffer.shift()!
@@ -81,7 +81,7 @@ test('a partition that is not read any more leaves nothing behind', () => {
   assert.equal(buffer.bytes, 0)
 })
 
-test('further batches of a partition are taken with the first, up to the number of records', () => {
+test('joins further batches of a partition, up to the record limit', () => {
   const buffer = new FetchBuffer()
   push(buffer, [batch(0, 0), batch(1, 0), batch(0, 1), batch(2, 0), batch(0, 2), batch(1, 1), batch(0, 3)])
   const bytes = buffer.bytes / 7
@@ -92,7 +92,7 @@ test('further batches of a partition are taken with the first, up to the number 
   assert.deepEqual(drain(buffer).sort(), ['0:3', '1:0', '1:1', '2:0'])
 })
 
-test('large batches are not taken together', () => {
+test('large batches are not joined', () => {
   const buffer = new FetchBuffer()
   push(
     buffer,
@@ -102,7 +102,7 @@ test('large batches are not taken together', () => {
   assert.deepEqual(buffer.takeMore(first, 500).map(nameOf), ['0:1'])
 })
 
-test('records that have replaced others in the log are not taken together with these', () => {
+test('batches are not joined across a log truncation', () => {
   const buffer = new FetchBuffer()
   push(buffer, [batch(0, 8), batch(0, 9), batch(0, 4), batch(0, 5)])
   const first = buffer.shift()!
@@ -111,7 +111,7 @@ test('records that have replaced others in the log are not taken together with t
   assert.deepEqual(buffer.takeMore(buffer.shift()!, 500).map(nameOf), ['0:5'])
 })
 
-test('joined batches are one: its header, bytes and records cover all of them', () => {
+test('the header, bytes and records of a joined batch cover all its parts', () => {
   const joined = FetchedBatch.joined([batch(0, 4), batch(0, 5), batch(0, 8)])
   const { baseOffset, lastOffset, recordCount, sizeBytes, maxTimestampMs } = joined.header
   assert.deepEqual([baseOffset, lastOffset, recordCount, maxTimestampMs], [4, 8, 3, 8])

@@ -1,4 +1,4 @@
-/** What a reader does with errors of a partition: those that pass are waited out, those that last are told. */
+/** How a reader handles partition errors: transient errors are retried, and persistent errors are reported. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ErrorName, errorCode } from '@ottla/protocol'
@@ -22,7 +22,7 @@ function batch(offset: number, value = String(offset)): Buffer {
   return bytes
 }
 
-/** Three records, one in a batch; `script` says what each fetch meets. */
+/** Three records, one per batch. `script` determines the result of each fetch. */
 async function fixture() {
   const cluster = await fakeCluster()
   const batches = Array.from({ length: RECORDS }, (_, offset) => batch(offset))
@@ -42,7 +42,7 @@ async function fixture() {
   return { ...cluster, batches, script, client, open }
 }
 
-/** What an application has read until it was told of an error, within a minute. */
+/** Returns what an application reads before it receives an error, within a minute. */
 async function readUntilError(it: Awaited<ReturnType<typeof fixture>>) {
   const consumer = await it.open()
   const values: string[] = []
@@ -57,7 +57,7 @@ async function readUntilError(it: Awaited<ReturnType<typeof fixture>>) {
   return { values, error: await settled(it.time, reading(), 60_000) }
 }
 
-test('records that the broker cannot read end the reader with an error that names their place', async () => {
+test('records that the broker cannot read fail the reader with an error that names their position', async () => {
   for (const error of ['CORRUPT_MESSAGE', 'UNKNOWN_SERVER_ERROR'] as const) {
     const it = await fixture()
     it.script.error = () => error
@@ -66,7 +66,7 @@ test('records that the broker cannot read end the reader with an error that name
   }
 })
 
-test('a server error that passes does not end a reader', async () => {
+test('a transient server error does not fail a reader', async () => {
   const it = await fixture()
   const consumer = await it.open()
   let left = 5
@@ -74,7 +74,7 @@ test('a server error that passes does not end a reader', async () => {
   assert.equal((await settled(it.time, consumer.records().next(), 10_000)).value?.offset, 0)
 })
 
-test('a reader that may no longer read the topic gets an error at once', async () => {
+test('a reader that loses authorization for the topic fails immediately', async () => {
   const it = await fixture()
   const consumer = await it.open()
   const records = consumer.records()
@@ -85,7 +85,7 @@ test('a reader that may no longer read the topic gets an error at once', async (
   await settled(it.time, told, 2000)
 })
 
-test('sound records before a damaged batch are handed out, and then the error', async () => {
+test('valid records before a corrupt batch are delivered before the error', async () => {
   const it = await fixture()
   it.batches[2]![it.batches[2]!.length - 2]! ^= 1
   const { values, error } = await readUntilError(it)
@@ -93,7 +93,7 @@ test('sound records before a damaged batch are handed out, and then the error', 
   assert.match(error, /offset 2 of "t-0": its checksum is wrong/)
 })
 
-test('a record that an application keeps does not hold the response that it came in', async () => {
+test('a retained record does not keep its fetch response in memory', async () => {
   const it = await fixture()
   it.batches[1] = batch(1, 'x'.repeat(500_000))
   const { value: record } = await settled(it.time, (await it.open()).records().next())
@@ -103,7 +103,7 @@ test('a record that an application keeps does not hold the response that it came
   for (const { buffer } of kept) assert.ok(buffer.byteLength < 100_000, `${buffer.byteLength} bytes are held`)
 })
 
-test('a member of a group reads on while a deleted topic is still assigned to it', async () => {
+test('a group member continues while a deleted topic is still assigned to it', async () => {
   const it = await classicFixture()
   const answer = { protocolType: 'consumer', leader: 'another', members: [], generationId: 1 }
   it.broker.on(JoinGroup, ({ memberId, protocols }) => {

@@ -15,7 +15,7 @@ const row = (partition: number, fetchOffset: number, topicId = 'first'): Session
   partitionMaxBytes: 1000,
 })
 
-/** What the next request says: its session, and the partitions that it names and forgets. */
+/** The next request's session, and the partitions that it includes and removes. */
 function asked(session: FetchSession, rows: readonly SessionRow[], how = BY_ID) {
   const { sessionId, sessionEpoch, named, forgotten } = session.next(rows, how)
   const offsets = named.map(({ partition, fetchOffset }) => [partition, fetchOffset])
@@ -53,7 +53,7 @@ function opened(): FetchSession {
   return session
 }
 
-test('a session names what has changed, and forgets what is omitted', () => {
+test('an incremental fetch includes changed partitions, and removes omitted ones', () => {
   const session = opened()
   assert.deepEqual(asked(session, [row(0, 5), row(1, 7)]), [9, 1, [], []])
   session.answered(9, 0)
@@ -82,7 +82,7 @@ test('a partition of a topic that was recreated is forgotten by id, but not by n
   assert.deepEqual(asked(byName, [row(0, 0, 'second')], named), [4, 1, [[0, 0]], []])
 })
 
-test('after a lost response or a refusal, the next request names all partitions and ends the old session', () => {
+test('after a lost response or a session error, the next request is a full fetch that closes the old session', () => {
   const all = [
     [0, 5],
     [1, 7],
@@ -122,7 +122,7 @@ test('a session that does not know all partitions is not used', () => {
   ])
 })
 
-test('the end of a session is told once', () => {
+test('a session is closed only once', () => {
   const session = opened()
   assert.deepEqual(session.end(), { sessionId: 9, sessionEpoch: -1 })
   assert.equal(session.end(), null)

@@ -9,7 +9,7 @@ import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
 type Callback = 'onAssigned' | 'onRevoked' | 'onLost'
 
-/** Callbacks that are noted, and the named of which then waits for the consumer's farewell. */
+/** Records the callbacks. The named callback then waits for the consumer to leave. */
 function leavingIn(
   name: Callback,
   events: string[],
@@ -23,7 +23,7 @@ function leavingIn(
   return { onAssigned: callback('onAssigned'), onRevoked: callback('onRevoked'), onLost: callback('onLost') }
 }
 
-test('classic: a member that leaves while its partitions are revoked is told of each once, and leaves', async () => {
+test('classic: a member that leaves during a revocation is notified of each partition once', async () => {
   const it = await classicFixture()
   const consumer: GroupConsumer = await it.join(leavingIn('onRevoked', it.events, () => consumer))
   it.happened()
@@ -38,7 +38,7 @@ test('classic: a member that leaves while its partitions are revoked is told of 
   assert.equal(it.time.pendingTimers, 0)
 })
 
-test('consumer protocol: a member that leaves while a partition is revoked commits, and says that it goes', async () => {
+test('consumer protocol: a member that leaves during a revocation commits, and sends a leave heartbeat', async () => {
   const it = await nextFixture()
   const consumer: GroupConsumer = await it.join({
     ...leavingIn('onRevoked', it.events, () => consumer),
@@ -61,7 +61,7 @@ test('leave can be called in the callback that leave itself calls', async () => 
   assert.deepEqual(it.happened().slice(-3), ['onRevoked 0,1,2', 'onRevoked ends', 'leave m'])
 })
 
-test('a member leaves when its first partitions come, or when it has lost them, and reads nothing more', async () => {
+test('a member can leave when its first partitions are assigned or lost, and reads nothing more', async () => {
   for (const name of ['onAssigned', 'onLost'] as const) {
     const it = await classicFixture()
     const joined = deferred<GroupConsumer>()

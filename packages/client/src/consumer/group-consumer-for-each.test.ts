@@ -20,7 +20,7 @@ async function member(options: Partial<GroupConsumerOptions> = {}, fixture: () =
   return { ...it, consumer }
 }
 
-/** Handles records up to this one, fails there, and says which ones the handler got. */
+/** Handles records up to this one, fails there, and returns those that the handler received. */
 async function failAt(it: Fixture & { consumer: GroupConsumer }, failing: number, first = () => {}): Promise<number[]> {
   const seen: number[] = []
   const reading = it.consumer.forEach(async ({ offset }) => {
@@ -47,7 +47,7 @@ async function rest(it: Fixture & { consumer: GroupConsumer }): Promise<number[]
 }
 
 for (const failing of [0, 1, 2, END - 1]) {
-  test(`forEach: record ${failing}, whose handler fails, is not committed and comes again`, async () => {
+  test(`forEach: record ${failing}, whose handler fails, is not committed and is redelivered`, async () => {
     const it = await member()
     assert.deepEqual(await failAt(it, failing), [0, 1, 2, 3, 4, 5].slice(0, failing + 1))
     // The application waits before it retries; the member stays, and commits what was done.
@@ -86,7 +86,7 @@ test('forEach: neither commit() after a failure nor leaving commits the record t
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('forEach: a record that its handler commits before it fails does not come again', async () => {
+test('forEach: a record that its handler commits before failing is not redelivered', async () => {
   const it = await member({ autoCommit: false })
   await failAt(it, 1, () => void it.consumer.commit())
   assert.equal(it.committed.get(0), 2)
@@ -94,7 +94,7 @@ test('forEach: a record that its handler commits before it fails does not come a
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('forEach: a signal ends it with its reason behind the record in hand, which is treated as done with', async () => {
+test('forEach: an abort rejects the call after the current record, which is treated as processed', async () => {
   for (const last of [1, 2, END - 1]) {
     const it = await member({ autoCommit: { everyMs: 1e6 } })
     const stop = new AbortController()
@@ -111,7 +111,7 @@ test('forEach: a signal ends it with its reason behind the record in hand, which
   }
 })
 
-test('forEachBatch: a signal that has aborted before hands out nothing, also of a batch that is redelivered', async () => {
+test('forEachBatch: an already aborted signal delivers nothing, not even a redelivered batch', async () => {
   const it = await member()
   const failing = it.consumer.forEachBatch(() => Promise.reject(FAILURE))
   await assert.rejects(settled(it.time, failing, 5000), (error) => error === FAILURE)
@@ -146,7 +146,7 @@ test('forEachBatch: a batch whose handler fails is redelivered from its first re
 
 for (const isFailing of [true, false]) {
   const outcome = isFailing ? 'fails, and commits only what is before it' : 'ends, and commits it'
-  test(`forEach: a partition that is to go waits until the handler ${outcome}`, async () => {
+  test(`forEach: a revocation waits until the handler ${outcome}`, async () => {
     const it = await nextFixture()
     it.script.assigned = places(0, 1)
     const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
@@ -168,7 +168,7 @@ for (const isFailing of [true, false]) {
   })
 }
 
-test('forEach: a record of a partition that is lost while its handler fails is redelivered when the member has it back', async () => {
+test('forEach: a record whose partition is lost while its handler fails is redelivered after reassignment', async () => {
   const it = await member()
   const work = deferred<void>()
   const reading = it.consumer.forEach(async () => await work.promise)
@@ -183,7 +183,7 @@ test('forEach: a record of a partition that is lost while its handler fails is r
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('forEach: a handler that takes too long costs the member its place; its record is not committed', async () => {
+test('forEach: a processing timeout makes the member leave, and the record is not committed', async () => {
   const it = await member({ processingTimeoutMs: 8000 })
   const reading = it.consumer.forEach(async ({ offset }) => await it.time.sleep(offset === 1 ? 20_000 : 10))
   const ended = assert.rejects(reading, /the application requested no records in 8000 ms/)
@@ -226,7 +226,7 @@ for (const [program, workMs, expected] of [
   ['quick', 10, ['0:0-2', '0:3-5', '1:0-5', '2:0-5']],
   ['slow', 10_000, ['0:0-2', '0:3-5', '1:0-2', '1:3-5', '2:0-2', '2:3-5']],
 ] as const) {
-  test(`forEachBatch: a ${program} program gets batches that wait ${workMs < 1000 ? 'as one' : 'one by one'}`, async () => {
+  test(`forEachBatch: a ${program} application receives buffered batches ${workMs < 1000 ? 'as one' : 'one by one'}`, async () => {
     const it = await classicFixture()
     const consumer = await it.join()
     const seen: string[] = []

@@ -28,7 +28,7 @@ function refuseOutside({ broker, time }: Fixture): void {
   })
 }
 
-/** As the broker tells it, with these partitions led by broker 2, which is not there, or by nobody. */
+/** The broker's metadata, in which these partitions are led by the absent broker 2, or have no leader. */
 function ledElsewhere({ broker }: Fixture, leaders: Record<number, number>): void {
   const answer = metadataAnswer({ names: ['t'], partitions: 3 })
   const topics = answer.topics.map((topic) => ({
@@ -61,12 +61,12 @@ for (const [name, open] of [
         [0, 4],
         [2, 4],
       ],
-      'nothing is committed for who asked to be told',
+      'nothing is committed with from: error',
     )
     assert.equal(it.broker.count(ListOffsets), 0)
   })
 
-  test(`${name}, from error: with a committed offset of each partition it reads on`, async () => {
+  test(`${name}, from error: resumes if each partition has a committed offset`, async () => {
     const it = await open()
     for (const partition of [0, 1, 2]) it.committed.set(partition, 5)
     const consumer = await it.join({ from: 'error' })
@@ -89,7 +89,7 @@ for (const [name, open] of [
   })
 
   for (const way of ['leaves', 'gives the partition up'] as const) {
-    test(`${name}: a member that had to continue at the end commits its position when it ${way}`, async () => {
+    test(`${name}: a member that was reset to the end commits its position when it ${way}`, async () => {
       const it = await open()
       refuseOutside(it as Fixture)
       for (const partition of [0, 1, 2]) it.committed.set(partition, 99)
@@ -130,7 +130,7 @@ for (const [name, open] of [
     [-1, 'that has no leader'],
     [2, 'whose leader cannot be reached'],
   ] as const) {
-    test(`${name}: a partition ${whose} keeps the member from no other one`, async () => {
+    test(`${name}: a partition ${whose} does not block the member's other partitions`, async () => {
       const it = await open()
       it.committed.set(1, 5)
       ledElsewhere(it as Fixture, { 2: leader })
@@ -145,7 +145,7 @@ for (const [name, open] of [
     })
   }
 
-  test(`${name}: a topic that is made anew with fewer partitions is read on`, async () => {
+  test(`${name}: keeps consuming a topic that is recreated with fewer partitions`, async () => {
     const it = await open()
     const consumer = await it.join({})
     const records = consumer.records()
@@ -156,7 +156,7 @@ for (const [name, open] of [
     it.committed.clear()
     await settled(it.time, it.client.metadata.refresh(), 200)
     const next = records.next()
-    // The coordinator takes its time to tell that the others are gone.
+    // The coordinator is slow to report that the other partitions are gone.
     await it.time.run(2000)
     it.script.assigned = places(0)
     const { value } = await settled(it.time, next, 10_000)

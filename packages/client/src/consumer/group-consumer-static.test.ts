@@ -10,7 +10,7 @@ import type { GroupConsumer } from './group-consumer.ts'
 
 const STATIC = { groupInstanceId: 'i', autoCommit: { everyMs: 1e9 }, processingTimeoutMs: 1e9 }
 
-/** A coordinator that tells members by their instance id (KIP-345), and leaves a leader that comes back as it was. */
+/** A coordinator that identifies members by instance id (KIP-345), and does not rebalance when a leader returns. */
 async function staticFixture() {
   const it = await classicFixture()
   let processes = 0
@@ -29,7 +29,7 @@ async function staticFixture() {
 
 const placesOf = ({ assignment }: GroupConsumer) => assignment.map(({ partition, offset }) => `${partition}@${offset}`)
 
-test('classic: a static member does not leave the group, and continues in its partitions when it comes back', async () => {
+test('classic: a static member does not leave the group, and resumes its partitions when it rejoins', async () => {
   const it = await staticFixture()
   const first = await it.join(STATIC)
   assert.deepEqual(it.happened(), ['join new as i', 'sync 1', 'assigned 0,1,2'])
@@ -49,7 +49,7 @@ test('classic: a static member does not leave the group, and continues in its pa
   for (const { name, value } of asked) assert.equal((value as { groupInstanceId: string }).groupInstanceId, 'i', name)
 })
 
-test('classic: a leader that comes back to a stable group still sees new partitions', async () => {
+test('classic: a leader that rejoins a stable group still sees new partitions', async () => {
   const it = await staticFixture()
   await settled(it.time, (await it.join(STATIC)).leave(), 1000)
   const consumer = await it.join(STATIC)
@@ -63,7 +63,7 @@ test('classic: a leader that comes back to a stable group still sees new partiti
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('consumer protocol: a static member says that it will be back, and comes back with another member id', async () => {
+test('consumer protocol: a static member leaves temporarily, and rejoins with another member id', async () => {
   const it = await nextFixture()
   const first = await it.join(STATIC)
   const records = first.records()
@@ -82,7 +82,7 @@ test('consumer protocol: a static member says that it will be back, and comes ba
   }
 })
 
-/** A coordinator that has an instance id held by who joined last, until that member itself says that it goes (KIP-848). */
+/** A coordinator in which the last member to join holds the instance id until it leaves (KIP-848). */
 async function holdingFixture(holder: { memberId: string; isAway: boolean } | null = null) {
   const it = await nextFixture()
   const state = { holder, loses: false, fences: false }
@@ -128,7 +128,7 @@ test('consumer protocol: a live member keeps its instance id', async () => {
   assert.equal(it.state.holder, other)
 })
 
-test('a member that comes back while another one has its instance id loses its partitions and commits nothing', async () => {
+test('a member that rejoins while another has its instance id loses its partitions and commits nothing', async () => {
   const [classic, next] = [await staticFixture(), await nextFixture()]
   const consumers = [await classic.join(STATIC), await next.join(STATIC)]
   for (const it of [classic, next]) it.happened()

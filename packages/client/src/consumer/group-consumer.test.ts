@@ -65,7 +65,7 @@ test('classic, eager: before it rejoins a member lets the application finish, an
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('classic, cooperative: what goes is committed and revoked, the rest is read on, and the member rejoins', async () => {
+test('classic, cooperative: removed partitions are committed and revoked, the rest continue, and the member rejoins', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   it.happened()
@@ -87,7 +87,7 @@ test('classic, cooperative: what goes is committed and revoked, the rest is read
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('classic: a member that was thrown out loses its partitions without a commit, and joins as another one', async () => {
+test('classic: a removed member loses its partitions without a commit, and rejoins with a new id', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   it.happened()
@@ -97,7 +97,7 @@ test('classic: a member that was thrown out loses its partitions without a commi
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('classic: a fenced instance id ends the consumer with what to do; a moved coordinator is found again', async () => {
+test('classic: a fenced instance id fails the consumer with advice, and a moved coordinator is rediscovered', async () => {
   const it = await classicFixture()
   const consumer = await it.join()
   const found = it.broker.count(FindCoordinator)
@@ -151,7 +151,7 @@ test('consumer protocol: a fenced member loses its partitions and rejoins from e
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('consumer protocol: after a lost connection everything is said again', async () => {
+test('consumer protocol: sends a full heartbeat after a lost connection', async () => {
   const it = await nextFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   it.happened()
@@ -173,7 +173,7 @@ test('consumer protocol: an instance id that is in use is an error that says wha
   await assert.rejects(consumer.records().next(), /live member holds this group.instance.id.*UNRELEASED_INSTANCE_ID/)
 })
 
-test('a commit waits for a rebalance to end, and is rejected where the member was thrown out', async () => {
+test('a commit waits for a rebalance to end, and is rejected if the member was removed', async () => {
   const it = await nextFixture()
   const consumer = await it.join({ autoCommit: false })
   const offsets = [{ topic: 't', partition: 0, offset: 3 }]
@@ -210,7 +210,7 @@ test('a partition is not released while a commit of it is retried, which would r
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a partition is not released while a commit of the application waits behind one of the consumer', async () => {
+test('a partition is not released while an application\'s commit is queued after an automatic one', async () => {
   const it = await nextFixture()
   it.script.assigned = places(0, 1)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
@@ -229,7 +229,7 @@ test('a partition is not released while a commit of the application waits behind
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a commit of partitions that are lost meanwhile is not tried again, also where the member gets them back', async () => {
+test('a commit of lost partitions is not retried, even if they are reassigned to the member', async () => {
   const it = await nextFixture()
   const consumer = await it.join({ autoCommit: false })
   it.script.commit = () => 'COORDINATOR_LOAD_IN_PROGRESS'
@@ -250,7 +250,7 @@ test('a commit of partitions that are lost meanwhile is not tried again, also wh
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a member whose group was deleted while it was cut off joins anew, also where a commit finds out first', async () => {
+test('a member whose group was deleted during a network partition rejoins, even if a commit detects it first', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 500 } })
   it.script.commit = () => 'GROUP_ID_NOT_FOUND'
@@ -265,7 +265,7 @@ test('a member whose group was deleted while it was cut off joins anew, also whe
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('an application that asks for nothing leaves the group, and is told', async () => {
+test('an idle application leaves the group, and receives an error', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ processingTimeoutMs: 8000 })
   const records = consumer.records()
@@ -279,7 +279,7 @@ test('an application that asks for nothing leaves the group, and is told', async
   }, /the application requested no records in 8000 ms.*processingTimeoutMs/)
 })
 
-test('a reader that leaves in the middle of a batch and comes back misses nothing', async () => {
+test('a reader that stops in the middle of a batch misses nothing when it resumes', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
@@ -292,7 +292,7 @@ test('a reader that leaves in the middle of a batch and comes back misses nothin
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('leaving takes no longer than its bound where the coordinator is unresponsive', async () => {
+test('leaving times out if the coordinator is unresponsive', async () => {
   const it = await classicFixture()
   const consumer = await it.join()
   it.broker.on(OffsetCommit, () => null)
@@ -319,7 +319,7 @@ test('a partition that is lost during onAssigned is not read', async () => {
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a reader that does not wait any longer leaves the consumer as it is', async () => {
+test('aborting a reader does not affect the consumer', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
@@ -336,7 +336,7 @@ test('a reader that does not wait any longer leaves the consumer as it is', asyn
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a reader of records that does not go on gets the reason before the next one, and the rest stays for another', async () => {
+test('an aborted record loop rejects before the next record, and leaves the rest for the next reader', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
@@ -349,7 +349,7 @@ test('a reader of records that does not go on gets the reason before the next on
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('classic: a member tells an old broker, too, that it leaves', async () => {
+test('classic: a member also sends LeaveGroup to an old broker', async () => {
   const it = await classicFixture()
   const left: string[] = []
   const farewell = ({ memberId }: { memberId: string }) => {
@@ -364,13 +364,13 @@ test('classic: a member tells an old broker, too, that it leaves', async () => {
 })
 
 for (const sessionTimeoutMs of [6_000, 45_000]) {
-  test(`classic: a member whose connection is dead is heard on a new one before its session of ${sessionTimeoutMs} ms ends`, async () => {
+  test(`classic: a member with a dead connection heartbeats on a new one before its session of ${sessionTimeoutMs} ms expires`, async () => {
     const it = await classicFixture()
     const consumer = await it.join({ sessionTimeoutMs })
     const heardMs: number[] = []
     let lost = 0
     it.broker.on(Heartbeat, () => {
-      // What is sent on a dead connection arrives nowhere, and nobody tells.
+      // Data sent on a dead connection is dropped without an error.
       if (heardMs.length === 2 && lost++ === 0) return null
       heardMs.push(it.time.monotonicMs())
       return { errorCode: 0 }
@@ -383,7 +383,7 @@ for (const sessionTimeoutMs of [6_000, 45_000]) {
   })
 }
 
-test('classic: a member whose connection dies while it is told its partitions asks for them on a new one', async () => {
+test('classic: a member whose connection dies during SyncGroup retries on a new connection', async () => {
   const it = await classicFixture()
   let asked = 0
   it.broker.on(SyncGroup, () => {

@@ -81,7 +81,7 @@ test('the context of a call that has failed commits nothing of its record', asyn
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('a revocation aborts the signal, and a handler that gives up uses no attempt and makes no dead letter', async () => {
+test('a revocation aborts the signal, and an aborted handler uses no attempt and produces no dead letter', async () => {
   const it = await nextFixture()
   const consumer = await it.join()
   const deadLetters = { topic: 'dead', producer: { send: async () => assert.fail() } }
@@ -159,7 +159,7 @@ test('a transaction whose loop was ended by leave commits no output without its 
   assert.deepEqual(id.committed, [])
 })
 
-/** One batch with more records than get an async context of their own in any case. */
+/** One batch with more records than EXCLUSIVE_CALLS_MIN, so that later calls share an async context. */
 async function longRun() {
   const it = await classicFixture()
   const builder = new BatchBuilder()

@@ -7,7 +7,7 @@ import { HandlingModel } from '../testing/handling-model.ts'
 
 const SEEDS = Number(process.env['HANDLING_SEEDS'] ?? 10)
 
-test('each record is handled in order, none is lost or committed too early, and none comes twice without a reason', async () => {
+test('each record is handled in order, and none is lost, committed too early, or needlessly duplicated', async () => {
   const replayed = process.env['HANDLING_SEED']
   const seeds = replayed === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(replayed)]
   for (const seed of seeds) {

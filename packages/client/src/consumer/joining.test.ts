@@ -35,7 +35,7 @@ test('a record that is sent between join and the assignment is delivered', async
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('a partition that comes back without a committed offset delivers its uncommitted records again', async () => {
+test('a reassigned partition without a committed offset redelivers its uncommitted records', async () => {
   const it = await unassigned({ endOffset: 2 })
   const seen: number[] = []
   const reading = it.consumer.forEach(({ offset }) => void seen.push(offset))
@@ -91,7 +91,7 @@ test('forEach resolves when the member has left, and a later call rejects', asyn
   )
 })
 
-test('a subscribe that is repeated after a failure begins at the end of the new topic', async () => {
+test('a subscribe that is retried after a failure starts at the end of the new topic', async () => {
   const it = await nextFixture()
   let isReachable = true
   it.broker.on(Metadata, () => {

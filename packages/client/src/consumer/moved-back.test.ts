@@ -47,7 +47,7 @@ async function cutBackFixture() {
   return it
 }
 
-test('a batch whose handler fails is redelivered also where the log ends before the committed offset', async () => {
+test('a failed batch is redelivered even if the log ends before the committed offset', async () => {
   const it = await cutBackFixture()
   const consumer = await it.join({ from: 'beginning' })
   const failing = consumer.forEachBatch(() => {
@@ -66,9 +66,9 @@ test('a batch whose handler fails is redelivered also where the log ends before 
   assert.equal(it.committed.get(0), END)
 })
 
-test('records are not skipped where the log is cut back a second time before any was read', async () => {
+test('records are not skipped if the log is truncated twice before any was read', async () => {
   const { time, broker, open } = await fakeCluster()
-  // Epoch 0 ends here. Each new leader has less of it, and records of its own behind that.
+  // Epoch 0 ends here. Each new leader has less of it, followed by its own records.
   let [epoch, end] = [1, 6]
   const answer = metadataAnswer({ names: ['t'], partitions: 1 })
   broker.on(Metadata, () => ({

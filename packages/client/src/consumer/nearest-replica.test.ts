@@ -22,7 +22,7 @@ function record(offset: number): Buffer {
   return bytes
 }
 
-/** A leader that sends readers of rack `b` to broker 2, which has what the test gives it; 1 serves what 2 rejects. */
+/** The leader redirects readers of rack `b` to broker 2, whose log the test controls. Broker 1 serves what broker 2 rejects. */
 async function fixture() {
   const cluster = await fakeCluster()
   const near = await FakeBroker.start(cluster.network.join('near'), 9092)
@@ -80,7 +80,7 @@ async function fixture() {
   return { ...cluster, near, client, state, asked, read }
 }
 
-test('a consumer with a rack reads from the replica that the leader names', async () => {
+test('a consumer with a rack fetches from the preferred read replica', async () => {
   const w = await fixture()
   w.state.end = 3
   const reader = w.read('b')
@@ -97,7 +97,7 @@ test('a consumer without a rack reads from the leader', async () => {
   assert.equal(w.near.count(Fetch), 0)
 })
 
-test('the leader is asked for the nearest replica again when metadata is treated as old', async () => {
+test('the preferred read replica expires with the metadata', async () => {
   const w = await fixture()
   const reader = w.read('b')
   const next = reader.next(2 * AGE_MS_MAX)
@@ -112,7 +112,7 @@ for (const error of [
   'FENCED_LEADER_EPOCH',
   'UNKNOWN_TOPIC_ID',
 ] as const) {
-  test(`where the replica answers ${error} the leader is asked again`, async () => {
+  test(`falls back to the leader if the replica returns ${error}`, async () => {
     const w = await fixture()
     Object.assign(w.state, { end: 2, nearError: error })
     const reader = w.read('b')
@@ -134,7 +134,7 @@ test('a replica that has lost records does not move the reader back', async () =
   assert.equal(await reader.next(1000), 2)
 })
 
-test('a replica that is gone, or that the cluster does not show, sends the consumer back to the leader', async () => {
+test('falls back to the leader if the replica is down or missing from the metadata', async () => {
   const w = await fixture()
   Object.assign(w.state, { end: 2, sentTo: 7 })
   const reader = w.read('b')
@@ -150,7 +150,7 @@ test('a replica that is gone, or that the cluster does not show, sends the consu
   assert.equal(await reader.next(3000), 2)
 })
 
-test('a broker that lost its leadership while the reader connected is not asked', async () => {
+test('does not fetch from a broker that lost leadership while the reader was connecting', async () => {
   const w = await fixture()
   w.state.end = 1
   w.network.cut('client', 'broker')
@@ -165,7 +165,7 @@ test('a broker that lost its leadership while the reader connected is not asked'
   assert.deepEqual(w.asked.slice(0, 1), ['2@0'])
 })
 
-test('a leader with an older epoch than the records that were read or committed is not asked', async () => {
+test('does not fetch from a leader whose epoch is older than the records read or committed', async () => {
   const w = await fixture()
   w.state.end = 1
   const next = w.read(undefined, { lastEpoch: 1 }).next(3000)
@@ -174,7 +174,7 @@ test('a leader with an older epoch than the records that were read or committed 
   assert.deepEqual(w.asked.slice(0, 1), ['2@0'])
 })
 
-test('if no newer leader is found, the known one is asked in the end', async () => {
+test('eventually fetches from the known leader if no newer one is found', async () => {
   const w = await fixture()
   w.state.end = 1
   assert.equal(await w.read(undefined, { lastEpoch: 1 }).next(40_000), 0)

@@ -24,7 +24,7 @@ async function member(options: Partial<GroupConsumerOptions> = {}) {
   return { ...it, consumer, seen, note, end }
 }
 
-test('a paused partition delivers nothing until it is resumed, also what was fetched before', async () => {
+test('a paused partition delivers nothing until it is resumed, not even prefetched records', async () => {
   const it = await member()
   const reading = it.consumer.forEach((record) => {
     it.note(record)
@@ -40,7 +40,7 @@ test('a paused partition delivers nothing until it is resumed, also what was fet
   await it.end(reading)
 })
 
-test('pause and resume without partitions are for all, also for those that the member gets later', async () => {
+test('pause and resume without arguments apply to all partitions, including those assigned later', async () => {
   const it = await member()
   it.consumer.pause()
   const reading = it.consumer.forEach(it.note)
@@ -55,7 +55,7 @@ test('pause and resume without partitions are for all, also for those that the m
   await it.end(reading)
 })
 
-test('a paused partition that is revoked and comes back is not paused any more', async () => {
+test('a paused partition that is revoked and reassigned is no longer paused', async () => {
   const it = await member({ assignors: ['range'] })
   it.consumer.pause(places(0, 1))
   const reading = it.consumer.forEach(it.note)
@@ -66,7 +66,7 @@ test('a paused partition that is revoked and comes back is not paused any more',
   await it.end(reading)
 })
 
-test('the processing timeout rests while everything is paused, and only then', async () => {
+test('the processing timeout is suspended only while everything is paused', async () => {
   for (const paused of [undefined, places(0)]) {
     const it = await member({ processingTimeoutMs: 8000 })
     const database = deferred<void>()
@@ -161,7 +161,7 @@ test('onAssigned can choose where to begin', async () => {
   await it.end(reading)
 })
 
-test('a partition that the member does not have, and an offset that is none, are rejected', async () => {
+test('rejects an unassigned partition and an invalid offset', async () => {
   const it = await member()
   assert.throws(() => it.consumer.pause(places(7)), /Cannot pause "t-7": the partition is not assigned to this member/)
   await assert.rejects(it.consumer.seek(0, places(7)), /Cannot seek in "t-7"/)

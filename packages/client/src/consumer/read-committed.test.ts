@@ -13,7 +13,7 @@ interface Marked extends AbortedTransaction {
   readonly markerOffset: number
 }
 
-/** A log in which producers write plain records and transactions among each other, all of which have ended. */
+/** A log with interleaved non-transactional records and completed transactions. */
 function randomLog(random: Random) {
   const batches: Buffer[] = []
   const visible: { offset: number; value: string }[] = []
@@ -55,7 +55,7 @@ function randomLog(random: Random) {
   return { batches, aborted, endOffset, visible: visible.sort((a, b) => a.offset - b.offset) }
 }
 
-test('read_committed gives every committed record once, wherever answers begin and end', async () => {
+test('read_committed delivers every committed record once, wherever responses begin and end', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, (seed) => {
     const random = seededRandom(seed)
     const log = randomLog(random)

@@ -37,7 +37,7 @@ test('a loop gets the records of all batches in order, whether it has to wait fo
   }
 })
 
-test('calls that do not wait for each other get records in their order', async () => {
+test('concurrent calls receive records in call order', async () => {
   const { records } = recordsOf([[1, 2], [3], [4, 5]], [2])
   const steps = await Promise.all(Array.from({ length: 7 }, () => records.next()))
   assert.deepEqual(

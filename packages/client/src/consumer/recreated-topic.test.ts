@@ -1,4 +1,4 @@
-/** How a reader tells a topic that was recreated under its name from a broker that has not heard of it yet, or any more. */
+/** How a reader distinguishes a recreated topic from a broker with stale metadata. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
@@ -16,10 +16,10 @@ import { PartitionPosition } from './partition-position.ts'
 const OTHER_ID = 'bbbbbbbbbbbbbbbbbbbbbA'
 const HOSTS = ['broker', 'b2', 'b3']
 const END = 10
-/** Metadata is refreshed, and others are asked about it. */
+/** Metadata is refreshed, and confirmed with other brokers. */
 const REFRESH_MS = 5000
 
-/** Brokers that tell each what `told` says of the name; the last of those that are listed leads, and has ten records. */
+/** Each broker reports the topic id that `told` gives it. The last listed broker is the leader, and has ten records. */
 async function fixture(listed: readonly number[] = [1, 2, 3], offset = 0) {
   const { time, network, broker, open } = await fakeCluster()
   const others = [await FakeBroker.start(network.join('b2'), 9092), await FakeBroker.start(network.join('b3'), 9092)]
@@ -73,7 +73,7 @@ function record(offset: number): Buffer {
   return bytes
 }
 
-test('a reader keeps its position if only one broker names another topic id', async () => {
+test('a reader keeps its position if only one broker reports another topic id', async () => {
   const { told, refresh, next } = await fixture()
   assert.equal(await next(), 0)
   for (const [offset, topicId] of [OTHER_ID, TOPIC_ID, OTHER_ID].entries()) {
@@ -83,7 +83,7 @@ test('a reader keeps its position if only one broker names another topic id', as
   }
 })
 
-test('a reader begins anew when most brokers name another topic id', async () => {
+test('a reader resets its position when most brokers report another topic id', async () => {
   const { told, refresh, next } = await fixture()
   assert.deepEqual([await next(), await next()], [0, 1])
   Object.assign(told, [OTHER_ID, TOPIC_ID, OTHER_ID])
@@ -93,7 +93,7 @@ test('a reader begins anew when most brokers name another topic id', async () =>
   assert.equal(await next(), 1)
 })
 
-test('a reader begins anew if the only remaining broker names another topic id', async () => {
+test('a reader resets its position if the only remaining broker reports another topic id', async () => {
   const { told, refresh, next } = await fixture([1])
   assert.deepEqual([await next(), await next()], [0, 1])
   told[0] = OTHER_ID
@@ -129,7 +129,7 @@ test('an offset of a deleted topic is not stored for the topic that was recreate
   assert.deepEqual(stored, [])
 })
 
-test('a member does not begin at an offset that was committed for the topic before', async () => {
+test('a member does not start at an offset that was committed for the previous topic', async () => {
   const it = await classicFixture()
   let current = TOPIC_ID
   it.broker.on(Metadata, () => {

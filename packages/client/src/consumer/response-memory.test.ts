@@ -24,7 +24,7 @@ function fetched(response: Buffer, at: number, end: number): FetchedBatch {
   return new FetchedBatch({ ...place, bytes: response.subarray(at, end) })
 }
 
-test('the next response gets the memory of one that is taken and whose batches are all read, and never if one was shown', () => {
+test('a response buffer is reused once all its batches are read, unless a batch was exposed', () => {
   for (const isShown of [false, true]) {
     const memory = new ResponseMemory()
     const content = Buffer.concat([batchAt(0), batchAt(2)])
@@ -70,7 +70,7 @@ test('responses of nearly the same size get the same memory, also if each one is
   }
 })
 
-test('records that an application keeps stay as they are, whichever way it reads', async () => {
+test('retained records stay intact, however the application reads', async () => {
   const it = await classicFixture()
   it.broker.on(Fetch, async ({ topics, maxWaitMs }) => {
     const partitions = topics[0]!.partitions.map(({ partition, fetchOffset }) => {

@@ -1,4 +1,4 @@
-/** Further attempts at a record whose handler has failed, and dead letters. */
+/** Retries of failed records, and dead letters. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ProtocolError } from '@ottla/protocol'
@@ -23,7 +23,7 @@ async function member<Fixture extends Awaited<ReturnType<typeof classicFixture>>
   it.happened()
   const seen: [number[], number[], number[]] = [[], [], []]
   const letters: string[] = []
-  /** A producer that answers after a second, or with the error. */
+  /** A producer whose send resolves after a second, or rejects with the error. */
   const producer = {
     error: null as Error | null,
     async send(topic: string, { value }: ProducerRecord): Promise<void> {
@@ -39,7 +39,7 @@ async function member<Fixture extends Awaited<ReturnType<typeof classicFixture>>
   return { ...it, consumer, seen, letters, producer, end }
 }
 
-test('a record that fails is handled again after a pause, while other partitions go on', async () => {
+test('a failed record is retried after a backoff, while other partitions continue', async () => {
   const it = await member(classicFixture, { processingTimeoutMs: 4000 })
   const times: number[] = []
   const reading = it.consumer.forEach(
@@ -84,7 +84,7 @@ test('after the last attempt the call rejects with the error, and the record is 
 })
 
 for (const way of ['forEach', 'forEachBatch'] as const) {
-  test(`${way}: what fails for good is committed when it is stored in the dead-letter topic`, async () => {
+  test(`${way}: a permanently failed record is committed once it is stored in the dead-letter topic`, async () => {
     const it = await member(classicFixture)
     const reading = it.consumer[way](
       (item) => {
@@ -118,7 +118,7 @@ test('a record that cannot be stored in the dead-letter topic is not committed',
   assert.deepEqual([...it.committed.values()], [0, 0, 0])
 })
 
-test('a record whose schema registry is unavailable is no dead letter, and is redelivered', async () => {
+test('a record is redelivered rather than dead-lettered while its schema registry is unavailable', async () => {
   const it = await member(classicFixture)
   const deadLetters = { producer: it.producer, topic: 'dead' }
   const fail = (): never => {
@@ -149,7 +149,7 @@ test('a partition is revoked at once while one of its records waits for the next
   assert.equal(it.time.pendingTimers, 0)
 })
 
-test('a number of attempts that is none is rejected', async () => {
+test('an invalid number of attempts is rejected', async () => {
   const it = await member(classicFixture)
   for (const attempts of [0, 1.5, Number.NaN])
     await assert.rejects(
@@ -189,7 +189,7 @@ test('a dead letter has the headers of Spring, in its encodings', () => {
   ])
 })
 
-test('a dead letter that fails again has one error, and each place where it was', () => {
+test('a dead letter that fails again has only the last error, but all its origins', () => {
   const first = deadLetterOf(RECORD, { error: new Error('one'), group: 'a', isLogAppendTime: true })
   const headers = first.headers!.map(({ key, value }) => ({ key, value: Buffer.from(value!) }))
   const second = deadLetterOf(
@@ -202,7 +202,7 @@ test('a dead letter that fails again has one error, and each place where it was'
   assert.deepEqual(of('kafka_dlt-original-timestamp-type'), ['LogAppendTime', 'LogAppendTime'])
 })
 
-test('a dead letter has the message of an object that is no Error', () => {
+test('a dead letter has the message of a thrown object that is not an Error', () => {
   const messageOf = (error: unknown) =>
     deadLetterOf(RECORD, { error, group: 'a', isLogAppendTime: false }).headers!.at(-1)!.value
   assert.equal(messageOf({ status: 'error', message: 'no such customer' }), 'no such customer')
@@ -224,7 +224,7 @@ test('a rebalance uses up no attempt, and a fenced producer ends the call withou
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('a seek ends the pause before the next attempt', async () => {
+test('a seek cancels the backoff before the next attempt', async () => {
   const it = await member(classicFixture)
   const reading = it.consumer.forEach(
     ({ partition, offset }) => {

@@ -13,7 +13,7 @@ function batchAt(baseOffset: number): Buffer {
   return Buffer.from(builder.build({ baseOffset, leaderEpoch: 0 }))
 }
 
-/** A broker with three partitions. It keeps a session, and answers an incremental request with news only. */
+/** A broker with three partitions. It keeps a session, and its incremental responses contain only changes. */
 async function fixture() {
   const it = await classicFixture()
   /** The end of each partition, and where the reader is. */
@@ -55,7 +55,7 @@ async function fixture() {
   return { ...it, consumer, ends, requests, values, refuse, end }
 }
 
-test('from its second request on a reader has a session, names what has changed, and ends the session', async () => {
+test('a reader uses an incremental fetch session from its second request, and closes it at the end', async () => {
   const it = await fixture()
   await it.time.run(1600)
   it.ends[1] = 2

@@ -1,4 +1,4 @@
-/** A share consumer whose broker rejects, loses its session, and goes. With a real broker: tests/e2e/share-consumer.test.ts. */
+/** A share consumer whose broker rejects requests, loses its session, or fails. With a real broker: tests/e2e/share-consumer.test.ts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Deferred, deferred } from '@ottla/base'
@@ -16,7 +16,7 @@ const LOCK_MS = 3_000
 const NO_LEADER = { leaderId: -1, leaderEpoch: -1 }
 const NAMES = ['gap', 'accept', 'release', 'reject', 'renew']
 
-/** The whole answer has the error, or the one partition in it. */
+/** The error is top-level, or that of the response's only partition. */
 type Refusal = { readonly whole: ErrorName } | { readonly partition: ErrorName } | 'hang-up' | null
 
 /** A broker that gives three records to the first session, and one more to each later one. */
@@ -47,7 +47,7 @@ async function fixture() {
     const row = { partitionIndex: 0, errorCode: 0, acknowledgeErrorCode: 0, currentLeader: NO_LEADER }
     return { ...answered, responses: [{ topicId: TOPIC_ID, partitions: [{ ...row, records, acquiredRecords }] }] }
   })
-  /** What the consumer has said, in a line for each request, and the responses that the test holds back. */
+  /** The consumer's requests, one line each, and the responses that the test delays. */
   const said: string[] = []
   const held: Deferred<Refusal>[] = []
   broker.on(ShareAcknowledge, async ({ shareSessionEpoch, topics }) => {
@@ -94,7 +94,7 @@ test('a commit rejects for what was rejected since the last one, also if that wa
   await settled(it.time, it.consumer.commit(), 100)
 })
 
-test('each of two commits learns of the records that were said before it', async () => {
+test('each of two commits reports the acknowledgements that preceded it', async () => {
   await using it = await fixture()
   const [first, second] = [await it.next(), await it.next()]
   first.accept()
@@ -109,7 +109,7 @@ test('each of two commits learns of the records that were said before it', async
   assert.deepEqual([one?.status, other?.status], ['fulfilled', 'rejected'])
 })
 
-test('what is said again after a lost session does not replace what was said since then', async () => {
+test('acknowledgements that are retried after a lost session do not replace newer ones', async () => {
   await using it = await fixture()
   const record = await it.next()
   record.renew()
@@ -123,7 +123,7 @@ test('what is said again after a lost session does not replace what was said sin
   await settled(it.time, commit, 100)
 })
 
-test('records that the application has not begun with are left to others when the connection is lost', async () => {
+test('unstarted records are left to other members when the connection is lost', async () => {
   await using it = await fixture()
   const record = await it.next()
   record.accept()
@@ -135,7 +135,7 @@ test('records that the application has not begun with are left to others when th
   assert.equal((await it.next()).offset, 3, 'The first one of the new session')
 })
 
-test('a record whose lock could not be renewed does not begin after its end', async () => {
+test('a record whose lock could not be renewed is not started after the lock expires', async () => {
   await using it = await fixture()
   const stop = new AbortController()
   const begun: number[] = []

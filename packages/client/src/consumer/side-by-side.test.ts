@@ -9,7 +9,7 @@ import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
 const FAILURE = new Error('the database is unavailable')
 
-/** A member with three partitions of six records, and a handler that can be kept at given records. */
+/** A member with three partitions of six records, and a handler that can be blocked at given records. */
 async function member<Fixture extends Awaited<ReturnType<typeof classicFixture>>>(
   fixture: () => Promise<Fixture>,
   options: Partial<GroupConsumerOptions> = {},
@@ -37,7 +37,7 @@ async function member<Fixture extends Awaited<ReturnType<typeof classicFixture>>
 
 const ALL = [0, 1, 2, 3, 4, 5]
 
-test('a slow record blocks its own partition only, and nothing behind it is committed', async () => {
+test('a slow record blocks only its own partition, and nothing after it is committed', async () => {
   const it = await member(classicFixture)
   const gate = it.keepAt('1:2')
   const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
@@ -85,7 +85,7 @@ for (const [way, concurrency, most] of [
   })
 }
 
-test('a concurrency that is no whole number from 1 on is rejected', async () => {
+test('a concurrency that is not a positive integer is rejected', async () => {
   const it = await member(classicFixture)
   for (const concurrency of [0, -1, 1.5, Number.POSITIVE_INFINITY, Number.NaN])
     for (const asked of [concurrency, { keys: concurrency }, { keys: 1, partitions: concurrency }])
@@ -93,7 +93,7 @@ test('a concurrency that is no whole number from 1 on is rejected', async () => 
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('with keys, later records of a partition are handled beside a slow one, and committed behind it', async () => {
+test('with keys, later records are handled concurrently with a slow one, and committed after it', async () => {
   const it = await member(classicFixture)
   const gate = it.keepAt('1:2')
   const reading = it.consumer.forEach(it.handle, { concurrency: { keys: 4, partitions: 3 } })
@@ -150,7 +150,7 @@ test('a partition that is revoked waits for its own record, and for no other one
   await reading
 })
 
-test('the processing timeout counts for each partition: others that make progress do not hide a handler that hangs', async () => {
+test('the processing timeout applies per partition: progress in others does not hide a hung handler', async () => {
   const it = await member(classicFixture, { processingTimeoutMs: 8000 })
   const reading = it.consumer.forEach(
     async ({ partition, offset }) => await it.time.sleep(partition === 0 && offset === 1 ? 60_000 : 3000),
@@ -192,7 +192,7 @@ test('a handler that fails ends the call when the others have ended; only its re
   assert.deepEqual([...it.committed.values()], [END, END, END])
 })
 
-test('a handler that commits counts its own record as processed, and no record of another handler', async () => {
+test('a commit in a handler includes its own record, but not those of other handlers', async () => {
   const it = await member(classicFixture, { autoCommit: false })
   it.keepAt('1:2')
   const reading = it.consumer.forEach(
@@ -253,7 +253,7 @@ test('batches that wait for a slow handler do not keep the records of other part
   await reading
 })
 
-test('a group that changes while handlers run gives up each partition behind its last record', async () => {
+test('a rebalance while handlers run revokes each partition after its last record', async () => {
   const it = await member(classicFixture, { autoCommit: { everyMs: 1e6 }, assignors: ['range'] })
   const gate = it.keepAt('2:3')
   const reading = it.consumer.forEach(it.handle, { concurrency: 3 })

@@ -46,7 +46,7 @@ for (const codec of ['none', 'lz4'] as const) {
   })
 }
 
-test('records before a malformed one are given', () => {
+test('records before a malformed one are delivered', () => {
   const batch = batchOf([10, 10, 10, 10], 'none')
   // The length of the third record.
   const third = batch.bytes.indexOf('key 2') - 5

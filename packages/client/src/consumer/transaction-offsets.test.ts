@@ -1,4 +1,4 @@
-/** Records are read by a group, and what becomes of them is sent in the transaction that commits their offsets. */
+/** A group consumes records, and their output is sent in the transaction that commits their offsets. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode, type RequestOf } from '@ottla/protocol'
@@ -14,7 +14,7 @@ import { serveTransactions } from '../testing/transaction-fixture.ts'
 async function fixture(protocol: 'classic' | 'consumer') {
   const it = protocol === 'classic' ? await classicFixture() : await nextFixture()
   const served = serveTransactions(it, 2)
-  // Connections learn what a broker speaks when they are opened.
+  // A connection learns the broker's APIs when it opens.
   it.broker.hangUp()
   await it.time.run(1000)
   it.script.assigned = places(0)
@@ -23,7 +23,7 @@ async function fixture(protocol: 'classic' | 'consumer') {
 }
 
 for (const protocol of ['classic', 'consumer'] as const) {
-  test(`${protocol}: each batch is transformed once, also where transactions fail`, async () => {
+  test(`${protocol}: each batch is transformed once, even if transactions fail`, async () => {
     const { time, join, producer, id, happened } = await fixture(protocol)
     const consumer = await join({ autoCommit: false })
     let attempts = 0
@@ -102,7 +102,7 @@ for (const [fate, hangUpAt] of [
   ['was stored', 'after'],
   ['has never arrived', 'before'],
 ] as const) {
-  test(`a batch is copied once although its commit, which ${fate}, has no answer until the delivery time-out`, async () => {
+  test(`a batch is copied once although its commit, which ${fate}, has no response until the delivery timeout`, async () => {
     const { time, join, client, id, served, broker } = await fixture('consumer')
     broker.on(OffsetFetch, ({ groups }) => ({
       groups: groups.map(({ groupId, topics }) => {
@@ -192,7 +192,7 @@ function serveMarker({ broker, time }: Pick<Awaited<ReturnType<typeof fixture>>,
   })
 }
 
-test('a commit that is tried again leaves out a partition that another member has by now', async () => {
+test('a retried commit omits a partition that another member now owns', async () => {
   const { time, join, producer, id, served, broker, script } = await fixture('consumer')
   script.assigned = places(0, 1)
   serveMarker({ broker, time })
@@ -250,7 +250,7 @@ test('a deleted topic does not block the transactions with records of other topi
   await settled(time, consumer.leave(), 10_000)
 })
 
-test('a consumer that commits by itself is rejected, and the transaction is aborted', async () => {
+test('a consumer with autoCommit is rejected, and the transaction is aborted', async () => {
   const { time, join, producer, id } = await fixture('classic')
   const consumer = await join({})
   const sending = producer.transaction(async (tx) => {
@@ -262,7 +262,7 @@ test('a consumer that commits by itself is rejected, and the transaction is abor
   await settled(time, consumer.leave(), 10_000)
 })
 
-test('records of a partition that another member has by now are not committed', async () => {
+test('records of a partition that another member now owns are not committed', async () => {
   const { time, join, producer, id, script } = await fixture('classic')
   const consumer = await join({ autoCommit: false })
   const copying = consumer.forEachBatch(async (batch) => {
@@ -290,7 +290,7 @@ test('records that were read before their partition went to another member are n
       seen.add(batch!.partition)
       for (const { value } of batch!.records()) void tx.send('t', { partition: 2, value })
     }
-    // Whichever is not in hand any more goes.
+    // The partition that is no longer being processed is revoked.
     script.assigned = places([...seen][1]!)
     script.heartbeat = 'REBALANCE_IN_PROGRESS'
     await time.run(10_000)

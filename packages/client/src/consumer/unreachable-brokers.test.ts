@@ -1,4 +1,4 @@
-/** That an application waits for brokers that are unavailable, rather than end because nothing holds its process. */
+/** An application waits for unavailable brokers, rather than exiting because nothing keeps its process alive. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -9,7 +9,7 @@ import { Fetcher } from './fetcher.ts'
 import { WakeableSleep } from './group/wakeable-sleep.ts'
 import { PartitionPosition } from './partition-position.ts'
 
-/** Whether a `sleep` is in flight: of all timers those alone hold a process. */
+/** Whether a `sleep` is pending. No other timer keeps the process alive. */
 function heldBy(time: FakeTime): () => boolean {
   const sleep = time.sleep.bind(time)
   let sleeping = 0
@@ -20,7 +20,7 @@ function heldBy(time: FakeTime): () => boolean {
   return () => sleeping > 0
 }
 
-test('a reader holds its process while no broker can be reached, until it is disposed', async () => {
+test('a reader keeps the process alive while no broker is reachable, until it is disposed', async () => {
   const { time, network, open } = await fakeCluster()
   const client = await open()
   await settled(time, client.metadata.find('t', { timeoutMs: 0, autoCreate: false }))
@@ -39,7 +39,7 @@ test('a reader holds its process while no broker can be reached, until it is dis
   assert.ok(!isHeld())
 })
 
-test('a record whose partition had no leader when the last broker went away holds its process', async () => {
+test('a record whose partition had no leader when the last broker failed keeps the process alive', async () => {
   const { time, network, broker, open } = await fakeCluster()
   const answer = metadataAnswer({ names: ['t'], partitions: 1 })
   const [topic] = answer.topics
@@ -62,7 +62,7 @@ test('a record whose partition had no leader when the last broker went away hold
   assert.ok(!isHeld())
 })
 
-test('a producer that has no id yet pauses before it retries to reach a broker', async () => {
+test('a producer without an id backs off before reconnecting to a broker', async () => {
   const { time, network, ports, open } = await fakeCluster()
   const client = await open()
   await settled(time, client.metadata.find('t', { timeoutMs: 0, autoCreate: false }))
@@ -71,7 +71,7 @@ test('a producer that has no id yet pauses before it retries to reach a broker',
   let attempts = 0
   ports.network.connect = async (options) => {
     attempts++
-    // So long a refusal is on its way.
+    // The latency of a refused connection.
     await time.sleep(1)
     return await connect(options)
   }
@@ -83,7 +83,7 @@ test('a producer that has no id yet pauses before it retries to reach a broker',
   assert.ok(attempts < 50, `${attempts} attempts in a second`)
 })
 
-test('a member that waits for its next heartbeat holds its process, until it is woken or aborted', async () => {
+test('a member that waits for its next heartbeat keeps the process alive, until it is woken or aborted', async () => {
   const { time } = await fakeCluster()
   const isHeld = heldBy(time)
   const sleeping = new WakeableSleep(time)

@@ -1,4 +1,4 @@
-/** Batches whose records are compressed beside the event loop, so that later ones may be ready before earlier ones. */
+/** Batches that are compressed off the event loop, so that later ones may be ready before earlier ones. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
@@ -72,7 +72,7 @@ for (const compression of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
   })
 }
 
-test('the parts of a batch that its topic does not take are compressed and stored in order', async () => {
+test('the parts of an oversized batch are compressed and stored in order', async () => {
   const sent = records(100)
   const { time, logs, producer } = await fixture({ compression: 'lz4', batchBytesMax: 5000 }, { bytesMax: 400 })
   await settled(time, producer.sendBatch('t', sent), 60_000)

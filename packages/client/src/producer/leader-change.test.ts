@@ -1,4 +1,4 @@
-/** What a producer does about batches that are in flight while the cluster names another leader, or another topic. */
+/** How a producer handles in-flight batches when the leader or the topic id changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ErrorName, errorCode } from '@ottla/protocol'
@@ -8,7 +8,7 @@ import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } f
 import { Producer } from './producer.ts'
 
 const REQUEST_MS = 30_000
-/** Until another broker is asked than one that is unresponsive. */
+/** The time until the client turns from an unresponsive broker to another. */
 const NOTICED_MS = 5_000
 
 /**
@@ -43,7 +43,7 @@ async function fixture() {
     const sends = [producer.send('t', { value: 'a' })]
     await time.run(1)
     leaderId = 2
-    // The first broker answers in order, so that the next one is asked once this has taken too long.
+    // The first broker responds in order, so the next broker is queried only after this request times out.
     await settled(time, client.metadata.refresh(), NOTICED_MS)
     for (const value of ['b', 'c']) {
       sends.push(producer.send('t', { value }))
@@ -64,7 +64,7 @@ function ledBy(leaderId: number) {
 }
 
 for (const fate of ['refuses', 'hangs up'] as const) {
-  test(`no batch overtakes one that the leader before still has, and then ${fate}`, async () => {
+  test(`no batch overtakes one that the previous leader still holds, and then ${fate}`, async () => {
     const { time, first, next, log, old, overtake } = await fixture()
     const { sending } = await overtake()
     assert.equal(first.count(Produce), 2)
@@ -75,7 +75,7 @@ for (const fate of ['refuses', 'hangs up'] as const) {
   })
 }
 
-test('an old leader that never answers delays its partition by at most the request timeout', async () => {
+test('an old leader that never responds delays its partition by at most the request timeout', async () => {
   const { time, log, overtake } = await fixture()
   const { sending } = await overtake()
   await settled(time, sending, REQUEST_MS)

@@ -28,7 +28,7 @@ const PROGRAM = `
   await producer.send('t', { value: 'x'.repeat(1000) }).catch((error) => console.log(error.code ?? error.name, error.message))
 `
 
-test('without the native module of a codec the application is told, and goes on', async () => {
+test('a missing native codec module is reported, and the application continues', async () => {
   const args = ['--input-type=module', '--eval', PROGRAM]
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: import.meta.dirname })
   assert.match(stdout, /MissingModuleError Cannot load the module "snappy": install the packages again/)

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { Partitioner, type PartitionView } from './partitioner.ts'
 
-test('records without a key leave a partition that a topic recreated does not have', () => {
+test('records without a key leave a partition that the recreated topic does not have', () => {
   const before = {
     partitionCount: 6,
     metadata: {},
@@ -18,7 +18,7 @@ test('records without a key leave a partition that a topic recreated does not ha
   }
 })
 
-test('records without a key all go to the partitions that have a leader, be it a single one', () => {
+test('records without a key go only to partitions with a leader, even if there is just one', () => {
   for (const partitionCount of [2, 3, 6]) {
     const led = new Set([partitionCount - 1])
     const view = viewOf({ partitionCount, led, isOpen: false })

@@ -15,7 +15,7 @@ import type { ProducerRecord } from './producer-record.ts'
 type ProduceRequest = RequestOf<typeof Produce>
 type Verdict = { error: ErrorName; baseOffset: number } | 'hang-up' | null
 
-/** A producer on a broker whose partitions are logs; `intercept` may answer instead of, or after, the log. */
+/** A producer on a broker whose partitions are logs. `intercept` may respond instead of, or after, the log. */
 async function fixture(options: ProducerOptions & { partitions?: number } = {}) {
   const { partitions = 1, ...producerOptions } = options
   const cluster = await fakeCluster({ partitions })
@@ -72,7 +72,7 @@ test('records that are sent while a batch is in flight gather in the next one', 
   assert.deepEqual(logs[0]!.values, ['first', ...texts(100)])
 })
 
-test('a lost reply does not store a batch twice', async () => {
+test('a lost response does not duplicate a batch', async () => {
   const { time, producer, script, logs } = await fixture()
   script.intercept = (append, attempt) => {
     const verdict = append()
@@ -83,14 +83,14 @@ test('a lost reply does not store a batch twice', async () => {
   assert.deepEqual(logs[0]!.values, texts(3))
 })
 
-test('order is kept when the first of several batches in flight is rejected for a moment', async () => {
+test('order is preserved when the first of several in-flight batches fails with a retriable error', async () => {
   const { time, producer, script, logs } = await fixture({ batchBytesMax: 200 })
   script.intercept = (append, attempt) => (attempt === 1 ? refused('NOT_LEADER_OR_FOLLOWER') : append())
   await settled(time, producer.sendBatch('t', values(100)), 5000)
   assert.deepEqual(logs[0]!.values, texts(100))
 })
 
-test('order is kept and nothing doubled when connections break again and again', async () => {
+test('order is preserved without duplicates when connections fail repeatedly', async () => {
   const { time, producer, script, logs } = await fixture({ batchBytesMax: 300 })
   script.intercept = (append, attempt) => {
     if (attempt % 7 === 2) return 'hang-up'
@@ -111,7 +111,7 @@ test('a broker that lost records of the producer gets the rest under a new epoch
   assert.deepEqual(logs[0]!.values, ['v0', 'v1', 'v2', 'v5', 'v6'])
 })
 
-test('a batch that is rejected again and again after it was stored is stored once, however many follow it', async () => {
+test('a stored batch that is rejected repeatedly is not duplicated, however many follow it', async () => {
   const { time, producer, script, logs } = await fixture({ batchBytesMax: 200 })
   await settled(time, producer.send('t', { value: 'first' }))
   let refusals = 3
@@ -131,7 +131,7 @@ test('a fenced producer id is replaced by a new one', async () => {
   assert.deepEqual(logs[0]!.values, texts(2))
 })
 
-test('an error that will not pass fails the records with what was rejected and what to do', async () => {
+test('a non-retriable error fails the records with the cause and advice', async () => {
   const { time, producer, script } = await fixture()
   script.intercept = () => refused('MESSAGE_TOO_LARGE')
   const send = producer.send('t', { value: 'x' })
@@ -141,7 +141,7 @@ test('an error that will not pass fails the records with what was rejected and w
   )
 })
 
-test('after a batch was given up, the next one is still stored', async () => {
+test('after a batch has failed, the next one is still stored', async () => {
   const { time, producer, script, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   script.intercept = () => refused('INVALID_RECORD')
@@ -161,7 +161,7 @@ test('a record that is not acknowledged within deliveryTimeoutMs fails with the 
   )
 })
 
-test('a record whose leader has a name that this machine does not know fails with that name', async () => {
+test('a record whose leader\'s host name does not resolve fails with that name', async () => {
   const { time, broker, producer } = await fixture({ deliveryTimeoutMs: 5000 })
   broker.on(Metadata, () => {
     const brokers = [{ nodeId: 1, host: 'inside.the.container', port: 9092 }]
@@ -187,7 +187,7 @@ test('acks 1 has one batch of a partition in flight, so that order needs no sequ
   assert.equal(broker.count(InitProducerId), 0)
 })
 
-test('acks 0 is done once the bytes have left', async () => {
+test('acks 0 completes once the bytes are written', async () => {
   const { time, producer, logs } = await fixture({ acks: 0 })
   assert.equal((await settled(time, producer.send('t', { value: 'x' }))).offset, -1)
   await time.settle()
@@ -216,7 +216,7 @@ test('flush waits for records that are not taken yet, and they do not linger', a
   assert.equal(logs[0]!.values.length, 4)
 })
 
-test('records do not linger while others wait for their room', async () => {
+test('records do not linger while others wait for buffer space', async () => {
   const { time, producer, logs } = await fixture({ lingerMs: 60_000, bufferBytesMax: 500 })
   const [first, second] = ['a', 'b'].map((letter) => producer.send('t', { value: letter.repeat(600) }))
   await settled(time, first!, 10)
@@ -264,7 +264,7 @@ test('a full buffer makes callers wait, and one caller too many is rejected', as
   assert.deepEqual([producer.bufferedBytes, producer.hasCapacity, producer.hasRoom], [0, true, true])
 })
 
-test('records whose topic is looked for fill the buffer until they have failed', async () => {
+test('records that await topic metadata occupy the buffer until they fail', async () => {
   const { time, producer } = await fixture({ bufferBytesMax: 500, topicTimeoutMs: 1000 })
   const failure = assert.rejects(producer.send('nope', { value: Buffer.alloc(600) }), /does not exist/)
   const writable = producer.writable()
@@ -272,7 +272,7 @@ test('records whose topic is looked for fill the buffer until they have failed',
   await settled(time, Promise.all([failure, writable]), 200)
 })
 
-test('a record larger than any request is rejected at once and by size', async () => {
+test('a record larger than any request is rejected immediately, with its size', async () => {
   const { time, producer } = await fixture({ requestBytesMax: 1000 })
   await settled(time, producer.send('t', { value: Buffer.alloc(800) }))
   await assert.rejects(settled(time, producer.send('t', { value: Buffer.alloc(1000) })), RecordTooLargeError)
@@ -295,7 +295,7 @@ test('a record that is larger than a request is sent alone', async () => {
   await assert.rejects(settled(time, producer.send('t', { value: Buffer.alloc(5000) })), /at most 5000/)
 })
 
-test('a timestamp that is no whole number of milliseconds is rejected by name, and its neighbours are stored', async () => {
+test('a fractional timestamp is rejected, and the adjacent records are stored', async () => {
   const { time, producer, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   for (const timestampMs of [Number.NaN, 1.5, -2, 2 ** 53]) {
@@ -306,7 +306,7 @@ test('a timestamp that is no whole number of milliseconds is rejected by name, a
   assert.deepEqual(logs[0]!.values, ['a', 'b', 'b'])
 })
 
-test('a record that cannot be written leaves no batch without records behind', async () => {
+test('a record that cannot be encoded leaves no empty batch', async () => {
   const { time, producer, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   const headers = null as unknown as []
@@ -322,7 +322,7 @@ test('a topic that does not exist fails its records by name once topicTimeoutMs 
   assert.ok(broker.count(Metadata) > 5)
 })
 
-test('a leader that is not there yet is waited for', async () => {
+test('waits for a partition to get a leader', async () => {
   const { time, producer, broker, logs } = await fixture()
   const answer = metadataAnswer({ names: ['t'], partitions: 1 })
   const leaderless = {
@@ -351,7 +351,7 @@ test('batches carry what was sent together, whatever the compression', async () 
   }
 })
 
-test('discarding fails what has no outcome and leaves no timer', async () => {
+test('discarding fails pending records and leaves no timer', async () => {
   const { time, producer, client, script } = await fixture()
   script.intercept = () => null
   const failure = assert.rejects(producer.send('t', { value: 'x' }), DisposedError)
@@ -376,7 +376,7 @@ test('closing delivers what was sent, without lingering, and takes nothing more'
   assert.equal(time.pendingTimers, 0)
 })
 
-test('closing gives up after its time: 10 seconds, or what the application says', async () => {
+test('closing times out after 10 seconds, or after the given timeout', async () => {
   for (const [options, beforeMs] of [
     [{}, 10_000],
     [{ timeoutMs: 300 }, 300],
@@ -401,7 +401,7 @@ test('a producer whose client is closed does not wait', async () => {
   await settled(time, producer.close())
 })
 
-test('the function of an application chooses partitions, and leaves out what it does not want to decide', async () => {
+test('a custom partitioner chooses partitions, or defers to the default', async () => {
   const { time, producer, logs } = await fixture({
     partitions: 3,
     partitioner: ({ key }, { name, partitionCount }) => {
@@ -428,7 +428,7 @@ test('records go where kafkajs 1 has sent their keys', async () => {
   }
 })
 
-test('flush and close wait for records that are still being made, in a bounded number', async () => {
+test('flush and close wait for records that are still being encoded, whose number is bounded', async () => {
   const { time, producer, logs } = await fixture({ waitingSendsMax: 2 })
   const coming = [deferred<ProducerRecord>(), deferred<ProducerRecord>(), deferred<ProducerRecord>()]
   const sends = coming.map(({ promise }) => producer.sendSoon('t', promise))

@@ -50,7 +50,7 @@ test('a cluster that goes to version 2 sees a new epoch first', async () => {
   assert.equal(id.committed.length, 6)
 })
 
-test('a new producer aborts what the one before left open, also if it has nothing to write yet', async () => {
+test('a new producer aborts its predecessor\'s open transaction, even if it has nothing to write yet', async () => {
   const { time, producer, newProducer, id } = await transactionFixture(2)
   const left = producer.transaction(async (tx) => {
     await tx.send('t', { partition: 0, value: 'a' })
@@ -93,7 +93,7 @@ for (const version of [1, 2] as const) {
     assert.equal(id.log.flat().filter(({ fate }) => fate === 'open').length, 0)
   })
 
-  test(`version ${version}: a record that is refused aborts the transaction, also where the function goes on`, async () => {
+  test(`version ${version}: a rejected record aborts the transaction, even if the function continues`, async () => {
     const { time, producer, id, script } = await transactionFixture(version)
     let count = 0
     script.before = (api) => (api === 'Produce' && ++count === 2 ? 'TOPIC_AUTHORIZATION_FAILED' : null)
@@ -106,7 +106,7 @@ for (const version of [1, 2] as const) {
     assert.deepEqual(id.committed, ['a', 'b', 'c'])
   })
 
-  test(`version ${version}: a lost sequence aborts the transaction and is no obstacle for the next one`, async () => {
+  test(`version ${version}: a lost sequence aborts the transaction and does not affect the next one`, async () => {
     const { time, producer, id, script } = await transactionFixture(version)
     let count = 0
     script.before = (api) => (api === 'Produce' && ++count === 2 ? 'OUT_OF_ORDER_SEQUENCE_NUMBER' : null)
@@ -117,7 +117,7 @@ for (const version of [1, 2] as const) {
     assert.deepEqual(id.committed, ['a', 'b', 'c'])
   })
 
-  test(`version ${version}: each answer that is lost once changes nothing`, async () => {
+  test(`version ${version}: losing any response once does not change the outcome`, async () => {
     for (const lost of [
       'InitProducerId',
       'AddPartitionsToTxn',
@@ -156,7 +156,7 @@ for (const version of [1, 2] as const) {
     assert.equal(id.committed.length, 9)
   })
 
-  test(`version ${version}: a producer that is fenced in the middle commits nothing, and is told at the end`, async () => {
+  test(`version ${version}: a producer that is fenced mid-transaction commits nothing, and fails at the end`, async () => {
     const { time, producer, newProducer, id } = await transactionFixture(version)
     const old = producer.transaction(async (tx) => {
       await tx.send('t', { partition: 0, value: 'old' })
@@ -166,7 +166,7 @@ for (const version of [1, 2] as const) {
     assert.deepEqual(id.committed, ['a', 'b', 'c'])
   })
 
-  test(`version ${version}: an answer that the coordinator is busy is overcome within 100 ms`, async () => {
+  test(`version ${version}: a busy coordinator is retried within 100 ms`, async () => {
     const { time, producer, script, id } = await transactionFixture(version)
     await settled(time, producer.transaction(sendThree), 1000)
     let count = 0
@@ -176,7 +176,7 @@ for (const version of [1, 2] as const) {
     assert.equal(id.committed.length, 6)
   })
 
-  test(`version ${version}: a new producer asks at a steady pace until the one before has ended`, async () => {
+  test(`version ${version}: a new producer retries at a constant interval until its predecessor's transaction has ended`, async () => {
     const { time, script, newProducer, broker } = await transactionFixture(version)
     await time.run(1000)
     script.before = (api) => (api === 'InitProducerId' ? 'CONCURRENT_TRANSACTIONS' : null)
@@ -188,7 +188,7 @@ for (const version of [1, 2] as const) {
     assert.ok(perSecond > 40 && perSecond < 65, `${perSecond} times in a second`)
   })
 
-  test(`version ${version}: a transaction that nothing was sent in asks nothing of the coordinator`, async () => {
+  test(`version ${version}: an empty transaction sends no request to the coordinator`, async () => {
     const { time, producer, asked } = await transactionFixture(version)
     assert.equal(
       await settled(
@@ -209,7 +209,7 @@ for (const version of [1, 2] as const) {
     assert.deepEqual(asked(), ['InitProducerId 5'])
   })
 
-  test(`version ${version}: a commit whose outcome is not known says so, and the next transaction finds out`, async () => {
+  test(`version ${version}: a commit with an unknown outcome is reported as such, and the next transaction resolves it`, async () => {
     for (const isDone of [false, true]) {
       const { time, producer, script, id } = await transactionFixture(version, { deliveryTimeoutMs: 3000 })
       const lose = (api: string) => (api === 'EndTxn' ? 'hang-up' : null)
@@ -224,7 +224,7 @@ for (const version of [1, 2] as const) {
     }
   })
 
-  test(`version ${version}: a producer whose new epoch has no answer until the delivery time-out is not fenced`, async () => {
+  test(`version ${version}: a producer whose epoch bump has no response until the delivery timeout is not fenced`, async () => {
     const { time, producer, script, id } = await transactionFixture(version, { deliveryTimeoutMs: 300 })
     const failing = producer.transaction(async (transaction) => {
       await sendThree(transaction)
@@ -237,7 +237,7 @@ for (const version of [1, 2] as const) {
     assert.equal(id.committed.length, 3)
   })
 
-  test(`version ${version}: a producer whose transactional id was forgotten fails once, and goes on`, async () => {
+  test(`version ${version}: a producer whose transactional id has expired fails once, and recovers`, async () => {
     const { time, producer, id } = await transactionFixture(version)
     await settled(time, producer.transaction(sendThree), 1000)
     id.forget()
@@ -261,7 +261,7 @@ for (const version of [1, 2] as const) {
   })
 }
 
-test('version 2: a transaction that was aborted for its time fails, and the producer goes on', async () => {
+test('version 2: a transaction that timed out fails, and the producer recovers', async () => {
   for (const fencesLateCommits of [false, true]) {
     const { time, producer, id } = await transactionFixture(2)
     id.fencesLateCommits = fencesLateCommits
@@ -275,7 +275,7 @@ test('version 2: a transaction that was aborted for its time fails, and the prod
   }
 })
 
-test('version 2: a producer goes on with a new producer id where the epochs of the first have run out', async () => {
+test('version 2: a producer continues with a new producer id when its epochs are exhausted', async () => {
   const { time, producer, id } = await transactionFixture(2)
   Object.assign(id, { producerId: 1000, epoch: 32_764 })
   for (let count = 0; count < 4; count++) await settled(time, producer.transaction(sendThree), 1000)
@@ -283,7 +283,7 @@ test('version 2: a producer goes on with a new producer id where the epochs of t
   assert.equal(id.producerId, 2000)
 })
 
-test('transactions of one producer take turns, and one inside of another is rejected', async () => {
+test('transactions of one producer are serialized, and a nested one is rejected', async () => {
   const { time, producer, id } = await transactionFixture(2)
   const values = ['1', '2', '3']
   const all = values.map(async (value) => await producer.transaction((tx) => tx.send('t', { partition: 0, value })))
@@ -293,7 +293,7 @@ test('transactions of one producer take turns, and one inside of another is reje
   await assert.rejects(settled(time, inner, 1000), /inside of another/)
 })
 
-test('a wrong use of transactions is rejected with what to do', async () => {
+test('misuse of transactions is rejected with advice', async () => {
   const { time, producer, client } = await transactionFixture(2)
   await assert.rejects(producer.send('t', { value: 'x' }), /outside of a transaction/)
   await assert.rejects(producer.sendBatch('t', [{ value: 'x' }]), RangeError)
@@ -311,7 +311,7 @@ test('a wrong use of transactions is rejected with what to do', async () => {
   await assert.rejects(kept!.send('t', { value: 'x' }), /has ended/)
 })
 
-test('a broker that rejects the transactional id is quoted', async () => {
+test('the error includes the broker\'s reason for rejecting the transactional id', async () => {
   const { time, producer, script } = await transactionFixture(2)
   script.before = () => 'INVALID_TRANSACTION_TIMEOUT'
   const refused = settled(time, producer.transaction(sendThree), 100)

@@ -1,4 +1,4 @@
-/** What a producer does with records of topics and partitions that its client does not know, or not any more. */
+/** How a producer handles records for topics and partitions that are missing from its metadata. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
@@ -37,7 +37,7 @@ async function fixture(options: ProducerOptions = {}) {
   return { ...cluster, client, logs, state, restart, producer: new Producer(client, options) }
 }
 
-test('a partition that was added since the topic was asked for takes records, in the order of the calls', async () => {
+test('a partition that was added after the metadata was cached accepts records, in call order', async () => {
   const { time, producer, state, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   state.partitions = 2
@@ -46,7 +46,7 @@ test('a partition that was added since the topic was asked for takes records, in
   assert.deepEqual(logs[1]!.values, ['b', 'c'])
 })
 
-test('a partition that is not there fails its own record alone, once the cluster has been asked', async () => {
+test('a nonexistent partition fails only its own record, after a metadata refresh', async () => {
   const { time, producer, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   const records = [{ value: 'b' }, { value: 'x', partition: 1 }, { value: 'c' }]
@@ -55,10 +55,10 @@ test('a partition that is not there fails its own record alone, once the cluster
   assert.deepEqual(logs[0]!.values, ['a', 'b', 'c', 'd'])
 })
 
-test('records that wait for room wait as well for a topic that is not there for a moment', async () => {
+test('records that wait for buffer space also survive a briefly missing topic', async () => {
   const { time, client, producer, state, logs } = await fixture({ bufferBytesMax: 500 })
   await settled(time, producer.send('t', { value: 'first' }))
-  // The next question leaves at once, and is answered right behind the first record.
+  // The next request is sent immediately, and its response arrives right after the first record.
   await time.run(1000)
   const gate = Promise.withResolvers<void>()
   state.answering = gate.promise
@@ -88,7 +88,7 @@ test('the first record of a topic waits for a broker that is being restarted, as
   assert.deepEqual(logs[0]!.values, ['a'])
 })
 
-test('the first record of a topic fails where no broker comes back within deliveryTimeoutMs', async () => {
+test('the first record of a topic fails if no broker recovers within deliveryTimeoutMs', async () => {
   const { time, network, producer } = await fixture({ deliveryTimeoutMs: 3000 })
   network.crash('broker')
   await assert.rejects(settled(time, producer.send('t', { value: 'a' }), 4000), /Cannot reach any broker/)
@@ -107,7 +107,7 @@ test('a record whose topic is not known within deliveryTimeoutMs fails with what
   await assert.rejects(settled(time, producer.send('other', { value: 'a' }), 4000), silence)
 })
 
-test('a record that waits for room fails deliveryTimeoutMs after its call, however much waits before it', async () => {
+test('a record that waits for buffer space fails deliveryTimeoutMs after its call, however long the queue', async () => {
   const { time, producer, state } = await fixture({ bufferBytesMax: 500, deliveryTimeoutMs: 10_000 })
   await settled(time, producer.send('t', { value: 'first' }))
   state.answering = Promise.withResolvers<void>().promise
@@ -151,7 +151,7 @@ test('records without a key go elsewhere while the leader of a partition rejects
   assert.ok(logs[1]!.values.length >= 20, `${logs[1]!.values.length} of 100 records`)
 })
 
-test('a cluster that has no leader for an hour is asked for it less and less often, and a new one is soon found', async () => {
+test('metadata refreshes back off during an hour without a leader, and a new leader is still found soon', async () => {
   const { time, client, producer, broker, state, logs } = await fixture({ deliveryTimeoutMs: 10_000_000 })
   await settled(time, producer.send('t', { value: 'a' }))
   state.leader = { leaderId: -1, leaderEpoch: 1 }

@@ -58,7 +58,7 @@ test('a format of the registry is also a deprecated LateFormat', () => {
   assert.deepEqual([format.isAsync, deprecated.isLate], [true, true])
 })
 
-test('a record has the form of Confluent, and its schema is registered once', async () => {
+test('a record uses Confluent\'s wire format, and its schema is registered once', async () => {
   const { registry, fake, newRegistry } = open()
   const topic = orders(registry.avro<Order>(ORDER))
   const records = await Promise.all([1, 2, 3].map((count) => topic.encode({ key: 'Anna', value: { ...EMMA, count } })))
@@ -71,7 +71,7 @@ test('a record has the form of Confluent, and its schema is registered once', as
   assert.deepEqual(fake.asked.slice(1), ['GET /schemas/ids/1'])
 })
 
-test('a plain type is a schema, too', async () => {
+test('a primitive type is a valid schema', async () => {
   const { registry, fake } = open()
   const topic = orders(registry.avro<string>('string'))
   assert.equal(await decoded(topic, await topic.encode({ value: 'Emma' })), 'Emma')
@@ -116,7 +116,7 @@ test('a first value with references back to itself is rejected like a later one'
   await assert.rejects(topic.encode({ value: order }), /items: shop.Order has no such field/)
 })
 
-test('each kind of schema writes what it reads, and rejects what does not fit', async () => {
+test('each schema type round-trips values, and rejects mismatches', async () => {
   const { registry, fake } = open()
   const json = {
     title: 'Order',
@@ -160,7 +160,7 @@ test('subjects are named by topic, by record, by both, or by a function', async 
   await assert.rejects(unnamed.encode({ value: EMMA }), /needs a schema with a name/)
 })
 
-test('a schema can be the newest of the subject, one with an id, or one that must be there', async () => {
+test('a schema can be the subject\'s latest, given by id, or required to be registered', async () => {
   const { registry, fake, time } = open()
   const [first, second] = [
     fake.register('orders-value', { schema: '"string"' }),
@@ -172,7 +172,7 @@ test('a schema can be the newest of the subject, one with an id, or one that mus
   assert.equal(((await given.encode({ value: 'x' })).value as Buffer).readUInt32BE(1), first)
   const strict = orders(registry.avro(ORDER, { register: false }))
   await assert.rejects(strict.encode({ value: EMMA }), /Cannot find the schema in "orders-value": .*Schema not found/)
-  // A newer one is used after a minute, and nobody waits for it.
+  // A newer schema is used after a minute, without blocking any send.
   const third = fake.register('orders-value', { schema: '"long"' })
   await time.advance(60_000)
   assert.equal(((await latest.encode({ value: 5 })).value as Buffer).readUInt32BE(1), second)
@@ -180,7 +180,7 @@ test('a schema can be the newest of the subject, one with an id, or one that mus
   assert.equal(((await latest.encode({ value: 5 })).value as Buffer).readUInt32BE(1), third)
 })
 
-test('records are read as the schema of the application has them, whatever they were written with', async () => {
+test('records are read with the application\'s schema, whatever their writer schema', async () => {
   const { registry } = open()
   const newer = {
     ...ORDER,
@@ -221,7 +221,7 @@ test('schemas use others by references', async () => {
   )
 })
 
-test('the id of a schema can be in a header, which a record that is passed on does not keep', async () => {
+test('the schema id can be in a header, which a forwarded record does not keep', async () => {
   const { registry, fake, newRegistry } = open()
   fake.register('orders-value', { schema: JSON.stringify(ORDER) })
   const inHeaders = orders(registry.avro<Order>('latest', { idIn: 'headers' }))
@@ -242,7 +242,7 @@ test('the id of a schema can be in a header, which a record that is passed on do
   assert.deepEqual(await decoded(reader, passedOn), EMMA)
 })
 
-test('a record that cannot be decoded is a value, and the registry is not asked for it again and again', async () => {
+test('a decoding failure is returned as a value, and does not cause repeated registry requests', async () => {
   const { registry, fake, time } = open()
   const topic = orders(registry.avro<Order>())
   fake.register('x', { schema: '{"type":"record"' })
@@ -279,7 +279,7 @@ test('a registry that knows no GUIDs, or not this form of an id, has no such sch
   assert.match(error!.message, /the registry has no schema with the GUID 01010101-0101-/)
 })
 
-test('a registry that does not respond is asked again, and then it is an error and no bad record', async () => {
+test('an unavailable registry is retried, and then causes a rejection rather than an invalid record', async () => {
   const { registry, fake, time } = open({ timeoutMs: 10_000 })
   const record = await orders(registry.avro<Order>(ORDER)).encode({ value: EMMA })
   const reader = orders(registry.avro<Order>())
@@ -300,7 +300,7 @@ test('a registry that does not respond is asked again, and then it is an error a
   assert.deepEqual((await settled(time, late, 10_000)).value, EMMA)
 })
 
-test('another server, and a registry that wants a login, are errors at once', async () => {
+test('fails immediately if the server is not a registry, or requires credentials', async () => {
   const { registry, fake } = open()
   const record = received({ value: Buffer.from('000000000100', 'hex') })
   for (const [status, body] of [
@@ -316,7 +316,7 @@ test('another server, and a registry that wants a login, are errors at once', as
   }
 })
 
-test('what the application has done wrong makes no record look bad', async () => {
+test('an application\'s mistake does not make records appear invalid', async () => {
   const { registry, ports } = open({ timeoutMs: 0 })
   const record = received({ value: Buffer.from('000000000102', 'hex') })
   const auth = { token: () => Promise.reject(new Error('No identity provider')) }
@@ -336,7 +336,7 @@ test('what the application has done wrong makes no record look bad', async () =>
   }
 })
 
-test('a schema that does not fit the earlier ones is rejected with the words of the registry', async () => {
+test('an incompatible schema is rejected with the registry\'s message', async () => {
   const { registry, fake } = open()
   const message = "Schema being registered is incompatible: the field 'count' has no default"
   fake.intercept = () => ({ status: 409, body: { error_code: 409, message } })
@@ -353,7 +353,7 @@ test('a schema that does not fit the earlier ones is rejected with the words of 
   assert.equal(fake.asked.length, 1)
 })
 
-test('the next address is asked when one does not respond, and stays the first choice', async () => {
+test('fails over to the next address, and keeps using it', async () => {
   const { ports, fake } = open()
   const hosts: string[] = []
   const request: typeof fake.request = async (one) => {
@@ -367,7 +367,7 @@ test('the next address is asked when one does not respond, and stays the first c
   assert.deepEqual(hosts, ['a', 'b', 'b'])
 })
 
-test('the registry gets the login or a new token with each request', async () => {
+test('sends the credentials or a fresh token with each request', async () => {
   const { ports, fake } = open()
   const seen: (string | undefined)[] = []
   const request: typeof fake.request = async (one) => {
@@ -386,7 +386,7 @@ test('the registry gets the login or a new token with each request', async () =>
   assert.deepEqual(seen, [`Basic ${Buffer.from('me:secret').toString('base64')}`, 'Bearer abc', 'Bearer t1'])
 })
 
-test('a registry with TLS is trusted by its own authority only', async () => {
+test('a registry with TLS is trusted only with its own CA', async () => {
   const { fake, ports } = open()
   const identity = selfSigned('registry')
   const answer = async ({ method, url, body }: HttpRequest): Promise<HttpAnswer> => {
@@ -413,7 +413,7 @@ test('wrong options are rejected with the right name', () => {
   assert.throws(wrong({ url: 'http://a', ssl: { cert: 'x', kei: 'y' } }), /ssl has no option/)
 })
 
-test('a slow registry is asked once by all who wait', async () => {
+test('concurrent callers share one request to a slow registry', async () => {
   const { registry, fake } = open()
   const answer = deferred<null>()
   fake.intercept = async () => await answer.promise

@@ -45,7 +45,7 @@ test('compressed batches have the same records as those from Kafka', () => {
 })
 
 const bytes = fc.uint8Array({ maxLength: 200 }).map((array) => Buffer.from(array))
-/** Objects with the ordinary prototype, which deepEqual looks at. */
+/** Objects with the ordinary prototype, which deepEqual compares. */
 const plain = { noNullPrototype: true }
 const record = fc.record(
   {

@@ -56,7 +56,7 @@ test('a leader assigns offset and epoch without touching the checksum', () => {
   assert.equal(checkCrc(batch, 0), true)
 })
 
-test('a new timestamp brings its own checksum', () => {
+test('setting a timestamp updates the checksum', () => {
   const batch = Buffer.concat([Buffer.alloc(3), goldenPlain])
   setMaxTimestamp(batch, 3, { timestampMs: 42, logAppendTime: true })
   assert.equal(batchMaxTimestamp(batch, 3), 42)

@@ -120,7 +120,7 @@ interface FrameParts {
   readonly extra?: Buffer
 }
 
-/** A frame with a right header checksum around whatever the test puts in; by default empty and sound. */
+/** A frame with a valid header checksum around the given content. By default it is empty and valid. */
 function lz4Frame(parts: FrameParts): Buffer {
   const { flags = 0x60, descriptor = 0x40, body = Buffer.alloc(4), extra = Buffer.alloc(0) } = parts
   const head = Buffer.concat([Buffer.from('04224d18', 'hex'), Buffer.from([flags, descriptor]), extra])
@@ -144,16 +144,16 @@ const BOMBS: Record<string, { codec: Codec; make: () => Buffer; maxBytes: number
   'lz4 blocks of zeros': { codec: 'lz4', make: lz4Bomb, maxBytes: 32 * MEBI },
 }
 const BLOCKED_MS_MAX = 500
-/** Blocks and outgrown buffers that the collector has not come to yet count too; the bombs are 30 times the bound. */
+/** This includes blocks and outgrown buffers that are not collected yet. The bombs are 30 times the bound. */
 const HELD_SHARE_MAX = 4
 
-/** What this thread has worked: other applications on the machine do not count. */
+/** This thread's CPU time, which excludes other processes. */
 function busyMs(): number {
   const { user, system } = process.threadCpuUsage()
   return (user + system) / 1000
 }
 
-/** Of buffers and of native code. No other thread adds to it, and the objects of the test itself are not in it. */
+/** Memory of buffers and native code. No other thread adds to it, and it excludes the test's own objects. */
 function heldBytes(): number {
   return process.memoryUsage().external
 }
@@ -221,7 +221,7 @@ test('damaged data gives bytes or a DecompressionError, and no other error', () 
   }
 })
 
-test('data that is cut off at any place is corrupt', () => {
+test('data that is truncated at any position is corrupt', () => {
   for (const codec of ['gzip', 'lz4', 'zstd'] as const) {
     const blob = compress(codec, text)
     for (let cut = 0; cut < blob.length; cut++) refuses(codec, blob.subarray(0, cut), 'corrupt')

@@ -6,7 +6,7 @@ import { BatchBuilder } from './batch-builder.ts'
 import { compress, compressionNumber } from './compression.ts'
 import { readRecords } from './record.ts'
 
-/** Of an lz4 frame: its records are decompressed in pieces of this size. */
+/** The block size of an lz4 frame, whose records are decompressed in pieces of this size. */
 const BLOCK_BYTES = 64 * 1024
 const BATCH_LENGTH_AT = 8
 const ATTRIBUTES_AT = 21
@@ -36,7 +36,7 @@ function outcomeOf(batch: Buffer): unknown {
   }
 }
 
-test('a record is read wherever the end of a piece cuts it, also within its length', () => {
+test('a record is read wherever a piece boundary splits it, even within its length field', () => {
   for (let shift = 0; shift < 60; shift++) {
     // The second record begins up to 30 bytes before or after the end of the first piece.
     const batch = batchOf([BLOCK_BYTES - 50 + shift, 300, 10, 2 * BLOCK_BYTES, 3, 0])
@@ -61,7 +61,7 @@ test('damaged records in pieces give the records or the error that they give in 
   assert.ok(errors > 100)
 })
 
-test('bytes behind the last record are rejected, also if they are a piece of their own', () => {
+test('bytes after the last record are rejected, even if they are a separate piece', () => {
   const batch = batchOf([BLOCK_BYTES - 50])
   for (const more of [1, 100, BLOCK_BYTES]) {
     const longer = Buffer.concat([batch, Buffer.alloc(more)])

@@ -6,7 +6,7 @@ import { ScramClient, ScramError } from './scram.ts'
 const USER = { username: 'user', password: 'pencil', nonce: 'rOprNGfwEbeRWgbNEkqO' }
 const SERVER_FIRST = 'r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096'
 
-test('the example of RFC 7677 is calculated as there', () => {
+test('matches the example of RFC 7677', () => {
   const client = new ScramClient('SCRAM-SHA-256', USER)
   assert.equal(client.first(), 'n,,n=user,r=rOprNGfwEbeRWgbNEkqO')
   const proof = 'dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ='
@@ -16,7 +16,7 @@ test('the example of RFC 7677 is calculated as there', () => {
   assert.throws(() => client.verify('e=other-error'), ScramError)
 })
 
-test('a server that changes the nonce or asks for few or too many iterations is not answered', () => {
+test('rejects a server that changes the nonce, or requests too few or too many iterations', () => {
   for (const first of [
     'r=other,s=AAAA,i=4096',
     SERVER_FIRST.replace('4096', '1'),

@@ -67,7 +67,7 @@ const PAIRS = fc.letrec<{ pair: Pair }>((tie) => {
   return { pair: fc.oneof({ maxDepth: 4 }, ...plain, ...nested) }
 }).pair
 
-test('values have the bytes that another library writes, and come back', () => {
+test('values encode to the same bytes as with another library, and round-trip', () => {
   fc.assert(
     fc.property(PAIRS, ([schema, value]) => {
       const expected = avsc.Type.forSchema(schema as avsc.Schema).toBuffer(value)
@@ -150,7 +150,7 @@ test('a union has plain values, and the name of the type only where several are 
   assert.deepEqual(decode(alike, encode(alike, { 'old.Card': { no: '1' } })), { 'old.Card': { no: '1' } })
 })
 
-test('a record is read as a newer or older schema has it', () => {
+test('a record is resolved to a newer or older reader schema', () => {
   const inner = (name: string, type: unknown) => ({ type: 'record', name: 'In', fields: [{ name, type }] })
   const written = record([
     { name: 'gone', type: { type: 'map', values: [inner('x', 'double'), 'null'] } },
@@ -177,7 +177,7 @@ test('a record is read as a newer or older schema has it', () => {
   assert.deepEqual(moved(value, written, wanted), { ...expected, tags: ['new'] })
 })
 
-test('schemas that do not fit say why', () => {
+test('incompatible schemas are reported with the reason', () => {
   const millis = { type: 'long', logicalType: 'timestamp-millis' }
   const micros = { type: 'long', logicalType: 'timestamp-micros' }
   const fixed = (name: string, size: number) => ({ type: 'fixed', name, size })
@@ -196,7 +196,7 @@ test('schemas that do not fit say why', () => {
   assert.equal(moved(5, ['string', 'int'], 'long'), 5)
 })
 
-test('types may hold themselves, and be used before they are defined', () => {
+test('types may be recursive, and be used before they are defined', () => {
   const list = record([
     { name: 'state', type: 'State' },
     { name: 'next', type: ['null', 'Order'] },
@@ -209,7 +209,7 @@ test('types may hold themselves, and be used before they are defined', () => {
   assert.throws(() => typeOf(['null', 'Missing']), /no type Missing/)
 })
 
-test('a name that JavaScript gives a meaning is a name like others', () => {
+test('names that are special in JavaScript are ordinary field names', () => {
   const map = { type: 'map', values: { type: 'map', values: 'int' } }
   const value = JSON.parse('{"__proto__":{"polluted":1}}')
   const decoded = decode(map, encode(map, value)) as object
@@ -217,7 +217,7 @@ test('a name that JavaScript gives a meaning is a name like others', () => {
   assert.equal('polluted' in decoded, false)
 })
 
-test('any bytes are decoded or rejected, also where a part of them is passed over', () => {
+test('arbitrary bytes are decoded or rejected, even if some fields are skipped', () => {
   const schema = record([
     { name: 'a', type: { type: 'array', items: ['null', 'string', { type: 'map', values: 'null' }] } },
   ])
@@ -290,7 +290,7 @@ test('the default of a long keeps its digits', () => {
   assert.deepEqual(read(new ByteReader(Buffer.alloc(0))), { n: 2n ** 63n - 1n })
 })
 
-test('a value that the wanted type cannot hold is not read', () => {
+test('a value that the reader type cannot hold is rejected', () => {
   const events = (...names: string[]) => names.map((name) => record([{ name: 'cents', type: 'int' }], { name }))
   const refunded = { Refunded: { cents: 5 } }
   const fixed = (scale: number) => ({ ...decimal(scale), type: 'fixed', name: 'D', size: 4 })

@@ -13,7 +13,7 @@ function moved(schema: object | boolean, value: unknown): unknown {
   return kind.reader()(from, from)
 }
 
-/** Checked as a record that anybody has written. */
+/** Validated as an untrusted record. */
 function read(schema: object, text: string): unknown {
   const wanted: RegisteredSchema = { type: 'JSON', text: JSON.stringify(schema), references: [] }
   const from = new ByteReader(Buffer.from(text))
@@ -36,7 +36,7 @@ test('schemas of all drafts since the sixth are understood, and an older one is 
   assert.throws(() => moved({ $schema: 'http://json-schema.org/draft-04/schema#' }, 5), /draft 4/)
 })
 
-test('no record keeps the application busy indefinitely', () => {
+test('validation time is bounded for any record', () => {
   // With the patterns of JavaScript this would take years.
   assert.throws(() => read({ pattern: '^(a+)+$' }, JSON.stringify(`${'a'.repeat(5_000)}!`)), /must match pattern/)
   const lists = Array.from({ length: 100_000 }, (_, index) => ({ a: [index], b: 1 }))

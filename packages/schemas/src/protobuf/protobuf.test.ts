@@ -26,7 +26,7 @@ function moved(value: object, { text = SCHEMA, longs = 'number' as Longs } = {})
 const EMPTY = { ratio: 0, raw: Buffer.alloc(0), state: 'OPEN', names: {}, lines: {}, more: [], flags: {} }
 const ZERO = { id: 0, bigNumber: 0, low: 0, fixed: 0, ...EMPTY }
 
-test('values of each type come back', () => {
+test('values of each type round-trip', () => {
   const order = {
     id: -5,
     bigNumber: 2 ** 53 - 1,
@@ -50,7 +50,7 @@ test('values of each type come back', () => {
   assert.deepEqual(moved({ at: date }), { ...ZERO, at: '1969-12-31T23:59:59.999000000Z' })
 })
 
-test('integers of 64 bits keep their digits, or are rejected', () => {
+test('64-bit integers keep their digits, or are rejected', () => {
   const large = { id: -(2n ** 63n), bigNumber: 2n ** 64n - 1n, fixed: 2n ** 63n }
   assert.deepEqual(moved(large, { longs: 'bigint' }), { ...EMPTY, low: 0, ...large })
   assert.throws(() => moved(large), /-9223372036854775808 does not fit into a number/)
@@ -110,7 +110,7 @@ test('a value that would be read back as another one is not written', () => {
   assert.deepEqual(moved(new Order()), { ...ZERO, bigNumber: 5 })
 })
 
-/** `fields` are those of the message A, as it is written and as it is wanted. */
+/** `fields` are those of message A in the writer schema and in the reader schema. */
 function resolved(value: object, fields: readonly [string, string], syntax = 'proto3'): unknown {
   const [written, wanted] = fields.map((own): RegisteredSchema => {
     return { type: 'PROTOBUF', text: `syntax = "${syntax}"; message A { ${own} }`, references: [] }

@@ -10,14 +10,14 @@ const TOPICS = ['a', 'b', 'c']
 const RACKS = ['a', 'b', 'c'] as const
 /** The replica of each partition is in one rack, in turn. */
 const IN_TURN = new Map(TOPICS.map((topic) => [topic, Array.from({ length: 12 }, (_, i) => new Set([RACKS[i % 3]!]))]))
-/** Members that want different topics may have to move again what the round before has freed. */
+/** With different subscriptions, partitions freed in the previous round may have to move again. */
 const ROUNDS_MAX = 4
 
 /** Members with any subscriptions, topics with any counts (0: it does not exist). */
 const groups = fc.record({
   counts: fc.tuple(...TOPICS.map(() => fc.integer({ min: 0, max: 12 }))),
   wanted: fc.array(fc.subarray(TOPICS, { minLength: 1 }), { minLength: 1, maxLength: 8 }),
-  /** Who is there in the next round, and who has come anew. */
+  /** The members that remain in the next round, and those that are new. */
   stays: fc.array(fc.boolean(), { minLength: 8, maxLength: 8 }),
   joins: fc.integer({ min: 0, max: 3 }),
   /** Whether the members name their racks. */
@@ -37,7 +37,7 @@ function keysOf(assignment: Assignment): string[] {
   return [...assignment.values()].flat().map(partitionKey).sort()
 }
 
-/** What somebody wants, once each. */
+/** The subscribed topics, without duplicates. */
 function wantedKeys(members: readonly AssignorMember[], counts: ReadonlyMap<string, number>): string[] {
   const topics = [...counts].filter(([topic]) => members.some((member) => member.topics.includes(topic)))
   return topics
@@ -96,7 +96,7 @@ test('range: members get consecutive partitions of each topic, and the first one
   )
 })
 
-/** The next round: some members have gone, some have come, the others own what they were given. */
+/** The next round: some members have left, some have joined, and the others own their assignment. */
 function nextRound(
   group: { wanted: string[][]; stays: boolean[]; joins: number },
   before: Assignment,
@@ -162,7 +162,7 @@ test('cooperative-sticky: a partition is not assigned while another member has i
           group.wanted.map((topics, index) => fresh(index, topics)),
           counts,
         )
-        // Subscriptions change as well: what a member wants no more it still owns until it is told.
+        // Subscriptions change too: a member owns unsubscribed partitions until it receives its new assignment.
         const members = nextRound(group, before).map((member, index) => ({ ...member, topics: later[index % 8]! }))
         if (members.length === 0) return
         const first = assign(members, counts)

@@ -96,7 +96,7 @@ for (const [fate, stored, done] of [
   })
 }
 
-test('an offset from before a seek is not taken for that of a commit without a response', () => {
+test('an offset from before a seek is not mistaken for that of an in-doubt commit', () => {
   const progress = new PartitionProgress()
   progress.seek(2)
   doubted(progress)
@@ -104,7 +104,7 @@ test('an offset from before a seek is not taken for that of a commit without a r
   assert.equal(progress.doneOffset, 2)
 })
 
-test('an automatic commit from before a truncation does not count for the records that are there now', () => {
+test('an automatic commit from before a truncation does not cover the new records', () => {
   const progress = started()
   progress.begin(span(2, 4))
   progress.stored({ offset: 5, leaderEpoch: 7 }, { generation: progress.generation, isDeclared: false })
