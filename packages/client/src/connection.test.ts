@@ -36,7 +36,7 @@ async function fixture() {
 
 const question = { topics: [{ name: 't' }] }
 
-test('uses the highest version that both sides support, within the caller\'s bounds', async () => {
+test("uses the highest version that both sides support, within the caller's bounds", async () => {
   const { broker, opened } = await fixture()
   broker.on(Metadata, () => metadataAnswer({ names: ['t'], partitions: 1 }), [1, 9])
   const connection = await opened()

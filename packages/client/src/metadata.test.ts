@@ -66,7 +66,7 @@ test('an older leader epoch is ignored, unless the topic id has changed', async 
   assert.equal(await learn(withEpoch(0, 'bbbbbbbbbbbbbbbbbbbbbA')), 0)
 })
 
-test('a topic\'s metadata request is retried if the broker closes the connection', async () => {
+test("a topic's metadata request is retried if the broker closes the connection", async () => {
   const { time, broker, open } = await fakeCluster()
   const client = await open()
   let asked = 0

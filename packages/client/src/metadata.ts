@@ -315,7 +315,7 @@ export class Metadata {
     })
   }
 
-  /** For a client that can reach only some of the brokers. */
+  /** Whether the new topic id has been reported for long enough, for a client that can reach only some of the brokers. */
   #isSaidForLong(name: string, topicId: string): boolean {
     const nowMs = this.#clock.monotonicMs()
     const doubt = this.#doubts.get(name)

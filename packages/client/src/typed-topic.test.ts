@@ -56,7 +56,7 @@ test('a tombstone has no value to decode, and a record without a key no key', ()
   assert.deepEqual([order.error, order.key, order.value], [null, null, null])
 })
 
-test('a decoding error includes the record\'s position and bytes', () => {
+test("a decoding error includes the record's position and bytes", () => {
   for (const [record, reason] of [
     [{ value: '{"book"' }, /value of the record at offset 7 of "orders-0": .*JSON/],
     [{ value: '{"count":1}' }, /value .*book: no text/],

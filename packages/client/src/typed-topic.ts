@@ -52,7 +52,7 @@ interface AnyFormat<In, Out> {
 }
 
 export interface TopicFormats<KIn, KOut, VIn, VOut> {
-  /** Text when left out. */
+  /** The format of the keys. Default: text. */
   readonly key?: AnyFormat<KIn, KOut>
   readonly value: AnyFormat<VIn, VOut>
 }

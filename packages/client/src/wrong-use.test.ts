@@ -34,7 +34,7 @@ test('a client given its brokers under a wrong option name does not connect to l
 
 test('brokers and topics of the wrong type are rejected with the expected form', async () => {
   const bootstrap = ['kafka:9092'] as unknown as string
-  await assert.rejects(openClient({ bootstrap }), /one text, 'HOST:PORT,HOST:PORT'/)
+  await assert.rejects(openClient({ bootstrap }), /a string: 'HOST:PORT,HOST:PORT'/)
   const { open } = await fakeCluster()
   const client = await open()
   for (const options of [{ topics: ['t'] }, { group: 'g', topics: 't' }]) {

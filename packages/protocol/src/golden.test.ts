@@ -19,7 +19,7 @@ const golden = text
   .map((line) => JSON.parse(line) as Golden)
 const headers = golden.filter(({ name }) => /^Re(quest|sponse)Header$/.test(name))
 
-/** JSON has neither bytes nor bigint; the table tells where they belong. A key left out means the default. */
+/** JSON has neither bytes nor bigint, so the table determines where they belong. An omitted key means the default. */
 function fromJson(table: Table, value: Value): Value {
   assert.deepEqual(
     Object.keys(value).filter((name) => !(name in table)),

@@ -218,7 +218,7 @@ test('sends the last fetched epoch to a new leader, and reports log truncation',
       : { divergingEpoch: { epoch: 0, endOffset: 2 }, records: null, errorCode: 0 }
   }
   const { consumer } = await read({ until: 100 })
-  const failure = assert.rejects(gather(consumer), /cut back to 2/)
+  const failure = assert.rejects(gather(consumer), /truncated to 2/)
   await time.run(100)
   const answer = metadataAnswer({ names: ['t'], partitions: 1 })
   broker.on(Metadata, () => ({

@@ -24,8 +24,7 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
   /** Makes this a static member (KIP-345), which may be offline for up to the session timeout without causing a rebalance. */
   readonly groupInstanceId?: string
   /**
-   * For the classic protocol: the group removes a member without heartbeats after this long, in ms. 45,000 when left
-   * out.
+   * The session timeout for the classic protocol, in ms. The group removes a member that sends no heartbeat for this long. Default: 45,000.
    */
   readonly sessionTimeoutMs?: number
   /** The heartbeat interval for the classic protocol, in ms. Default: a third of the session timeout, at most 3,000. */

@@ -210,7 +210,7 @@ test('a partition is not released while a commit of it is retried, which would r
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a partition is not released while an application\'s commit is queued after an automatic one', async () => {
+test("a partition is not released while an application's commit is queued after an automatic one", async () => {
   const it = await nextFixture()
   it.script.assigned = places(0, 1)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })

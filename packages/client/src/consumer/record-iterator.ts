@@ -19,7 +19,7 @@ type Step = IteratorResult<ConsumerRecord, void>
 
 export class RecordIterator implements AsyncGenerator<ConsumerRecord, void, void> {
   readonly #sources: AsyncGenerator<RecordSource, void, void>
-  /** To be called between two records. Returns null if the application may go on at once. */
+  /** Call this between records. Returns null if the application may continue immediately. */
   readonly #turn: () => Promise<void> | null
   #source: RecordSource | null = null
   /** The last call that has to wait. Later calls wait for it. */

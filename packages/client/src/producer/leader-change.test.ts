@@ -12,8 +12,8 @@ const REQUEST_MS = 30_000
 const NOTICED_MS = 5_000
 
 /**
- * The first broker stores one batch, and does with the others what the test says. The next one leads later, and has not heard
- * of the producer, as when all that it wrote has expired there.
+ * The first broker stores one batch, and handles the others as the test specifies. The next broker leads later, and does not know the
+ * producer, as if its state had expired there.
  */
 async function fixture() {
   const cluster = await fakeCluster()

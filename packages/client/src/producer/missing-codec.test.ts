@@ -31,6 +31,6 @@ const PROGRAM = `
 test('a missing native codec module is reported, and the application continues', async () => {
   const args = ['--input-type=module', '--eval', PROGRAM]
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: import.meta.dirname })
-  assert.match(stdout, /MissingModuleError Cannot load the module "snappy": install the packages again/)
+  assert.match(stdout, /MissingModuleError Cannot load the module "snappy": reinstall the packages/)
   assert.match(stdout, /UNSUPPORTED_COMPRESSION_TYPE/)
 })

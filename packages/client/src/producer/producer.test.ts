@@ -161,7 +161,7 @@ test('a record that is not acknowledged within deliveryTimeoutMs fails with the 
   )
 })
 
-test('a record whose leader\'s host name does not resolve fails with that name', async () => {
+test("a record whose leader's host name does not resolve fails with that name", async () => {
   const { time, broker, producer } = await fixture({ deliveryTimeoutMs: 5000 })
   broker.on(Metadata, () => {
     const brokers = [{ nodeId: 1, host: 'inside.the.container', port: 9092 }]
@@ -299,7 +299,7 @@ test('a fractional timestamp is rejected, and the adjacent records are stored', 
   const { time, producer, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   for (const timestampMs of [Number.NaN, 1.5, -2, 2 ** 53]) {
-    const refused = assert.rejects(producer.send('t', { value: 'x', timestampMs }), /timestampMs .* whole number/)
+    const refused = assert.rejects(producer.send('t', { value: 'x', timestampMs }), /timestampMs .* integer/)
     await settled(time, refused)
   }
   for (const timestampMs of [-1, 0]) await settled(time, producer.send('t', { value: 'b', timestampMs }))

@@ -50,7 +50,7 @@ test('a cluster that goes to version 2 sees a new epoch first', async () => {
   assert.equal(id.committed.length, 6)
 })
 
-test('a new producer aborts its predecessor\'s open transaction, even if it has nothing to write yet', async () => {
+test("a new producer aborts its predecessor's open transaction, even if it has nothing to write yet", async () => {
   const { time, producer, newProducer, id } = await transactionFixture(2)
   const left = producer.transaction(async (tx) => {
     await tx.send('t', { partition: 0, value: 'a' })
@@ -311,7 +311,7 @@ test('misuse of transactions is rejected with advice', async () => {
   await assert.rejects(kept!.send('t', { value: 'x' }), /has ended/)
 })
 
-test('the error includes the broker\'s reason for rejecting the transactional id', async () => {
+test("the error includes the broker's reason for rejecting the transactional id", async () => {
   const { time, producer, script } = await transactionFixture(2)
   script.before = () => 'INVALID_TRANSACTION_TIMEOUT'
   const refused = settled(time, producer.transaction(sendThree), 100)

@@ -58,7 +58,7 @@ test('a format of the registry is also a deprecated LateFormat', () => {
   assert.deepEqual([format.isAsync, deprecated.isLate], [true, true])
 })
 
-test('a record uses Confluent\'s wire format, and its schema is registered once', async () => {
+test("a record uses Confluent's wire format, and its schema is registered once", async () => {
   const { registry, fake, newRegistry } = open()
   const topic = orders(registry.avro<Order>(ORDER))
   const records = await Promise.all([1, 2, 3].map((count) => topic.encode({ key: 'Anna', value: { ...EMMA, count } })))
@@ -160,7 +160,7 @@ test('subjects are named by topic, by record, by both, or by a function', async 
   await assert.rejects(unnamed.encode({ value: EMMA }), /needs a schema with a name/)
 })
 
-test('a schema can be the subject\'s latest, given by id, or required to be registered', async () => {
+test("a schema can be the subject's latest, given by id, or required to be registered", async () => {
   const { registry, fake, time } = open()
   const [first, second] = [
     fake.register('orders-value', { schema: '"string"' }),
@@ -180,7 +180,7 @@ test('a schema can be the subject\'s latest, given by id, or required to be regi
   assert.equal(((await latest.encode({ value: 5 })).value as Buffer).readUInt32BE(1), third)
 })
 
-test('records are read with the application\'s schema, whatever their writer schema', async () => {
+test("records are read with the application's schema, whatever their writer schema", async () => {
   const { registry } = open()
   const newer = {
     ...ORDER,
@@ -316,7 +316,7 @@ test('fails immediately if the server is not a registry, or requires credentials
   }
 })
 
-test('an application\'s mistake does not make records appear invalid', async () => {
+test("an application's mistake does not make records appear invalid", async () => {
   const { registry, ports } = open({ timeoutMs: 0 })
   const record = received({ value: Buffer.from('000000000102', 'hex') })
   const auth = { token: () => Promise.reject(new Error('No identity provider')) }
@@ -325,7 +325,7 @@ test('an application\'s mistake does not make records appear invalid', async () 
     [registry.avro({ type: 'record' }), /The application.s schema cannot be used: .* without a name/],
     [registry.protobuf('message'), /cannot be used/],
     [registry.protobuf('syntax = "proto3"; message A {}', { message: 'B' }), /no message "B", but A/],
-    [registry.json({ pattern: '(?=a)b' }), /the pattern "\(\?=a\)b" could take for ever/],
+    [registry.json({ pattern: '(?=a)b' }), /the pattern "\(\?=a\)b" cannot be matched in linear time/],
     [registry.avro(99), /Cannot get schema 99: .*Schema not found/],
     [locked.avro(), /Cannot get a token for the registry: No identity provider/],
   ] as const) {
@@ -336,7 +336,7 @@ test('an application\'s mistake does not make records appear invalid', async () 
   }
 })
 
-test('an incompatible schema is rejected with the registry\'s message', async () => {
+test("an incompatible schema is rejected with the registry's message", async () => {
   const { registry, fake } = open()
   const message = "Schema being registered is incompatible: the field 'count' has no default"
   fake.intercept = () => ({ status: 409, body: { error_code: 409, message } })

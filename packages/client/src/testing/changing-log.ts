@@ -1,6 +1,6 @@
 /**
- * For tests: a partition as its leaders see it, through elections that lose records, deleted records, and a topic that is
- * recreated. It answers fetches as Apache Kafka does. Each record has a value of its own.
+ * A test model of a partition across lossy elections, record deletion and topic recreation. It serves fetches like Apache Kafka. Each
+ * record has a unique value.
  */
 
 import { type ErrorName, errorCode, type RequestOf } from '@ottla/protocol'
@@ -12,7 +12,7 @@ type FetchedRow = RequestOf<typeof Fetch>['topics'][number]['partitions'][number
 interface Batch {
   readonly baseOffset: number
   readonly nextOffset: number
-  /** None in the marker of a transaction. */
+  /** Empty for a transaction marker. */
   readonly values: readonly string[]
   readonly bytes: Buffer
 }
@@ -23,7 +23,7 @@ export class ChangingLog {
   #topicCount = 1
   #valueCount = 0
   #batches: Batch[] = []
-  /** Where each leader has begun, the oldest first. */
+  /** The start offset of each leader epoch, oldest first. */
   #epochs = [{ epoch: 0, startOffset: 0 }]
 
   get endOffset(): number {
@@ -82,13 +82,13 @@ export class ChangingLog {
     return this.#epochs.findLast(({ startOffset }) => startOffset < offset)?.epoch ?? -1
   }
 
-  /** Where a reader continues that has read up to this offset. */
+  /** Returns where a reader resumes that has read up to this offset. */
   continuesAt(read: { offset: number; leaderEpoch: number }): number {
     const end = read.leaderEpoch < 0 ? this.endOffset : this.#endOf(read.leaderEpoch).endOffset
     return Math.max(this.startOffset, Math.min(read.offset, end))
   }
 
-  /** The response to a fetch, with at most so many batches. */
+  /** Returns the response to a fetch, with a limited number of batches. */
   fetch(row: FetchedRow, options: { topicId: string; batchesMax: number }) {
     const { currentLeaderEpoch, lastFetchedEpoch, fetchOffset } = row
     const shared = { partitionIndex: row.partition, highWatermark: this.endOffset, abortedTransactions: null }

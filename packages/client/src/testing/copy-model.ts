@@ -1,7 +1,6 @@
 /**
- * For tests: an application that processes the records of the topic `source` as a member of a group, while random faults happen. It
- * copies them in transactions to the topic `t`, or remembers them and commits regularly. The model knows which records exist, and what
- * became of them.
+ * A test model of an application that consumes the topic `source` in a group under random faults. It either copies the records to the topic
+ * `t` in transactions, or remembers them and commits periodically. The model tracks every record and its outcome.
  */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
@@ -24,12 +23,12 @@ const SOURCE = 'source'
 /** The group and the partition, as the coordinator's offsets name them. */
 const KEY = 'g 0'
 const STEPS = 40
-/** For everything that must come to an end: longer than any timeout of the application. */
+/** The timeout for anything that must finish. It exceeds all timeouts of the application. */
 const PATIENCE_MS = 60_000
 
 type GroupFixture = Awaited<ReturnType<typeof classicFixture>> | Awaited<ReturnType<typeof nextFixture>>
 
-/** One life of the application. */
+/** One run of the application, from start to shutdown. */
 interface Program {
   readonly consumer: GroupConsumer
   readonly producer: Producer
@@ -37,7 +36,7 @@ interface Program {
 }
 
 export class CopyModel {
-  /** What has happened, for the reader of a failure. */
+  /** The event log, for diagnosing a failure. */
   readonly events: string[] = []
   readonly #processing: Processing
   readonly #random: Random
@@ -57,7 +56,7 @@ export class CopyModel {
     const fixture = random.below(2) === 0 ? await classicFixture() : await nextFixture()
     const served = serveTransactions(fixture, random.below(2) === 0 ? 1 : 2)
     const model = new CopyModel({ processing, random, fixture, served })
-    // Connections learn what a broker speaks when they are opened.
+    // A connection learns the broker's APIs when it opens.
     fixture.broker.hangUp()
     await fixture.time.run(1000)
     return model
@@ -81,7 +80,7 @@ export class CopyModel {
     script.after = (api) => (this.#strikes(12) ? this.#hangUp(`after ${api}`) : null)
   }
 
-  /** Lets the application run while faults happen, and then until it has processed everything. Throws if it is wrong. */
+  /** Runs the application under faults, and then until it has processed everything. Throws if an invariant is violated. */
   async run(): Promise<void> {
     this.#log.append(5)
     await this.#start()
@@ -104,12 +103,12 @@ export class CopyModel {
     await this.#end()
   }
 
-  /** All records that count as processed. */
+  /** All records that are considered processed. */
   get #processed(): string[] {
     return [...this.#served.id.committed, ...this.#remembered]
   }
 
-  /** Records of the log that do not count as processed. */
+  /** The records of the log that are not considered processed. */
   get #missing(): string[] {
     const processed = new Set(this.#processed)
     return this.#log.values({ from: this.#log.startOffset }).filter((value) => !processed.has(value))
@@ -208,7 +207,7 @@ export class CopyModel {
     assert.ok(hasEnded, 'the program ends')
   }
 
-  /** The application's loop. After an error it goes on, as an application does that wants to process everything. */
+  /** The application's loop. It continues after an error, like an application that must process everything. */
   async #process(program: Program): Promise<void> {
     const { consumer, stop } = program
     const { signal } = stop
@@ -311,7 +310,7 @@ export class CopyModel {
     return 'hang-up'
   }
 
-  /** Whether a fault happens that has a chance of one in so many. */
+  /** Returns true with a probability of one in the given number. */
   #strikes(oneIn: number): boolean {
     return !this.#isCalm && this.#random.below(oneIn) === 0
   }

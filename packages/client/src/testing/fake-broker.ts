@@ -64,10 +64,7 @@ export class FakeBroker {
     return broker
   }
 
-  /**
-   * Sets the function that answers the API. The first time, the API is also advertised, in the given versions or in
-   * all.
-   */
+  /** Sets the handler of an API. The first call also advertises the API, in the given versions or in all. */
   on<A extends AnyApi>(
     api: A,
     answer: (request: RequestOf<A>, version: number) => Answer<A> | Promise<Answer<A>>,
@@ -191,7 +188,7 @@ export class FakeLog {
     }
     const baseOffset = this.values.length
     for (const record of readRecords(batch)) this.values.push(String(record.value))
-    if (this.values.length !== baseOffset + batchRecordCount(batch, 0)) throw new Error('A batch holds what it says')
+    if (this.values.length !== baseOffset + batchRecordCount(batch, 0)) throw new Error('A batch contains as many records as it declares')
     return { error: 'NONE', baseOffset }
   }
 

@@ -1,4 +1,6 @@
-/** For tests: a schema registry in memory, with the responses of Confluent's. It does not compare schemas; a test says what is rejected. */
+/**
+ * An in-memory schema registry for tests, with Confluent's responses. It does not check compatibility; the test specifies what is rejected.
+ */
 import { createHash } from 'node:crypto'
 import type { HttpClient } from '@ottla/base/http'
 import { uuidText } from '@ottla/schemas'
@@ -29,7 +31,7 @@ const UNKNOWN = {
 export class FakeRegistry {
   /** All requests, as `GET /schemas/ids/1`. */
   readonly asked: string[] = []
-  /** Answers instead of the registry if it returns something. It may throw, as a registry that is unavailable. */
+  /** Overrides the response if it returns one. It may throw, to simulate an unavailable registry. */
   intercept: (question: string) => FakeAnswer | null | Promise<FakeAnswer | null> = () => null
   readonly #schemas: Kept[] = []
   readonly #subjects = new Map<string, Kept[]>()

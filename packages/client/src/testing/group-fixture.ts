@@ -90,7 +90,7 @@ function serveCommitted({ broker }: Cluster, committed: ReadonlyMap<number, numb
   }))
 }
 
-/** A broker that leads t-0 to t-2 and coordinates the group. The test sets the coordinator's answers. */
+/** A broker that leads t-0 to t-2 and coordinates the group. The test sets the coordinator's responses. */
 export async function fixture() {
   const cluster = await fakeCluster({ partitions: PARTITIONS })
   const { broker, time } = cluster

@@ -1,6 +1,6 @@
 /**
- * For tests: an application whose handlers run for several partitions at the same time, fail, and are slow, while it pauses, and its group
- * changes. The model knows which record must come next in each partition, and checks each delivery and each commit.
+ * A test model of an application whose handlers run concurrently, fail and stall, while it pauses and its group rebalances. The model knows
+ * which record must come next in each partition, and checks each delivery and each commit.
  */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
@@ -19,14 +19,14 @@ const PARTITIONS = [0, 1, 2]
 const BATCH_RECORDS = 3
 const STEPS = 60
 const PROCESSING_TIMEOUT_MS = 4000
-/** For everything that must come to an end: longer than any timeout of the application. */
+/** The timeout for anything that must finish. It exceeds all timeouts of the application. */
 const PATIENCE_MS = 120_000
 
 const KEYS_MAX = 4
 /** The key of each record. Some have none. */
 const keyOf = (offset: number): string | null => (offset % 4 === 0 ? null : `key ${offset % 3}`)
 
-/** From the assignment of a partition until the member has it no more. */
+/** The period from a partition's assignment until it is revoked or lost. */
 interface Stay {
   readonly partition: number
   /** The record that must come next; null before the first one. */
@@ -42,7 +42,7 @@ interface Stay {
 type Fixture = Awaited<ReturnType<typeof classicFixture>>
 
 export class HandlingModel {
-  /** What has happened, for the reader of a failure. */
+  /** The event log, for diagnosing a failure. */
   readonly events: string[] = []
   readonly #random: Random
   readonly #fixture: Fixture
@@ -140,7 +140,7 @@ export class HandlingModel {
     })
   }
 
-  /** The application's loop. After an error it goes on, as an application does that wants to process everything. */
+  /** The application's loop. It continues after an error, like an application that must process everything. */
   #process(consumer: GroupConsumer): AbortController {
     const stop = new AbortController()
     const { signal } = stop
@@ -253,7 +253,7 @@ export class HandlingModel {
     while (stay.ahead.delete(stay.next)) stay.next++
   }
 
-  /** What a handler has failed to process permanently is treated as processed when it is stored. */
+  /** A permanently failed record is treated as processed once its dead letter is stored. */
   readonly #deadLetters = {
     send: async (_topic: string, { headers = [] }: ProducerRecord): Promise<void> => {
       const bytesOf = (name: string): Buffer =>
@@ -270,7 +270,7 @@ export class HandlingModel {
     },
   }
 
-  /** Nothing that is committed may be unprocessed. */
+  /** Every committed record must be processed. */
   #onCommit(): ErrorName {
     const request = this.#fixture.broker.asked.findLast(({ name }) => name === 'OffsetCommit')!.value as {
       topics: { partitions: { partitionIndex: number; committedOffset: number }[] }[]
@@ -374,7 +374,7 @@ export class HandlingModel {
     })
   }
 
-  /** Remembers the first thing that was wrong. An error in a handler would only be one more failure of the application. */
+  /** Records the first violation. Throwing in a handler would look like just another handler failure. */
   #expect(isTrue: boolean, otherwise: string): void {
     if (isTrue || this.#error !== null) return
     this.#note(`WRONG: ${otherwise}`)
@@ -385,7 +385,7 @@ export class HandlingModel {
     if (this.#error !== null) throw this.#error
   }
 
-  /** Whether a fault happens that has a chance of one in so many. */
+  /** Returns true with a probability of one in the given number. */
   #strikes(oneIn: number): boolean {
     return !this.#isCalm && this.#random.below(oneIn) === 0
   }

@@ -1,7 +1,7 @@
 /**
- * For tests of transactions: a broker that leads all partitions of `t`, and coordinates one transactional id and all
- * groups. Epochs, the responses to EndTxn, and the refusal of partitions that are not in the transaction are those of
- * Apache Kafka's coordinator. The log keeps each record and whether it was committed.
+ * A broker for transaction tests, which leads all partitions of `t`, and coordinates one transactional id and all groups. Epochs, EndTxn
+ * responses, and the rejection of partitions outside the transaction follow Apache Kafka's coordinator. The log keeps each record and
+ * whether it was committed.
  */
 
 import { type ErrorName, errorCode } from '@ottla/protocol'
@@ -36,7 +36,7 @@ export class FakeTransactionalId {
   epoch = -1
   state: State = 'Empty'
   readonly partitions = new Set<string>()
-  /** Answers the commit of a transaction that has timed out as brokers do since KAFKA-20785. */
+  /** Responds to the commit of a timed-out transaction as brokers do since KAFKA-20785. */
   fencesLateCommits = false
   readonly log: Row[][] = [[], [], []]
   /** The next sequence by partition, and the producer id and epoch that it belongs to. */
@@ -166,12 +166,12 @@ export class FakeTransactionalId {
 
 export type TransactionCluster = Awaited<ReturnType<typeof fakeCluster>>
 
-/** Lets the cluster's broker serve transactions. `script` may answer instead, before or after the coordinator acts. */
+/** Makes the cluster's broker serve transactions. `script` may respond instead, before or after the coordinator acts. */
 export function serveTransactions({ broker }: TransactionCluster, version: 1 | 2) {
   broker.features.set('transaction.version', version)
   const id = new FakeTransactionalId()
   const script = { before: (_api: string): Told => null, after: (_api: string): Told => null }
-  /** The coordinator's answer, unless the script has another. */
+  /** The coordinator's response, unless the script overrides it. */
   const told = (api: string, act: () => ErrorName): ErrorName | 'hang-up' => script.before(api) ?? tried(api, act)
   const tried = (api: string, act: () => ErrorName): ErrorName | 'hang-up' => {
     const answer = act()

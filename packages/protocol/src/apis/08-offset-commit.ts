@@ -20,7 +20,7 @@ export const OffsetCommit = api(8, 'OffsetCommit', { versions: [2, 10], flexible
         committedMetadata:    string.nullable(),
       }),
     }),
-    /** Of Ottla, for links: commit also if the group has members, unless one subscribes to these topics. */
+    /** Ottla's own, for links: commit even if the group has members, unless one subscribes to these topics. */
     unlessSubscribed:          bool.tag(10_000, 8).default(false).ignorable(),
   },
   response: {

@@ -21,7 +21,7 @@ export const DescribeMirrors = api(10_000, 'DescribeMirrors', { versions: [0, 0]
       state:        string,
       /** Everything below is committed here. */
       endOffset:    int64,
-      /** −1 until the source has answered. */
+      /** −1 until the source has responded. */
       sourceOffset: int64,
       /** How long this copy has lacked a record of the source, in ms; −1 if that is not known. */
       behindMs:     int64,

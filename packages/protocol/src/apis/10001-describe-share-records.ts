@@ -20,9 +20,9 @@ export const DescribeShareRecords = api(10_001, 'DescribeShareRecords', {
       partition: int32,
       /** Some member has them. */
       locked:    int64,
-      /** For a member. They came back from one, or are due since a short time. */
+      /** Records that await a member, because they were released or recently became due. */
       waiting:   int64,
-      /** For their time. */
+      /** Records that are not due yet. */
       delayed:   int64,
       /** Since members of the group read here: rejected, or delivered too often. */
       archived:   int64,

@@ -9,7 +9,7 @@ export const VerifyLink = api(10_011, 'VerifyLink', { versions: [0, 0], flexible
     link:       string,
     /** Null for all that the link covers. */
     topics:     array(string).nullable(),
-    /** For each request to either cluster. */
+    /** The timeout for each request to either cluster. */
     timeoutMs:  int32,
     /** Whether `unverified` names where the comparison of all batches begins. */
     records:    bool,

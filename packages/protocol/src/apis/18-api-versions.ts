@@ -10,7 +10,7 @@ export const ApiVersions = api(18, 'ApiVersions', {
     clientSoftwareVersion: string.since(3).default('').ignorable(),
     clusterId:             string.since(5).nullable().default(null).ignorable(),
     nodeId:                int32.since(5).default(-1).ignorable(),
-    // Only Ottla's: for whom the console of a broker asks.
+    // Ottla's own: the principal on whose behalf a broker's console connects.
     toldCaller:            bytes.tag(1000, 3).ignorable(),
   },
   response: {

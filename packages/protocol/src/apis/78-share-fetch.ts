@@ -34,7 +34,8 @@ export const ShareFetch = api(78, 'ShareFetch', { versions: [1, 2], flexible: 0,
     errorCode:                int16,
     errorMessage:             string.nullable().default(null),
     acquisitionLockTimeoutMs: int32,
-    // Ottla's own, only if it was asked for. A broker that sends it accepts the acknowledge type 100: a release that is no delivery.
+    // Ottla's own, sent only on request. A broker that sends it accepts acknowledge type 100: a release that does not increase the delivery
+    // count.
     deliveryCountLimit:       int16.tag(10_000, 1).default(-1).ignorable(),
     responses:                array({
       topicId:    uuid,

@@ -30,7 +30,7 @@ interface SchemaField {
   readonly nullableVersions?: string
   readonly taggedVersions?: string
   readonly tag?: number
-  /** Null is as nothing. The default null is written as a text. */
+  /** Null is treated as absent. A null default is written as a string. */
   readonly default?: unknown
   readonly ignorable?: boolean
   readonly fields?: readonly SchemaField[]

@@ -110,8 +110,8 @@ test('large integers keep their digits, or are rejected', () => {
   for (const value of [-(2n ** 63n), 2 ** 52, -(2 ** 52), 2 ** 53 - 1, -1]) {
     assert.equal(decode('long', encode('long', value), { longs: 'bigint' }), BigInt(value))
   }
-  assert.throws(() => encode('long', large + 1n), /64 bits/)
-  assert.throws(() => encode('long', 2 ** 60), /64 bits/)
+  assert.throws(() => encode('long', large + 1n), /64-bit/)
+  assert.throws(() => encode('long', 2 ** 60), /64-bit/)
 })
 
 test('a value that does not fit names the field and what it needs', () => {
@@ -183,7 +183,7 @@ test('incompatible schemas are reported with the reason', () => {
   const fixed = (name: string, size: number) => ({ type: 'fixed', name, size })
   for (const [value, written, wanted, reason] of [
     ['x', 'string', 'int', /the writer schema has string, but the reader schema has int/],
-    [5, millis, micros, /3 digits of a second was written, and a time \(instant\) with 6/],
+    [5, millis, micros, /3 digits of a second, but the reader schema has a time \(instant\) with 6/],
     [{}, record([]), record([{ name: 'id', type: 'int' }]), /written without the field "id", which has no default/],
     [Buffer.alloc(2), fixed('A', 2), fixed('A', 3), /A has 3 bytes/],
     [Buffer.alloc(2), fixed('A', 2), fixed('B', 2), /the writer schema has A, but the reader schema has B/],
@@ -252,9 +252,9 @@ test('a value that would be read back as another one is not written', () => {
     [['null', nullable], dateOf(5), /type Date/],
     ['string', '😀'.slice(1), /lone surrogate/],
     [map, { '\ud83d': 1 }, /lone surrogate/],
-    ['float', 1e-50, /32 bits/],
-    [logical('int', 'date'), '20260501', /no time like/],
-    [logical('int', 'time-millis'), '24:00:00', /no time like/],
+    ['float', 1e-50, /32-bit/],
+    [logical('int', 'date'), '20260501', /not a time like/],
+    [logical('int', 'time-millis'), '24:00:00', /not a time like/],
     [logical('long', 'timestamp-nanos'), dateOf(2e13), /out of range/],
     [record([{ name: 'n', type: 'int', default: 2 ** 31 }]), {}, /default of the field "n"/],
     [record([{ name: 'n', type: 'long', default: 2 ** 63 }]), {}, /default of the field "n"/],
@@ -302,11 +302,11 @@ test('a value that the reader type cannot hold is rejected', () => {
     [2n ** 53n + 1n, 'long', 'double', /a double cannot hold/],
     [2 ** 24 + 1, 'int', 'float', /a float cannot hold/],
     [Buffer.from([255]), 'bytes', 'string', /not valid UTF-8/],
-    ['0.65', decimal(2), 'string', /a decimal with 2 places was written, and string/],
-    ['0.65', fixed(2), fixed(3), /2 places was written, and a decimal with 3/],
-    [refunded, events('Paid', 'Refunded'), events('Paid', 'Held'), /Refunded was written/],
-    [refunded, events('Paid', 'Refunded'), ['null', ...events('Paid')], /Refunded was written/],
-    [refunded, events('Paid', 'Refunded'), events('Paid')[0], /Refunded was written/],
+    ['0.65', decimal(2), 'string', /a decimal with 2 places, but the reader schema has string/],
+    ['0.65', fixed(2), fixed(3), /2 places, but the reader schema has a decimal with 3/],
+    [refunded, events('Paid', 'Refunded'), events('Paid', 'Held'), /writer schema has Refunded/],
+    [refunded, events('Paid', 'Refunded'), ['null', ...events('Paid')], /writer schema has Refunded/],
+    [refunded, events('Paid', 'Refunded'), events('Paid')[0], /writer schema has Refunded/],
     [{ cents: 5 }, events('Refunded')[0], events('Paid', 'Held'), /no type of the union fits Refunded/],
   ] as const) {
     assert.throws(() => moved(value, written, wanted), reason)

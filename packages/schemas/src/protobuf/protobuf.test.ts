@@ -92,8 +92,8 @@ test('a value that would be read back as another one is not written', () => {
     [{ names: { '007': 'x' } }, /a key of the type int64/],
     [{ flags: { 1: 1 } }, /a key of the type bool/],
     [{ state: 2 ** 32 }, /one of OPEN, PAID/],
-    [{ ratio: 1e-50 }, /32 bits/],
-    [{ at: '1777636800123' }, /no time like/],
+    [{ ratio: 1e-50 }, /32-bit/],
+    [{ at: '1777636800123' }, /not a time like/],
     [{ big_number: 1, bigNumber: 2 }, /given twice/],
   ] as const) {
     assert.throws(() => moved(value), reason)

@@ -5,7 +5,7 @@
  *
  * ```
  * eager        revoke all → JoinGroup → SyncGroup → read what was assigned
- * cooperative  JoinGroup (reading goes on) → SyncGroup → revoke what went → read what is new → JoinGroup if some went
+ * cooperative  JoinGroup (keep reading) → SyncGroup → revoke removed → read added → JoinGroup if any were revoked
  * ```
  * Heartbeats are sent from one SyncGroup to the next JoinGroup, also while a slow application still processes records of
  * revoked partitions. While the coordinator holds a JoinGroup, no heartbeats are needed.
