@@ -188,7 +188,8 @@ export class FakeLog {
     }
     const baseOffset = this.values.length
     for (const record of readRecords(batch)) this.values.push(String(record.value))
-    if (this.values.length !== baseOffset + batchRecordCount(batch, 0)) throw new Error('A batch contains as many records as it declares')
+    if (this.values.length !== baseOffset + batchRecordCount(batch, 0))
+      throw new Error('A batch contains as many records as it declares')
     return { error: 'NONE', baseOffset }
   }
 
