@@ -38,7 +38,7 @@ export function parsePosition(text: string): Position {
   const timeMs = parseIsoTime(text)
   if (timeMs !== null) return { kind: 'time', timeMs }
   throw new UsageError(
-    `"${text}" is not a position: give beginning, end, an offset, -N (N records before the end), an ISO time or @milliseconds`,
+    `"${text}" is not a position: expected beginning, end, an offset, -N (N records before the end), an ISO time or @milliseconds`,
   )
 }
 
@@ -47,10 +47,10 @@ export function parsePartitions(text: string): number[] {
   const partitions = new Set<number>()
   for (const part of text.split(',')) {
     const match = /^(\d+)(?:-(\d+))?$/.exec(part.trim())
-    if (match === null) throw new UsageError(`"${text}" is not a list of partitions: give for example 0,2-4`)
+    if (match === null) throw new UsageError(`"${text}" is not a list of partitions: expected for example 0,2-4`)
     const first = safeInteger(match[1]!)
     const last = match[2] === undefined ? first : safeInteger(match[2])
-    if (last < first) throw new UsageError(`"${part}" is not a range: give the lower partition first`)
+    if (last < first) throw new UsageError(`"${part}" is not a range: the lower partition must come first`)
     if (last - first >= PARTITIONS_MAX) throw new UsageError(`"${part}" has more than ${PARTITIONS_MAX} partitions`)
     for (let partition = first; partition <= last; partition++) partitions.add(partition)
   }
@@ -60,14 +60,14 @@ export function parsePartitions(text: string): number[] {
 /** Splits `name=value` at the first `=`. The value may be empty, and may contain `=`. */
 export function parsePair(text: string): readonly [name: string, value: string] {
   const at = text.indexOf('=')
-  if (at <= 0) throw new UsageError(`"${text}" is not a pair: give NAME=VALUE`)
+  if (at <= 0) throw new UsageError(`"${text}" is not a pair: expected NAME=VALUE`)
   return [text.slice(0, at), text.slice(at + 1)]
 }
 
 /** One of the known names, in any case. Throws for an unknown name, because a list that is filtered by it would be empty. */
 export function parseKnown(text: string, known: readonly string[], what: string): string {
   const found = known.find((name) => name.toLowerCase() === text.toLowerCase())
-  if (found === undefined) throw new UsageError(`"${text}" is not a ${what}: give one of ${known.join(', ')}`)
+  if (found === undefined) throw new UsageError(`"${text}" is not a ${what}: expected one of ${known.join(', ')}`)
   return found
 }
 
@@ -76,7 +76,7 @@ export function parseDuration(text: string): number {
   const match = /^P(?:(\d+)W)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d{1,3})?)S)?)?$/.exec(text)
   const parts = match?.slice(1).filter((part) => part !== undefined) ?? []
   if (match === null || parts.length === 0)
-    throw new UsageError(`"${text}" is not a duration: give for example PT1H30M or P2D`)
+    throw new UsageError(`"${text}" is not a duration: expected for example PT1H30M or P2D`)
   const [weeks = 0, days = 0, hours = 0, minutes = 0, seconds = 0] = match.slice(1).map((part) => Number(part ?? 0))
   return ((((weeks * 7 + days) * 24 + hours) * 60 + minutes) * 60 + seconds) * 1000
 }
@@ -109,7 +109,7 @@ export function parseRate(text: string): number {
   const unit = RATE_UNITS[match?.[2]?.toLowerCase() ?? '']
   const rate = match === null || unit === undefined ? Number.NaN : Math.round(Number(match[1]) * unit)
   if (!(rate >= 1 && Number.isSafeInteger(rate))) {
-    throw new UsageError(`"${text}" is not a rate: give bytes per second, for example 50MB or 20MiB`)
+    throw new UsageError(`"${text}" is not a rate: expected bytes per second, for example 50MB or 20MiB`)
   }
   return rate
 }
@@ -133,7 +133,7 @@ function escapedByte(sequence: string, text: string): number {
   if (sequence.startsWith('x')) return Number.parseInt(sequence.slice(1), 16)
   const byte = ESCAPES[sequence]
   if (byte === undefined)
-    throw new UsageError(`"\\${sequence}" in "${text}" is unknown: use \\n \\t \\r \\0 \\\\ or \\xHH`)
+    throw new UsageError(`Unknown escape sequence "\\${sequence}" in "${text}": use \\n \\t \\r \\0 \\\\ or \\xHH`)
   return byte
 }
 
@@ -142,7 +142,8 @@ const TIME_MS_MAX = 253_402_300_799_999
 
 function timeOf(digits: string): number {
   const timeMs = safeInteger(digits)
-  if (timeMs > TIME_MS_MAX) throw new UsageError(`@${digits} is later than the year 9999: give milliseconds since 1970`)
+  if (timeMs > TIME_MS_MAX)
+    throw new UsageError(`@${digits} is later than the year 9999: expected milliseconds since 1970`)
   return timeMs
 }
 

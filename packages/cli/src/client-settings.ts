@@ -35,7 +35,7 @@ export function clientSettings(pairs: readonly string[]): ClientSettings {
     ...pairs.map(parsePair).map(([name, value]) => {
       const read = Object.hasOwn(SETTINGS, name) ? SETTINGS[name] : undefined
       if (read !== undefined) return read(value)
-      throw new UsageError(`"${name}" is not a client setting: give one of ${Object.keys(SETTINGS).join(', ')}`)
+      throw new UsageError(`"${name}" is not a client setting: expected one of ${Object.keys(SETTINGS).join(', ')}`)
     }),
   )
 }
@@ -53,7 +53,7 @@ export async function fileSettings(context: CommandContext, path: string): Promi
   })
   const protocol = (values.get('security.protocol') ?? 'PLAINTEXT').toUpperCase()
   if (!PROTOCOLS.includes(protocol)) {
-    throw new UsageError(`Cannot use security.protocol=${protocol} of ${path}: give one of ${PROTOCOLS.join(', ')}`)
+    throw new UsageError(`Invalid security.protocol=${protocol} in ${path}: expected one of ${PROTOCOLS.join(', ')}`)
   }
   const readFile = (file: string): Buffer => disk.readFile(file)
   if (protocol.startsWith('SASL_')) plain.push({ sasl: await saslOf(values, { path, readFile, clock }) })
@@ -75,7 +75,7 @@ async function saslOf(
   const mechanism = MECHANISMS.find((one) => one === values.get('sasl.mechanism'))
   if (mechanism === undefined) {
     const known = [...MECHANISMS, OAUTH].join(', ')
-    throw new UsageError(`Cannot use "sasl.mechanism" of ${path}: give one of ${known}`)
+    throw new UsageError(`Invalid "sasl.mechanism" in ${path}: expected one of ${known}`)
   }
   const { options } = login ?? {}
   const [username, password] = [options?.get('username'), options?.get('password')]
@@ -85,7 +85,7 @@ async function saslOf(
   }
   const example =
     'org.apache.kafka.common.security.plain.PlainLoginModule required username="NAME" password="PASSWORD";'
-  throw new UsageError(`Cannot use "sasl.jaas.config" of ${path}: it needs the form ${example}`)
+  throw new UsageError(`Invalid "sasl.jaas.config" in ${path}: expected ${example}`)
 }
 
 /** A context whose clients use these settings unless others are given, and which accepts @NAME for a named cluster. */

@@ -13,7 +13,8 @@ export function changesOf(options: { set?: readonly string[]; unset?: readonly s
     .map(parsePair)
     .map(([name, value]): ConfigChange => ({ name, operation: 'set', value }))
   const unset = (options.unset ?? []).map((name): ConfigChange => ({ name, operation: 'delete', value: null }))
-  if (set.length + unset.length === 0) throw new UsageError('Nothing to alter: give --set NAME=VALUE or --unset NAME')
+  if (set.length + unset.length === 0)
+    throw new UsageError('Nothing to alter: specify --set NAME=VALUE or --unset NAME')
   return [...set, ...unset]
 }
 

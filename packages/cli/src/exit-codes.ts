@@ -66,7 +66,7 @@ export class CommandError extends Error {
 const ADVICE: Readonly<Record<string, string>> = {
   BrokersUnreachableError:
     'Is a broker running there? To start a broker: ottla start. To connect to another broker: --bootstrap HOST:PORT',
-  SECURITY_DISABLED: 'To switch access control on, set authorizer.class.name on all brokers (docs/operate/security.md)',
+  SECURITY_DISABLED: 'To enable ACLs, set authorizer.class.name on all brokers (docs/operate/security.md)',
 }
 
 /** The first known exit code of the error or of its causes. */

@@ -94,7 +94,9 @@ function escaped(bytes: Buffer): Uint8Array {
 function writerOf(part: string, format: string): PartWriter {
   const writer = WRITERS[part.slice(1)]
   if (writer === undefined)
-    throw new UsageError(`"${part}" in the format "${format}" is unknown. Known are:\n${FORMAT_HELP}`)
+    throw new UsageError(
+      `Unknown placeholder "${part}" in the format "${format}". Supported placeholders:\n${FORMAT_HELP}`,
+    )
   return writer
 }
 

@@ -41,7 +41,7 @@ export async function tokenSettings(login: JaasEntry | null, sources: ProviderSo
   if (url.protocol === 'file:') return { ...form, token: () => readFile(fileURLToPath(url)).toString('utf8').trim() }
   const needed = (name: string, option: string): string => {
     const value = (values.get(name) ?? options.get(option) ?? '').trim()
-    if (value === '') throw new UsageError(`Cannot log in with OAUTHBEARER: "${name}" is missing`)
+    if (value === '') throw new UsageError(`Cannot authenticate with OAUTHBEARER: "${name}" is missing`)
     return value
   }
   const { clientTls } = await import('@ottla/base/tls')
@@ -58,7 +58,7 @@ export async function tokenSettings(login: JaasEntry | null, sources: ProviderSo
 }
 
 function endpointOf(text: string): URL {
-  if (text === '') throw new UsageError(`Cannot log in with OAUTHBEARER: "${URL_SETTING}" is missing`)
+  if (text === '') throw new UsageError(`Cannot authenticate with OAUTHBEARER: "${URL_SETTING}" is missing`)
   try {
     return providerUrl(text)
   } catch (error) {

@@ -38,7 +38,7 @@ export function plainLines(options: LineOptions): LineParser {
   const unmarked = (bytes: Buffer): Buffer | null => (nullMarker !== null && bytes.equals(nullMarker) ? null : bytes)
   if (keySeparator === null && nullMarker === null) return (value) => ({ value, ...common })
   if (keySeparator === null) return (value) => ({ value: unmarked(value), ...common })
-  if (keySeparator.length === 0) throw new UsageError('The key separator is empty: give at least one character')
+  if (keySeparator.length === 0) throw new UsageError('The key separator must not be empty')
   return (line) => {
     const at = line.indexOf(keySeparator)
     if (at < 0) return { value: unmarked(line), ...common }
@@ -74,7 +74,7 @@ export function jsonLines(options: JsonOptions): LineParser {
       return null
     }
     if (fields['value'] === undefined)
-      throw new InputError(lineNumber, 'it has no "value"; to delete a key, give "value": null')
+      throw new InputError(lineNumber, 'it has no "value"; for a tombstone, use "value": null')
     const partition = partitionOf(options.partition ?? fields['partition'], lineNumber)
     const timestampMs = timestampOf(fields['timestamp'], lineNumber)
     const headers = [...options.headers, ...headersOf(fields['headers'], lineNumber)]
@@ -96,7 +96,7 @@ function isBlank(line: Buffer): boolean {
 
 function parseObject(line: Buffer, lineNumber: number): JsonObject {
   if (!isUtf8(line))
-    throw new InputError(lineNumber, 'it is not UTF-8; give its encoding, for example --encoding windows-1252')
+    throw new InputError(lineNumber, 'it is not UTF-8; specify its encoding, for example --encoding windows-1252')
   let parsed: unknown
   try {
     parsed = JSON.parse(line.toString('utf8'))
@@ -118,10 +118,7 @@ function knownFields(parsed: JsonObject, known: readonly string[], lineNumber: n
     const field = name.toLowerCase()
     if (!known.includes(field)) {
       const given = JSON.stringify(name)
-      throw new InputError(
-        lineNumber,
-        `${given} is not one of ${known.join(', ')}; to store other JSON, leave out --json`,
-      )
+      throw new InputError(lineNumber, `${given} is not one of ${known.join(', ')}; to store other JSON, omit --json`)
     }
     if (field in fields) throw new InputError(lineNumber, `it has "${field}" twice`)
     fields[field] = parsed[name]
@@ -135,7 +132,7 @@ function bytesOf(value: unknown, what: string, lineNumber: number): string | Buf
   if (value === undefined || value === null) return null
   if (typeof value === 'string') {
     if (value.isWellFormed()) return value
-    throw new InputError(lineNumber, `${what} has half a surrogate pair (\\ud800 to \\udfff without its other half)`)
+    throw new InputError(lineNumber, `${what} contains an unpaired surrogate (\\ud800 to \\udfff)`)
   }
   if (isObject(value) && typeof value['base64'] === 'string' && Object.keys(value).length === 1) {
     if (BASE64.test(value['base64'])) return Buffer.from(value['base64'], 'base64')

@@ -33,7 +33,7 @@ function decoderOf(encoding: string): TextDecoder {
     return new TextDecoder(encoding, { fatal: true })
   } catch {
     throw new UsageError(
-      `"${encoding}" is not a known encoding: give for example windows-1252, utf-16le, shift_jis, or ${RAW}`,
+      `"${encoding}" is not a known encoding: expected for example windows-1252, utf-16le, shift_jis, or ${RAW}`,
     )
   }
 }
@@ -83,7 +83,7 @@ function* decoded(bytes: Buffer | null, decoder: TextDecoder | null): Generator<
     const text = bytes === null ? decoder.decode() : decoder.decode(bytes, { stream: true })
     if (text.length > 0) yield Buffer.from(text)
   } catch (error) {
-    throw new CommandError(`The input is not valid ${decoder.encoding}: give another --encoding`, { cause: error })
+    throw new CommandError(`The input is not valid ${decoder.encoding}: specify another --encoding`, { cause: error })
   }
 }
 

@@ -21,15 +21,15 @@ export function parseReassignment(bytes: Buffer, path: string): PlannedReplicas[
   const rows = partitions.map((row: unknown, index) => {
     if (isPlanned(row)) return { topic: row.topic, partition: row.partition, replicas: row.replicas }
     const form = '{"topic": "orders", "partition": 0, "replicas": [1, 2]}'
-    throw new UsageError(`Cannot read ${path}: row ${index + 1} of "partitions" is not like ${form}`)
+    throw new UsageError(`Cannot read ${path}: row ${index + 1} of "partitions" does not have the form ${form}`)
   })
   const places = new Set<string>()
   for (const { topic, partition, replicas } of rows) {
     const place = `partition ${partition} of "${topic}"`
-    if (places.has(place)) throw new UsageError(`Cannot use ${path}: it has ${place} twice`)
+    if (places.has(place)) throw new UsageError(`Cannot use ${path}: it lists ${place} twice`)
     places.add(place)
     const twice = replicas.find((id, at) => replicas.indexOf(id) !== at)
-    if (twice !== undefined) throw new UsageError(`Cannot use ${path}: ${place} has broker ${twice} twice`)
+    if (twice !== undefined) throw new UsageError(`Cannot use ${path}: ${place} lists broker ${twice} twice`)
   }
   return rows
 }

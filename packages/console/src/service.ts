@@ -40,7 +40,7 @@ function addPages(routes: ServiceContext['routes']): void {
     const { path, method } = c.req
     const file = files.find(path)
     if (file === null) return c.notFound()
-    if (method !== 'GET') throw new HttpError(405, `${path} answers to GET`, { allow: ['GET', 'HEAD'] })
+    if (method !== 'GET') throw new HttpError(405, `${path} supports only GET`, { allow: ['GET', 'HEAD'] })
     const { contentType, etag, body, isMissing = false } = file
     const headers = { 'content-type': contentType, 'cache-control': 'no-cache' }
     if (isMissing) return c.body(body, 404, headers)

@@ -82,7 +82,8 @@ class JsonReader {
 
   whole(): JsonNode {
     const node = this.#node(0)
-    if (this.#at !== this.#text.length && !this.#hasEnded) throw new SyntaxError(`Text behind the end at ${this.#at}`)
+    if (this.#at !== this.#text.length && !this.#hasEnded)
+      throw new SyntaxError(`Unexpected trailing text at ${this.#at}`)
     return node
   }
 
@@ -104,7 +105,7 @@ class JsonReader {
     if (first === '"') return { kind: 'text', text: this.#string() }
     const word = this.#some(WORD)
     // Of a number that ends where the text was cut, more digits may follow.
-    if (this.#isCut && this.#at === this.#text.length) throw new SyntaxError('Cut within a value')
+    if (this.#isCut && this.#at === this.#text.length) throw new SyntaxError('Truncated within a value')
     return { kind: 'word', text: word }
   }
 
@@ -112,7 +113,7 @@ class JsonReader {
     this.#take(SPACE)
     const name = this.#string()
     this.#take(SPACE)
-    if (this.#text[this.#at] !== ':') throw new SyntaxError(`No colon at ${this.#at}`)
+    if (this.#text[this.#at] !== ':') throw new SyntaxError(`Expected a colon at ${this.#at}`)
     this.#at++
     return { name, value: this.#node(depth + 1) }
   }
@@ -130,7 +131,7 @@ class JsonReader {
       this.#take(SPACE)
       const next = this.#text[this.#at++]
       if (next === end) return { items, isCut: false }
-      if (next !== ',') throw new SyntaxError(`No comma at ${this.#at}`)
+      if (next !== ',') throw new SyntaxError(`Expected a comma at ${this.#at}`)
     }
   }
 
@@ -152,7 +153,7 @@ class JsonReader {
 
   #some(pattern: RegExp): string {
     const found = this.#take(pattern)
-    if (found === '') throw new SyntaxError(`Nothing known at ${this.#at}`)
+    if (found === '') throw new SyntaxError(`Unexpected token at ${this.#at}`)
     return found
   }
 

@@ -11,7 +11,7 @@ const BELOW_CLIENT_PORT = 1_000
 const LOWEST_PORT = 1_024
 
 const CLOSED =
-  'The console for the browser lets nobody in, as it has no login for OAUTHBEARER: add SCRAM-SHA-512 to sasl.enabled.mechanisms'
+  'The web console cannot authenticate users with OAUTHBEARER: add SCRAM-SHA-512 to sasl.enabled.mechanisms'
 
 /** Of several processes only the first does this. The result closes the port. */
 export async function announceConsole(
@@ -24,8 +24,11 @@ export async function announceConsole(
   const local = isWanted ? await listenLocally(host, localPort) : null
   const { config } = configFor(options)
   const url = consoleUrl(options, clientPort)
-  const place = url === null ? onlyHere(local === null ? null : localPort) : `The console for the browser is at ${url}`
-  options.ports?.logger?.info(lacksPasswords(config, listenerForUsers(config)) ? CLOSED : place)
+  const place = url === null ? onlyHere(local === null ? null : localPort) : `The web console is at ${url}`
+  const logger = options.ports?.logger
+  if (lacksPasswords(config, listenerForUsers(config)))
+    logger?.info(CLOSED, { event: 'console.authentication-unsupported' })
+  else logger?.info(place, { event: 'console.available' })
   return local ?? { [Symbol.dispose]() {} }
 }
 
@@ -49,7 +52,7 @@ async function listenLocally(host: HttpServices, port: number): Promise<Disposab
 
 function onlyHere(port: number | null): string {
   const place = port === null ? 'serves' : `is at http://${LOOPBACK}:${port}, for`
-  return `The console for the browser ${place} this machine only: set console.token to serve others`
+  return `The web console ${place} this machine only: set console.token to allow remote access`
 }
 
 /**

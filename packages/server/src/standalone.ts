@@ -50,7 +50,7 @@ export async function serveAlone(
 function entryNamed(name: string): ServiceEntry {
   const entry = SERVICES.find((one) => one.name === name)
   if (entry !== undefined) return entry
-  throw new ServiceError(`There is no service "${name}": give one of ${SERVICES.map((one) => one.name).join(', ')}`)
+  throw new ServiceError(`Unknown service "${name}": expected one of ${SERVICES.map((one) => one.name).join(', ')}`)
 }
 
 function checkSettings(entry: ServiceEntry, settings: StandaloneOptions['settings']): void {
@@ -62,7 +62,7 @@ function checkSettings(entry: ServiceEntry, settings: StandaloneOptions['setting
     throw new ServiceError(`The ${entry.name} has no setting "${unknown}": ${advice}`)
   }
   const token = `${entry.name}.token`
-  if (settings[token] === '') throw new ServiceError(`Cannot use ${token}: expected a text that is not empty`)
+  if (settings[token] === '') throw new ServiceError(`Invalid ${token}: must not be empty`)
 }
 
 async function answer(thread: ServiceThread, request: HttpRequest): Promise<HttpAnswer> {

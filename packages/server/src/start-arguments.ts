@@ -166,8 +166,10 @@ function argumentSettings(tokens: StartArguments['tokens'], logger: NodeLogger):
   )
   for (const [name, value] of settings) {
     if (!isSecret(name, value)) continue
-    const instead = 'write it to a configuration file, or to the environment (--env)'
-    logger.warn(`Other users of this machine can see ${name} among the arguments of this process: ${instead}`)
+    const instead = 'put it in a configuration file or in the environment (--env)'
+    logger.warn(`Other users of this machine can see ${name} in the command line of this process: ${instead}`, {
+      event: 'config.secret-in-arguments',
+    })
   }
   return Object.fromEntries(settings)
 }
@@ -176,12 +178,16 @@ function environmentSettings(foreignSettings: readonly string[], logger: NodeLog
   const { settings, others, misspelt } = settingsFromEnvironment(process.env, foreignSettings)
   const problems = Array.from(
     misspelt,
-    ([name, meant]) => `The variable ${name} names no setting: did you mean ${meant}?`,
+    ([name, meant]) => `The variable ${name} matches no setting: did you mean ${meant}?`,
   )
   if (problems.length > 0) throw new UsageError(problems.join('\n'))
   for (const name of others) {
-    if (seemsToProtect(name)) logger.warn(`The variable ${name} names no setting, so it protects nothing`)
-    else logger.info(`The variable ${name} names no setting`)
+    if (seemsToProtect(name))
+      logger.warn(
+        `The variable ${name} matches no setting and is ignored, although it looks like a security setting. Check its name`,
+        { event: 'config.security-variable-ignored' },
+      )
+    else logger.info(`The variable ${name} matches no setting and is ignored`, { event: 'config.variable-ignored' })
   }
   return settings
 }
@@ -189,7 +195,10 @@ function environmentSettings(foreignSettings: readonly string[], logger: NodeLog
 function readConfigFile(name: string, logger: NodeLogger): string {
   try {
     const { text, encoding } = decodeText(new NodeDisk().readFile(name))
-    if (encoding === 'windows-1252') logger.info(`"${name}" is no UTF-8: it is read as Latin-1, as Java does`)
+    if (encoding === 'windows-1252')
+      logger.info(`"${name}" is not valid UTF-8; reading it as Latin-1, as Java does`, {
+        event: 'config.read-as-latin1',
+      })
     return text
   } catch (error) {
     throw new UsageError((error as Error).message)
@@ -199,7 +208,7 @@ function readConfigFile(name: string, logger: NodeLogger): string {
 /** Kafka's tool has the users as arguments, which others on this machine can see. */
 function usersIn(name: string, logger: NodeLogger): string {
   if (!/^SCRAM[^=]*=/.test(name)) return readConfigFile(name, logger)
-  const instead = 'write this text to a file, and give its name, or set the variable OTTLA_ADD_SCRAM to it'
+  const instead = 'put this text in a file and pass the file name, or set the variable OTTLA_ADD_SCRAM'
   throw new UsageError(
     `Cannot use --add-scram with a password, as other users of this machine could see it: ${instead}`,
   )
@@ -207,15 +216,14 @@ function usersIn(name: string, logger: NodeLogger): string {
 
 function setting(option: string, text: string): [string, string] {
   const at = text.indexOf('=')
-  if (at <= 0) throw new UsageError(`Cannot use ${option} "${text}": it needs the form NAME=VALUE`)
+  if (at <= 0) throw new UsageError(`Invalid ${option} "${text}": expected NAME=VALUE`)
   return [text.slice(0, at).trim(), text.slice(at + 1).trim()]
 }
 
 function address(option: string, text: string): { host: string; port: number } {
   const match = /^(?:\[([^\]]+)\]|([^:]*)):(\d{1,5})$/.exec(text)
   const port = Number(match?.[3])
-  if (match === null || port > 65_535)
-    throw new UsageError(`Cannot use ${option} "${text}": it needs the form HOST:PORT`)
+  if (match === null || port > 65_535) throw new UsageError(`Invalid ${option} "${text}": expected HOST:PORT`)
   return { host: match[1] ?? match[2] ?? '', port }
 }
 

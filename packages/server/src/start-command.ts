@@ -68,16 +68,19 @@ async function run(given: StartOptions, { start, endsWithInput, announcement, se
     stopping.abort()
   }
   onTerminationSignal(stop, { process, timers: systemTimers })
-  if (endsWithInput) onInputEnd(() => stop('standard input has ended'))
+  if (endsWithInput) onInputEnd(() => stop('standard input was closed'))
   const logger = options.ports!.logger!
   const started = await start(options, stopping.signal).catch((error) => {
     if (error !== stopping.signal.reason) throw error
     return null
   })
-  if (started === null) return logger.info(`Stopped during the start: ${await stopped.promise}`)
+  if (started === null)
+    return logger.info(`Stopped during startup: ${await stopped.promise}`, { event: 'server.startup-interrupted' })
   const all = 'brokers' in started ? started.brokers : [started]
   for (const { key, reason, isWarning = false } of all[0]!.ignoredSettings) {
-    logger[isWarning ? 'warn' : 'info'](`The setting ${key} has no effect: ${reason}`)
+    logger[isWarning ? 'warn' : 'info'](`The setting ${key} has no effect: ${reason}`, {
+      event: 'config.setting-ignored',
+    })
   }
   for (const { httpPort } of all) {
     if (httpPort !== null) process.stdout.write(`admin ${httpUrl(options.http!, httpPort)}\n`)
@@ -92,7 +95,7 @@ async function run(given: StartOptions, { start, endsWithInput, announcement, se
       ? await announceConsole(given, { ...brokers, host })
       : null
     const signal = await Promise.race([stopped.promise, started.failed])
-    logger.info(`Stopping: ${signal}`)
+    logger.info(`Stopping: ${signal}`, { event: 'server.stopping' })
   } finally {
     // First the services: their open requests would delay the shutdown of the brokers.
     await host[Symbol.asyncDispose]()
@@ -132,8 +135,8 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
   const brokers = brokersAsked(values.brokers, options)
   const held = brokersFor(brokers, options, new NodeDisk())
   if (held > brokers) {
-    const message = `The directory has data of ${held} brokers, and ${brokers} start: what only the others have is offline`
-    options.ports!.logger!.warn(`${message}. To start all: --brokers ${held}`)
+    const message = `The directory contains data of ${held} brokers, but only ${brokers} will start: partitions stored only on the others are offline`
+    options.ports!.logger!.warn(`${message}. To start all: --brokers ${held}`, { event: 'server.brokers-omitted' })
   }
   if (values['in-process'] === true || brokers === 1) {
     const { LocalCluster } = await import('@ottla/broker/local-cluster')
@@ -165,7 +168,7 @@ async function withStoreThread(options: StartOptions, thread: StoreThread): Prom
 function brokersAsked(text: string, options: StartOptions): number {
   if (text === 'auto') return brokersFor(availableCores(), options, new NodeDisk())
   if (/^[1-9]\d{0,2}$/.test(text) && Number(text) <= BROKERS_MAX) return Number(text)
-  throw new UsageError(`Cannot use --brokers "${text}": it needs a number from 1 to ${BROKERS_MAX}, or "auto"`)
+  throw new UsageError(`Invalid --brokers "${text}": expected a number from 1 to ${BROKERS_MAX}, or "auto"`)
 }
 
 /**

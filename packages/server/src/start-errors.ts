@@ -32,7 +32,7 @@ export function explained(error: unknown): Explanation {
   const isExpected = EXPECTED.some((kind) => error instanceof kind)
   const text = String(isExpected ? (error as Error).message : (error as Error).stack)
   if (error instanceof NetworkError && error.code === 'EADDRINUSE') {
-    return { text: `${text}. Stop the program that uses this port, or choose another port.`, exitCode: 1 }
+    return { text: `${text}. Stop the process that uses this port, or choose another port.`, exitCode: 1 }
   }
   return { text, exitCode: error instanceof ConfigError ? 2 : 1 }
 }

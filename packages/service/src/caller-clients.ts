@@ -107,13 +107,13 @@ export class CallerClients implements AsyncDisposable {
     const isNew = ({ user, mechanism }: Entry): boolean =>
       user.login !== null && mechanism === null && block(user.caller) === block(caller)
     if (this.#entries.values().filter(isNew).toArray().length < NEW_LOGINS_MAX) return
-    throw new HttpError(429, `${NEW_LOGINS_MAX} users log in from this address already: try again`)
+    throw new HttpError(429, `${NEW_LOGINS_MAX} authentications from this address are already in progress: try again`)
   }
 
   #makeRoom(): void {
     const left = this.#entries.entries().find(([, { requests }]) => requests === 0)
     if (left === undefined)
-      throw new HttpError(503, `The ${this.#service} serves ${USERS_MAX} users already: try again later`)
+      throw new HttpError(503, `The ${this.#service} has reached its limit of ${USERS_MAX} users: try again later`)
     this.#end(...left)
   }
 

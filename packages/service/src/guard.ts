@@ -51,21 +51,21 @@ export function guard(request: ServiceRequest, rules: AccessRules): Login | null
   refuseWithoutCertificate(rules)
   if (cluster.lacksPasswords === true) {
     const advice = 'add SCRAM-SHA-512 to sasl.enabled.mechanisms'
-    throw new HttpError(403, `The ${name} has no login for the mechanisms of the brokers: ${advice}`)
+    throw new HttpError(403, `The ${name} supports none of the brokers' SASL mechanisms: ${advice}`)
   }
   const login = basicLogin(request.headers['authorization'])
   if (cluster.mechanisms.length > 0) {
-    if (login === null) throw new HttpError(401, 'Log in with a user of the cluster')
+    if (login === null) throw new HttpError(401, 'Log in as a user of the cluster')
     return login
   }
   if (token !== null) {
     const given = tokenOf(request.headers['authorization']) ?? login?.password
     if (given !== undefined && given !== '' && isSame(given, token)) return null
-    throw new HttpError(401, `Log in with the token of the ${name} as password, and any name`)
+    throw new HttpError(401, `Log in with any user name, and the ${name} token as the password`)
   }
   if (!request.isLocal) {
-    const advice = `set ${name}.token, or give the cluster logins, or open it at 127.0.0.1 on the machine of the broker`
-    throw new HttpError(403, `The ${name} is not served to other machines without a login: ${advice}`)
+    const advice = `set ${name}.token, enable SASL on the cluster, or open it at 127.0.0.1 on the broker's machine`
+    throw new HttpError(403, `The ${name} requires authentication for remote access: ${advice}`)
   }
   refuseForwarded(request.headers, name)
   refuseHiddenProxy(request, name)
@@ -84,11 +84,11 @@ function refuseOtherSites({ headers, method, body }: ServiceRequest): void {
   const isNavigation = headers['sec-fetch-mode'] === 'navigate' && headers['sec-fetch-dest'] === 'document'
   const isSafe = method === 'GET' || method === 'HEAD'
   if (site !== undefined && site !== 'same-origin' && site !== 'none' && !(isNavigation && isSafe)) {
-    throw new HttpError(403, 'Another site has sent this request')
+    throw new HttpError(403, 'Cross-site requests are not allowed')
   }
   const origin = headers['origin']
   if (site === undefined && origin !== undefined && hostOf(origin) !== headers['host']) {
-    throw new HttpError(403, `The site ${origin} has sent this request`)
+    throw new HttpError(403, `Cross-site requests from ${origin} are not allowed`)
   }
   // Browsers send other types from other sites without asking.
   if (!isSafe && body.length > 0 && !/^application\/json\b/i.test(headers['content-type'] ?? '')) {
@@ -100,7 +100,7 @@ function refuseOtherSites({ headers, method, body }: ServiceRequest): void {
 function refuseWithoutCertificate({ cluster: { lacksCertificate, bootstrap } }: AccessRules): void {
   if (lacksCertificate !== true) return
   const place = `https://${bootstrap.split(',')[0]}`
-  throw new HttpError(403, `The brokers want a certificate of each client: open ${place} with one in the browser`)
+  throw new HttpError(403, `The brokers require a client certificate: open ${place} in a browser that has one`)
 }
 
 /** A proxy on this machine makes each caller look as one on this machine. Many proxies say for whom they ask, or that they are one. */
@@ -110,8 +110,11 @@ function refuseForwarded(headers: ServiceRequest['headers'], service: string): v
   const foreign = callers.map((caller) => caller.trim()).find((caller) => caller !== '' && !THIS_MACHINE.test(caller))
   if (foreign === undefined && headers['via'] === undefined) return
   if (foreign === undefined)
-    throw new HttpError(403, `A proxy has sent this request: set ${service}.token to let it in`)
-  throw new HttpError(403, `A proxy asks for ${foreign}, which is another machine: set ${service}.token to let it in`)
+    throw new HttpError(403, `The request came through a proxy: set ${service}.token to allow this`)
+  throw new HttpError(
+    403,
+    `The request was proxied for the remote address ${foreign}: set ${service}.token to allow this`,
+  )
 }
 
 /**
@@ -123,14 +126,14 @@ function refuseHiddenProxy({ headers, url }: ServiceRequest, service: string): v
   const page = headers['origin'] ?? headers['referer']
   const isFromOwnPage = site === 'same-origin' || (site === undefined && url.startsWith('/api/'))
   if (!isFromOwnPage || page === undefined || hostOf(page) === headers['host']) return
-  throw new HttpError(403, `A proxy for ${hostOf(page)} has sent this request: set ${service}.token to let it in`)
+  throw new HttpError(403, `The request came through a proxy for ${hostOf(page)}: set ${service}.token to allow this`)
 }
 
 function refuseForeignHost(host: string, service: string): void {
   const name = host.replace(/:\d+$/, '')
   if (LOCAL_NAME.test(name)) return
   const advice = `open it by its address or as localhost; for a proxy set ${service}.token`
-  throw new HttpError(403, `The ${service} does not answer to the name ${name}: ${advice}`)
+  throw new HttpError(403, `The ${service} does not accept the host name ${name}: ${advice}`)
 }
 
 function hostOf(origin: string): string | null {

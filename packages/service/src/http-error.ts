@@ -75,7 +75,7 @@ export function httpErrorOf(error: unknown): HttpError {
     return new HttpError(statusOf(cause.error), cause.message, { code: cause.error, cause })
   }
   if (isAboutCertificates(cause)) {
-    const message = `The service and the brokers do not accept each other's certificates: ${cause.message}`
+    const message = `The TLS handshake between the service and the brokers failed: ${cause.message}`
     return new HttpError(502, message, { cause })
   }
   const [, status = 500] = STATUS_OF_KIND.find(([kind]) => cause instanceof kind) ?? []

@@ -45,7 +45,7 @@ export class ServiceRuntime implements AsyncDisposable {
     this.#logger = logger
     this.#metrics = new ServiceMetrics(config.name)
     this.#routes.notFound(({ req }) => {
-      throw new HttpError(404, `There is no ${req.path}`)
+      throw new HttpError(404, `Not found: ${req.path}`)
     })
     this.#routes.onError((error) => {
       // From hono's own middleware. All other errors are for `answer`.
@@ -63,8 +63,8 @@ export class ServiceRuntime implements AsyncDisposable {
       if (answer.status === 500 && !gone.aborted) {
         const fields = { request: `${request.method} ${request.url.split('?', 1)[0]}`, error }
         this.#logger.error(
-          `A request to the ${this.#config.name} failed: if this repeats, please report this error`,
-          fields,
+          `A request to the ${this.#config.name} failed unexpectedly. If this recurs, please report it as a bug`,
+          { event: 'service.request-failed', ...fields },
         )
       }
       return answer
@@ -108,7 +108,7 @@ function fetchRequestOf({ method, url, headers, body }: ServiceRequest, signal: 
   if (method === 'TRACE') throw new HttpError(405, 'TRACE is not supported')
   // Some proxies send the whole URL. A path may begin with two slashes, and names no host then.
   const parsed = URL.parse(url.startsWith('/') ? ORIGIN + url : url, ORIGIN)
-  if (parsed === null) throw new HttpError(400, 'The address of the request cannot be read')
+  if (parsed === null) throw new HttpError(400, 'The request URL is malformed')
   // The HTTP server leaves out the body for HEAD, and needs it for the header content-length.
   const init = { method: method === 'HEAD' ? 'GET' : method, headers, body: body.length === 0 ? null : body, signal }
   return new Request(`${ORIGIN}${parsed.pathname}${parsed.search}`, init)

@@ -17,6 +17,6 @@ export class ServiceSettings {
   boolean(name: string): boolean {
     const text = this.text(name) ?? 'false'
     if (/^(true|false)$/i.test(text)) return text.toLowerCase() === 'true'
-    throw new Error(`Cannot use ${this.#service}.${name}=${text}: expected true or false`)
+    throw new Error(`Invalid ${this.#service}.${name}=${text}: expected true or false`)
   }
 }

@@ -241,11 +241,11 @@ export class Execution {
     if (gone.length === 0) {
       return new CommandError(
         `The remaining partitions have no leader to copy from: ${[...leaderless].join(', ')}\n` +
-          'Start a broker that has their records',
+          'Start a broker that hosts one of their replicas',
       )
     }
     return new CommandError(
-      `The remaining moves wait for brokers that are not running: ${gone.join(', ')}\n` +
+      `The remaining moves are waiting for brokers that are not running: ${gone.join(', ')}\n` +
         `Start them, or move their replicas to other brokers: ottla cluster drain ${gone[0]} --execute`,
     )
   }

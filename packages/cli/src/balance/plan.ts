@@ -98,18 +98,18 @@ function drain(placement: Placement, { partitions }: ClusterState, drained: numb
     const help =
       inSync.length > 0
         ? 'try again when another replica is in sync'
-        : 'start another broker, or give its topic fewer replicas with ottla cluster reassign'
+        : 'start another broker, or reduce the replication factor of its topic with ottla cluster reassign'
     const reason =
       lack === null
         ? `has ${replicas.length} replicas, and no other broker can take this one: ${help}`
-        : `has ${bytesText(partitions[index]!.bytes)}, and broker ${lack.broker}, which has the most room for it, lacks ` +
-          `${bytesText(lack.bytes)} (a tenth of each disk is kept free): make room there, or start another broker`
+        : `has ${bytesText(partitions[index]!.bytes)}, and broker ${lack.broker}, which has the most free space for it, lacks ` +
+          `${bytesText(lack.bytes)} (a tenth of each disk is reserved): free up space there, or start another broker`
     throw new TooFewBrokersError(`Cannot drain broker ${drained}: "${topic}-${partition}" ${reason}`)
   }
 }
 
 function moveOf({ topic, partition, replicas, bytes }: BalancedPartition, to: readonly number[]): Move[] {
-  assert(to.length === replicas.length && new Set(to).size === to.length, 'A plan keeps the number of replicas')
+  assert(to.length === replicas.length && new Set(to).size === to.length, 'A plan preserves the replication factor')
   if (replicas.every((id, i) => id === to[i])) return []
   const added = to.filter((id) => !replicas.includes(id)).length
   return [{ topic, partition, from: replicas, to, bytes: bytes * added }]

@@ -34,7 +34,7 @@ export class BalanceProgress {
     if (nowMs - this.#troubleMs < TROUBLE_INTERVAL_MS) return
     this.#troubleMs = nowMs
     this.clear()
-    this.#streams.writeError(`${errorText(error)}\nWaiting until this has passed, for an hour at most.\n`)
+    this.#streams.writeError(`${errorText(error)}\nRetrying for up to an hour.\n`)
   }
 
   update(progress: MoveProgress): void {

@@ -54,8 +54,8 @@ function leftText(brokers: readonly number[]): string {
   const settings = ['leader', 'follower'].map((role) => `--unset ${role}.replication.throttled.rate`).join(' ')
   const removals = brokers.map((id) => `  ottla broker alter ${id} ${settings}\n`).join('')
   return (
-    `These brokers are not running, and keep the throttle in their settings: ${brokers.join(', ')}. It slows nothing down.\n` +
-    `The next ottla cluster balance --execute removes it. To remove it when they run:\n${removals}`
+    `These brokers are not running, so their throttle rate is still configured: ${brokers.join(', ')}. It applies to no replica.\n` +
+    `The next ottla cluster balance --execute removes it. To remove it manually once they are running:\n${removals}`
   )
 }
 
@@ -65,10 +65,10 @@ function restText(
   { again, bytesPerSecond }: { readonly again: string; readonly bytesPerSecond: number | null },
 ): string | null {
   if (movesDone === moves) {
-    return isThrottled ? `All moves are done, but their throttle stays. To remove it: ${again}\n` : null
+    return isThrottled ? `All moves are done, but their throttle is still set. To remove it: ${again}\n` : null
   }
   const done = `${movesDone} of ${moves} moves are done; ${runningMoves} continue in the cluster`
   if (!isThrottled) return `${done}, without a throttle. To finish: ${again}\n`
   const throttled = `${again} --throttle ${bytesPerSecond}`
-  return `${done}, and their throttle stays. To finish and remove the throttle at the end: ${throttled}\nTo finish without a throttle: ${again}\n`
+  return `${done}, and their throttle is still set. To finish and remove the throttle at the end: ${throttled}\nTo finish without a throttle: ${again}\n`
 }

@@ -68,8 +68,9 @@ export async function list(
 export async function add(context: CommandContext, principal: string, options: RightsOptions): Promise<void> {
   const resources = resourcesOf(options)
   const rights = rightsOf(options)
-  if (resources.length === 0) throw new UsageError('Say for what: --topic, --group, --transactional-id or --cluster')
-  if (rights.length === 0) throw new UsageError('Say what is allowed or denied: --allow or --deny OPERATION')
+  if (resources.length === 0)
+    throw new UsageError('Specify a resource: --topic, --group, --transactional-id or --cluster')
+  if (rights.length === 0) throw new UsageError('Specify an operation: --allow or --deny OPERATION')
   const whom = { principal: principalOf(principal), host: options.host ?? '*' }
   const acls = resources.flatMap((resource) => rights.map((right) => checked({ ...whom, ...resource, ...right })))
   const notes = new Set(acls.map(checkedAcl).filter((note) => note !== null))
@@ -109,7 +110,7 @@ export async function remove(
   )
   await show(context, [...removed.values()], options)
   if (options.dryRun === true) context.streams.writeError(NOTHING_DELETED)
-  else if (removed.size === 0) context.streams.writeError('No entry matches: nothing was removed.\n')
+  else if (removed.size === 0) context.streams.writeError('No ACL matches: nothing was removed.\n')
 }
 
 function resourcesOf(options: ResourceOptions): Resource[] {
@@ -144,7 +145,7 @@ function checked(acl: Acl): Acl {
 }
 
 function principalOf(text: string): string {
-  if (!text.includes(':')) throw new UsageError(`"${text}" is not a principal: give User:${text}`)
+  if (!text.includes(':')) throw new UsageError(`"${text}" is not a principal: use User:${text}`)
   return text
 }
 
@@ -180,20 +181,21 @@ export function checkedAcl({ principal, host, ...resource }: Acl): string | null
 
 function noteOfStar(principal: string): string | null {
   if (principal === 'User:*' || !principal.includes('*')) return null
-  return `"${principal}" is taken as one user, and has a star. Users have no patterns: give each by name, or User:* for everybody\n`
+  return `"${principal}" is treated as one user, although it contains a wildcard. Principals do not support patterns: name each user, or use User:* for all users\n`
 }
 
 function checkPrincipal(principal: string): void {
   const name = principal.slice(principal.indexOf(':') + 1)
-  if (!principal.startsWith('User:')) throw new UsageError(`No client is called "${principal}": give User:${name}`)
-  if (name === '') throw new UsageError(`"${principal}" has no name: give for example User:alice`)
-  if (/,\s*User:/i.test(name)) throw new UsageError(`"${principal}" has several principals: give one in each command`)
+  if (!principal.startsWith('User:')) throw new UsageError(`"${principal}" matches no client: use User:${name}`)
+  if (name === '') throw new UsageError(`"${principal}" has no name: expected for example User:alice`)
+  if (/,\s*User:/i.test(name))
+    throw new UsageError(`"${principal}" contains several principals: specify one per command`)
 }
 
 function checkHost(host: string): void {
   const isAddress = IPV4.test(host) && host.split(/[./]/).every((part) => Number(part) <= 255)
   if (host === EVERY || isAddress || IPV6.test(host)) return
-  throw new UsageError(`--host ${host} is no address: give an IP address, or a range such as 10.0.0.0/8`)
+  throw new UsageError(`Invalid --host ${host}: expected an IP address, or a range such as 10.0.0.0/8`)
 }
 
 function checkName({ resourceType, resourceName: name, patternType }: Omit<Acl, 'principal' | 'host'>): string | null {
@@ -203,20 +205,23 @@ function checkName({ resourceType, resourceName: name, patternType }: Omit<Acl, 
   if (name === EVERY) {
     if (!isPrefix) return null
     throw new UsageError(
-      `With --prefix, ${option} '*' applies to names that begin with a star: for all names, give it without --prefix, in a command of its own`,
+      `With --prefix, ${option} '*' matches names that begin with a literal asterisk: to match all names, use it without --prefix in a separate command`,
     )
   }
-  const said = `"${name}" is taken as ${isPrefix ? 'the beginning of a name' : 'one name'}`
+  const said = `"${name}" is treated as ${isPrefix ? 'a literal prefix' : 'one literal name'}`
   const start = name.replace(/\*+$/, '')
   const meant =
     start === '' || start === '.'
       ? `for all names: ${option} '*'`
       : `for names that begin with ${start}: ${option} ${start} --prefix`
-  if (resourceType !== 'topic') return name === start ? null : `${said}, and has a star. Perhaps you mean, ${meant}\n`
+  if (resourceType !== 'topic')
+    return name === start ? null : `${said}, although it contains an asterisk. Perhaps you mean, ${meant}\n`
   if (TOPIC_NAME.test(name)) return null
   if (name !== start && (start === '' || TOPIC_NAME.test(start))) {
-    throw new UsageError(`${said}, and no topic has a star in its name; ${meant}`)
+    throw new UsageError(`${said}, and topic names cannot contain an asterisk; ${meant}`)
   }
   if (name.includes(',')) throw new UsageError(`${said}: for several topics, repeat ${option}`)
-  throw new UsageError(`${said}, which no topic can have: only ASCII letters, digits, ".", "_" and "-" are possible`)
+  throw new UsageError(
+    `${said}, which is invalid for a topic: only ASCII letters, digits, ".", "_" and "-" are allowed`,
+  )
 }

@@ -70,7 +70,7 @@ async function onlyOtherCluster(source: BucketAccess, own: string | null): Promi
   if (others.length > 1)
     throw new UsageError(`The object store has several clusters. Choose one with --cluster: ${others.join(', ')}`)
   throw new NotFoundError(
-    'The object store has no topics of another cluster. Check the bucket and its prefix, or give --from or --cluster',
+    'The object store has no topics of another cluster. Check the bucket and its prefix, or specify --from or --cluster',
   )
 }
 
@@ -85,7 +85,7 @@ async function attachmentOf(
   const least = Math.max(descriptor?.partitions ?? 1, (stored.at(-1) ?? 0) + 1)
   if (name === undefined || (descriptor === null && options.partitions === undefined)) {
     throw new UsageError(
-      `The object store has no description of topic ${topicId}: give --as NAME and --partitions N (at least ${least})`,
+      `The object store has no descriptor for topic ${topicId}: specify --as NAME and --partitions N (at least ${least})`,
     )
   }
   const { partitions = least, replicationFactor = descriptor?.replicationFactor } = options
@@ -112,7 +112,7 @@ export async function restore(
 ): Promise<void> {
   const parsed = keys.map((key) => PARTITION_KEY.exec(key)?.slice(1) ?? [])
   if (parsed.some(({ length }) => length === 0) || new Set(parsed.map((parts) => `${parts.slice(0, 3)}`)).size > 1) {
-    throw new UsageError('Give keys of one partition, as "ottla bucket quarantine" shows them')
+    throw new UsageError('Specify keys of one partition, as "ottla bucket quarantine" shows them')
   }
   const [oldClusterId, topicId, index] = parsed[0] as [string, string, string]
   await using access = await openBucket(context, store)

@@ -65,7 +65,7 @@ function checkEmpty({ snapshot: { state, running }, plan: { kept, leaderless } }
   if (count === leaderless.length) {
     throw new CommandError(
       `Broker ${drained} still has replicas of ${count} partitions that have no leader to copy from: ` +
-        `${leaderless.map(keyOf).join(', ')}\nStart a broker that has their records, or delete their topics`,
+        `${leaderless.map(keyOf).join(', ')}\nStart a broker that hosts one of their replicas, or delete their topics`,
     )
   }
   throw new CommandError(

@@ -25,7 +25,7 @@ export async function elect(
     async (mayBeDone) => {
       // The brokers do not tell the leaders that they have elected before.
       if (mayBeDone)
-        context.streams.writeError('An answer was lost. More leaders may have been elected than this says.\n')
+        context.streams.writeError('A response was lost. More leaders may have been elected than are reported here.\n')
       return await electLeaders(client, election, { signal, ...partitions })
     },
     { signal },

@@ -23,9 +23,11 @@ export async function consumeShared(
 ): Promise<void> {
   const write = writerOf(options, context)
   const given = Object.entries(OF_THE_GROUP).find(([name]) => options[name as keyof typeof OF_THE_GROUP] !== undefined)
-  if (given !== undefined) throw new UsageError(`A share group does not need ${given[1]}: leave it out with --share`)
+  if (given !== undefined) throw new UsageError(`${given[1]} cannot be used with --share`)
   if (options.from !== 'beginning')
-    throw new UsageError('The setting share.auto.offset.reset of the group says where it begins: leave out --from')
+    throw new UsageError(
+      '--from cannot be used with --share: the group setting share.auto.offset.reset determines the start offset',
+    )
   const { share: group, count: countMax = Number.POSITIVE_INFINITY } = options
   if (countMax === 0) return
   await using client = await context.openClient(options.bootstrap)

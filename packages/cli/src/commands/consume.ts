@@ -58,7 +58,8 @@ async function readPartitions(
   const write = writerOf(options, context)
   if (options.protocol !== undefined || options.commitEvery !== undefined)
     throw new UsageError('--protocol and --commit-every need --group')
-  if (options.follow === true && options.until !== undefined) throw new UsageError('Give --follow or --until, not both')
+  if (options.follow === true && options.until !== undefined)
+    throw new UsageError('Specify --follow or --until, not both')
   const from = parsePosition(options.from)
   const until = options.follow === true ? null : parsePosition(options.until ?? 'end')
   const partitions = options.partitions === undefined ? null : parsePartitions(options.partitions)
@@ -72,7 +73,9 @@ async function readPartitions(
     const ranges = await rangesOf(client, selection, lookUp)
     const isEmpty = ranges.every(({ from: start, until: stop }) => start === stop)
     if (from.kind === 'time' && from.timeMs > context.clock.wallMs() && isEmpty)
-      context.streams.writeError(`${formatIsoTime(from.timeMs)} is in the future, and no record is as new.\n`)
+      context.streams.writeError(
+        `${formatIsoTime(from.timeMs)} is in the future, and no record has such a timestamp.\n`,
+      )
     const { count: countMax = Number.POSITIVE_INFINITY } = options
     const added = options.follow === true && partitions === null ? topics : []
     const batches = batchesOf(context, client, { ranges, options, progress, added })
@@ -120,11 +123,13 @@ async function readAsMember(
   const write = writerOf(options, context)
   const { group, protocol = 'auto', commitEvery, count: countMax = Number.POSITIVE_INFINITY } = options
   if (options.until !== undefined || options.partitions !== undefined)
-    throw new UsageError('With --group the group assigns the partitions: leave out --partitions and --until')
+    throw new UsageError(
+      '--partitions and --until cannot be used with --group, because the group assigns the partitions',
+    )
   const { kind: from } = parsePosition(options.from)
   if (from !== 'beginning' && from !== 'end')
     throw new UsageError(
-      'With --group, --from applies only to partitions without a committed offset: give beginning or end',
+      'With --group, --from applies only to partitions without a committed offset: specify beginning or end',
     )
   const autoCommit = commitEvery === undefined ? {} : { autoCommit: { everyMs: commitEvery } }
   await using client = await context.openClient(options.bootstrap)
@@ -157,7 +162,8 @@ export async function untilInterrupted(context: CommandContext, act: () => Promi
 
 /** A program gets the bytes as they are, and a terminal obeys none of them. */
 export function writerOf(options: ConsumeOptions, { streams }: CommandContext): RecordWriter {
-  if (options.json === true && options.format !== undefined) throw new UsageError('Give --json or --format, not both')
+  if (options.json === true && options.format !== undefined)
+    throw new UsageError('Specify --json or --format, not both')
   const escapes = streams.outputIsTerminal
   if (options.json === true) return escapes ? writeEscapedJson : writeJson
   return compileFormat(options.format ?? '%v\\n', { escapes })
@@ -278,8 +284,8 @@ async function watch(
     const blocked = reader.isWaiting ? blockedPlaces(consumer) : ''
     if (!signal.aborted && blocked !== '' && blocked === before && blocked !== told) {
       tell(
-        `Waiting for the end of open transactions, from these offsets on: ${blocked}\n` +
-          'To read without waiting, also records of open and aborted transactions: --isolation read_uncommitted\n',
+        `Waiting for open transactions to end, at these offsets: ${blocked}\n` +
+          'To read without waiting, including records of open and aborted transactions: --isolation read_uncommitted\n',
       )
       told = blocked
     }

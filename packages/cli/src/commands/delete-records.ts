@@ -44,7 +44,7 @@ export async function deleteBefore(
 ): Promise<void> {
   const position = parsePosition(options.before)
   if (position.kind === 'beginning' || position.kind === 'before-end')
-    throw new UsageError(`--before ${options.before}: give end, an offset, an ISO time or @milliseconds`)
+    throw new UsageError(`--before ${options.before}: expected end, an offset, an ISO time or @milliseconds`)
   const partitions = options.partitions === undefined ? null : parsePartitions(options.partitions)
   await using client = await context.openClient(options.bootstrap)
   const places = await resolvePartitions(client, [{ topic, partitions }], context.signal)
@@ -92,7 +92,7 @@ function refuseFuture(deletions: readonly Deletion[], timeMs: number, nowMs: num
   if (timeMs <= nowMs + CLOCK_DIFFERENCE_MS_MAX) return
   if (!deletions.some(({ began, begins, ends }) => begins === ends && began < ends)) return
   throw new UsageError(
-    `${formatIsoTime(timeMs)} is in the future, so no record would be left: to delete all records, give --before end`,
+    `${formatIsoTime(timeMs)} is in the future, so no record would be left: to delete all records, use --before end`,
   )
 }
 
@@ -100,7 +100,7 @@ function refuseBeyondEnd(deletions: readonly Deletion[]): void {
   const beyond = deletions.filter(({ begins, ends }) => begins > ends)
   if (beyond.length === 0) return
   const places = beyond.map(({ partition, ends }) => `partition ${partition} ends at ${ends}`).join(', ')
-  throw new CommandError(`Nothing was deleted, because the offset lies behind the end: ${places}`)
+  throw new CommandError(`Nothing was deleted, because the offset is beyond the end: ${places}`)
 }
 
 /** Returns what was deleted. After a failure the partitions themselves tell it. */

@@ -62,7 +62,7 @@ export async function describe(
     const beyond = partitions.filter(({ committed, end }) => committed !== null && end !== null && committed > end)
     if (beyond.length > 0)
       context.streams.writeError(
-        `Records were lost, or the log was replaced: group "${group}" has read further than these partitions go: ` +
+        `Records were lost, or the log was replaced: group "${group}" has committed offsets beyond the end of these partitions: ` +
           `${beyond.map(({ topic, partition }) => `${topic}:${partition}`).join(', ')}\n`,
       )
   }

@@ -40,7 +40,7 @@ export interface FindOptions extends BrokerOptions {
 }
 
 export async function findHanging(context: CommandContext, options: FindOptions): Promise<void> {
-  if (options.broker === undefined && options.topic === undefined) throw new UsageError('Give --broker or --topic')
+  if (options.broker === undefined && options.topic === undefined) throw new UsageError('Specify --broker or --topic')
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
   const partitions = await partitionsToSearch(client, options, signal)
@@ -67,7 +67,8 @@ export async function abort(
   options: BrokerOptions & { startOffset: number; execute?: boolean; json?: boolean },
 ): Promise<void> {
   const { topic, partitions } = parseTopicPartitions(place)
-  if (partitions?.length !== 1) throw new UsageError(`"${place}" is not one partition: give for example orders:0`)
+  if (partitions?.length !== 1)
+    throw new UsageError(`"${place}" is not a single partition: expected for example orders:0`)
   const { startOffset, execute: isExecuted = false, json: isJson = false } = options
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
@@ -111,7 +112,7 @@ async function hangingAt(
   const [hanging] = await withoutCoordinator(client, [transaction], { signal })
   if (hanging !== undefined) return hanging
   throw new CommandError(
-    `The transaction of producer ${transaction.producerId} does not hang: its coordinator will end it. See ottla transaction list`,
+    `The transaction of producer ${transaction.producerId} is not hanging: its coordinator will end it. See ottla transaction list`,
   )
 }
 
@@ -214,5 +215,5 @@ async function requireCoordinators(client: Client, signal: AbortSignal): Promise
   const missing = topic?.partitions.find(({ leader }) => leader < 0)
   if (missing === undefined) return
   const name = `${COORDINATORS_TOPIC}-${missing.partition}`
-  throw new CommandError(`Cannot tell which transactions hang: partition "${name}" has no leader`)
+  throw new CommandError(`Cannot determine which transactions are hanging: partition "${name}" has no leader`)
 }

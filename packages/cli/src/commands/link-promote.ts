@@ -105,8 +105,7 @@ async function endCopies(promotion: Promotion, modes: ReadonlyMap<string, string
   for (let left = [...modes.keys()]; ; ) {
     const links = await linksOf(promotion, left)
     const mirrors = new Set(left.filter((topic) => links.get(topic) === link))
-    for (const topic of left)
-      if (!mirrors.has(topic)) await print(context, `Promoted ${topic}: it takes records now.\n`)
+    for (const topic of left) if (!mirrors.has(topic)) await print(context, `Promoted ${topic}: it is now writable.\n`)
     left = [...mirrors]
     if (left.length === 0) return
     const states = (await statesOf(promotion)).filter(({ topic }) => mirrors.has(topic))

@@ -60,22 +60,24 @@ export async function create(context: CommandContext, name: string, options: Cre
   const { topics: found, denied, uncertain } = await surveySource(source, patterns, { signal })
   const missing = unaccepted([...denied, ...(await deniedRequests(source, found, { ...options, signal }))], options)
   if (missing.length > 0) {
-    const advice = 'To create the link without a permission, name what it leaves out: --accept NAME'
+    const advice = 'To create the link despite a missing permission, name what it will not mirror: --accept NAME'
     throw new DeniedError(`The link was not created:\n${differencesText(missing)}${advice}`)
   }
   await using client = await context.openClient(options.bootstrap)
   const taken = new Set((await listTopics(client, { signal })).map((topic) => topic.name))
   const resource = { type: 'link', name } as const
   const known = await settingsOf(client, name, context)
-  if (known.length > 0) throw new UsageError(`The link "${name}" exists: delete it first, or give another name`)
+  if (known.length > 0)
+    throw new UsageError(`The link "${name}" already exists: delete it first, or choose another name`)
   await alter(context, client, resource, { 'bootstrap.servers': from, topics, groups, ...rights, ...login })
   for (const topic of found) {
-    if (taken.has(topic.name)) await print(context, `${topic.name} exists here already, and is not copied.\n`)
+    if (taken.has(topic.name))
+      await print(context, `${topic.name} already exists in this cluster and is not mirrored.\n`)
   }
   const count = found.filter((topic) => !taken.has(topic.name)).length
   await print(
     context,
-    `Created link ${name}, which copies ${countOf(count, 'topic')}: see "ottla link describe ${name}".\n`,
+    `Created link ${name}, which mirrors ${countOf(count, 'topic')}: see "ottla link describe ${name}".\n`,
   )
   for (const pattern of patterns.topics) {
     if (found.some((topic) => matchesWildcards(pattern, topic.name))) continue
@@ -119,7 +121,7 @@ export async function alterLink(context: CommandContext, name: string, options: 
   const { from, topics, groups, fromConfig } = options
   const plain = { ...(from && { 'bootstrap.servers': from }), ...(topics && { topics }), ...(groups && { groups }) }
   if (fromConfig === undefined && Object.keys(plain).length === 0) {
-    throw new UsageError('Say what to change: --from, --topics, --groups or --from-config')
+    throw new UsageError('Specify what to change: --from, --topics, --groups or --from-config')
   }
   await using client = await context.openClient(options.bootstrap)
   await mustExist(client, name, context)
@@ -195,13 +197,13 @@ export async function list(context: CommandContext, options: JsonOptions): Promi
 
 export async function mustExist(client: Client, name: string, context: CommandContext): Promise<void> {
   if ((await settingsOf(client, name, context)).length > 0) return
-  throw new UsageError(`There is no link "${name}": "ottla link list" shows all`)
+  throw new UsageError(`There is no link "${name}": see "ottla link list"`)
 }
 
 export async function remove(context: CommandContext, name: string, options: BrokerOptions): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
   const entries = await settingsOf(client, name, context)
-  if (entries.length === 0) throw new UsageError(`There is no link "${name}": "ottla link list" shows all`)
+  if (entries.length === 0) throw new UsageError(`There is no link "${name}": see "ottla link list"`)
   // The last chance to notice topics that were never copied.
   const { differences } = await compare(client, name, { timeoutMs: BRIEF_TIMEOUT_MS, signal: context.signal })
   const changes = entries.map((entry): ConfigChange => ({ name: entry.name, operation: 'delete', value: null }))

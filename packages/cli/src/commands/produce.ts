@@ -43,7 +43,7 @@ export async function produce(context: CommandContext, topic: string, options: P
   // A progress line would mix with what the user types.
   const isTyped = file === '-' && streams.inputIsTerminal
   const progress = isTyped ? null : new Progress(streams, context.clock)
-  if (isTyped && !quiet) streams.writeError('Each line that you type becomes a record. Ctrl+D ends.\n')
+  if (isTyped && !quiet) streams.writeError('Each line that you type becomes a record. Press Ctrl+D to finish.\n')
   const delivery = new Tally()
   let bytes = 0
   let ended: unknown = null
@@ -176,11 +176,11 @@ class LeftOutRecords {
   /** In short only what may be missing: nobody needs a record of an aborted transaction. */
   text({ isShort }: { readonly isShort: boolean }): string {
     const { aborted, open } = this.#counts
-    const told = aborted === 0 || isShort ? '' : `Left out ${countOf(aborted, 'record')} of aborted transactions.\n`
+    const told = aborted === 0 || isShort ? '' : `Skipped ${countOf(aborted, 'record')} of aborted transactions.\n`
     if (open === 0) return told
     const places = Array.from(this.#open, ([place, offset]) => `${place} ${offset}`).join(', ')
-    const later = places === '' ? '' : ` To copy them later, read from these offsets on: ${places}`
-    return `${told}Left out ${countOf(open, 'record')} of transactions that had not ended.${later}\n`
+    const later = places === '' ? '' : ` To copy them later, consume from these offsets: ${places}`
+    return `${told}Skipped ${countOf(open, 'record')} of open transactions.${later}\n`
   }
 }
 

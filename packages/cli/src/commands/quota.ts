@@ -56,7 +56,7 @@ async function show(context: CommandContext, found: readonly ClientQuotas[], opt
 export async function set(context: CommandContext, options: LimitOptions): Promise<void> {
   const entity = entityOf(options)
   if (Object.keys(entity).length === 0)
-    throw new UsageError('Say for whom: --user, --client-id, --address, or --every-user')
+    throw new UsageError('Specify an entity: --user, --client-id, --address, or --every-user')
   const values = {
     ...limit('producer_byte_rate', options.produce, parseRate),
     ...limit('consumer_byte_rate', options.fetch, parseRate),
@@ -65,13 +65,13 @@ export async function set(context: CommandContext, options: LimitOptions): Promi
     ...limit('connection_creation_rate', options.connections, parseCount),
   }
   if (Object.keys(values).length === 0) {
-    throw new UsageError('Say what to limit: --produce, --fetch, --cpu, --partitions or --connections')
+    throw new UsageError('Specify a quota: --produce, --fetch, --cpu, --partitions or --connections')
   }
   // A quota that an earlier command has set for nobody can be removed.
   if (Object.values(values).some((value) => value !== null)) refuseNobody(options)
   const isOfAddress = (name: string): boolean => name === 'connection_creation_rate'
   if (Object.keys(values).some((name) => isOfAddress(name) !== (entity.ip !== undefined))) {
-    throw new UsageError('--connections limits an address; the other limits are for users and client ids')
+    throw new UsageError('--connections applies only to addresses; the other quotas apply to users and client ids')
   }
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
@@ -90,21 +90,24 @@ export async function set(context: CommandContext, options: LimitOptions): Promi
 /** Words for the default of a type, and the form of access control lists, would be taken for names that nobody has. */
 function refuseNobody({ user, clientId, address }: EntityOptions): void {
   const isDefault = (name: string | undefined): boolean => name === '<default>' || name === '*'
-  if (isDefault(user)) throw new UsageError(`No user is called "${user}": for every other user, give --every-user`)
+  if (isDefault(user))
+    throw new UsageError(`"${user}" is not a user name: for the default user quota, use --every-user`)
   if (isDefault(clientId))
-    throw new UsageError(`No client id is "${clientId}": for every other one, give --every-client-id`)
-  if (isDefault(address)) throw new UsageError(`"${address}" is no address: for every other one, give --every-address`)
+    throw new UsageError(`"${clientId}" is not a client id: for the default client id quota, use --every-client-id`)
+  if (isDefault(address))
+    throw new UsageError(`"${address}" is not an address: for the default address quota, use --every-address`)
   if (user?.startsWith('User:') === true)
-    throw new UsageError(`"${user}" is no name of a user: give --user ${user.slice(5)}`)
+    throw new UsageError(`"${user}" is not a user name: use --user ${user.slice(5)}`)
 }
 
 function entityOf(options: EntityOptions): Entity {
   const { user, clientId, everyUser, everyClientId, address, everyAddress } = options
-  if (user !== undefined && everyUser === true) throw new UsageError('Give either --user or --every-user')
+  if (user !== undefined && everyUser === true) throw new UsageError('Specify either --user or --every-user')
   if (clientId !== undefined && everyClientId === true) {
-    throw new UsageError('Give either --client-id or --every-client-id')
+    throw new UsageError('Specify either --client-id or --every-client-id')
   }
-  if (address !== undefined && everyAddress === true) throw new UsageError('Give either --address or --every-address')
+  if (address !== undefined && everyAddress === true)
+    throw new UsageError('Specify either --address or --every-address')
   const entity = {
     ...(user !== undefined && { user }),
     ...(everyUser === true && { user: null }),
@@ -114,7 +117,7 @@ function entityOf(options: EntityOptions): Entity {
     ...(everyAddress === true && { ip: null }),
   }
   if (entity.ip === undefined || Object.keys(entity).length === 1) return entity
-  throw new UsageError('Give an address alone, without a user or a client id')
+  throw new UsageError('An address cannot be combined with a user or a client id')
 }
 
 function limit(name: string, text: string | undefined, parse: (text: string) => number): QuotaChange['values'] {

@@ -111,7 +111,7 @@ async function checkedSteps(
   if (leaderless.length > 0)
     streams.writeError(
       `These partitions have no leader, and their moves wait for one: ${leaderless.join(', ')}.\n` +
-        'Start a broker that has their records.\n',
+        'Start a broker that hosts one of their replicas.\n',
     )
   return steps
 }
@@ -167,7 +167,7 @@ export async function moves(
     else await print(context, text)
   }
   if (running.length > 0) await cancelAll(client, running, { outage: outageOptionsOf(context), tell })
-  if (await removeThrottle(context, client)) await tell('The throttle of reassignments is removed.\n')
+  if (await removeThrottle(context, client)) await tell('Removed the reassignment throttle.\n')
 }
 
 async function cancelAll(
@@ -181,8 +181,8 @@ async function cancelAll(
   const errors = outcomes.map(({ error }) => (error?.error === 'NO_REASSIGNMENT_IN_PROGRESS' ? null : error))
   const cancelled = outcomes.filter(({ error }) => error === null).length
   const ended = errors.filter((error) => error === null).length - cancelled
-  const rest = ended === 0 ? '' : `; ${ended} are not in progress any more`
-  await tell(`${cancelled} reassignments are cancelled${rest}.\n`)
+  const rest = ended === 0 ? '' : `; ${ended} are no longer in progress`
+  await tell(`${cancelled} reassignments were cancelled${rest}.\n`)
   throwFirst(errors)
 }
 

@@ -58,10 +58,10 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
   if (fromFile !== null) await resolvePartitions(client, fromFile.map(alone), signal)
   const places = fromFile ?? (await placesOf(client, { selected, committed, target: target!, signal }))
   if (places.length === 0)
-    throw new NotFoundError(`Group "${groupId}" has no committed offsets: give topics with --topic`)
+    throw new NotFoundError(`Group "${groupId}" has no committed offsets: specify topics with --topic`)
   const { plan, beyond } = await planOf(client, places, { current, signal })
   // Perhaps its name is a typing error, and the group that was meant keeps its offsets.
-  if (isNew) context.streams.writeError(`Group "${groupId}" does not exist. Its first offsets create it.\n`)
+  if (isNew) context.streams.writeError(`Group "${groupId}" does not exist. Setting its offsets creates it.\n`)
   if (target?.kind === 'look-up' && typeof target.at === 'object' && target.at.timestampMs > nowMs)
     context.streams.writeError(`${options.to} is in the future: the group skips every record that is older.\n`)
   if (beyond.length > 0) context.streams.writeError(beyondText(beyond, target))
@@ -80,9 +80,10 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
 
 function checkSelection(options: ResetOptions): void {
   const ways = [options.to, options.shiftBy, options.byDuration, options.fromFile].filter((way) => way !== undefined)
-  if (ways.length !== 1) throw new UsageError('Give one of --to, --shift-by, --by-duration, --from-file')
+  if (ways.length !== 1) throw new UsageError('Specify one of --to, --shift-by, --by-duration, --from-file')
   const selections = [options.topic, options.allTopics, options.fromFile].filter((one) => one !== undefined)
-  if (selections.length !== 1) throw new UsageError('Give either --topic or --all-topics; with --from-file neither')
+  if (selections.length !== 1)
+    throw new UsageError('Specify either --topic or --all-topics, or neither with --from-file')
 }
 
 /** Null with --from-file: the file has the offsets. */
@@ -149,8 +150,8 @@ interface PlannedOffset extends GroupPartition {
 /** An offset that was meant as a time, or for another topic, would skip all records without a word. */
 function beyondText(beyond: readonly PlannedOffset[], target: Target | null): string {
   const ends = beyond.map(({ topic, partition, end }) => `${topic}:${partition} at ${end}`).join(', ')
-  const advice = target?.kind === 'offset' ? 'For a time, give an ISO time or @milliseconds.\n' : ''
-  return `The group skips all records of partitions that end before the wanted offset: ${ends}\n${advice}`
+  const advice = target?.kind === 'offset' ? 'For a timestamp, use an ISO time or @milliseconds.\n' : ''
+  return `The group skips all records of partitions that end before the requested offset: ${ends}\n${advice}`
 }
 
 /** `beyond`: those of the plan whose wanted offset is behind the last record. */

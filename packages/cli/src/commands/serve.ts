@@ -50,6 +50,6 @@ async function settingsIn(context: CommandContext, path: string): Promise<[strin
 
 function addressOf(text: string): { host: string; port: number } {
   const [, bracketed, plain, port] = /^(?:\[([^\]]+)\]|([^:]+)):(\d+)$/.exec(text) ?? []
-  if (port === undefined) throw new UsageError(`Cannot use --listen "${text}": it needs the form HOST:PORT`)
+  if (port === undefined) throw new UsageError(`Invalid --listen "${text}": expected HOST:PORT`)
   return { host: bracketed ?? plain!, port: parseWhole(port, { min: 0, max: PORT_MAX }) }
 }

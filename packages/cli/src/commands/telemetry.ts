@@ -37,7 +37,7 @@ export async function set(context: CommandContext, name: string, options: SetOpt
     ...(interval === undefined ? [] : [changeOf('interval.ms', String(parseDuration(interval)))]),
     ...(match === undefined ? [] : [changeOf('match', match.join(','))]),
   ]
-  if (changes.length === 0) throw new UsageError('Say what to set: --metrics, --interval or --match')
+  if (changes.length === 0) throw new UsageError('Specify what to set: --metrics, --interval or --match')
   await using client = await context.openClient(options.bootstrap)
   await alterConfigs(context, client, { resource: { type: 'client-metrics', name }, changes })
   await show(context, await describe(context, client, [name]), options)

@@ -47,7 +47,7 @@ export async function likeThere(
     const { wanted, unknown } = differing(entries, here)
     if (unknown.length > 0) {
       context.streams.writeError(
-        `Topic ${topic.name} gets no ${unknown.join(', ')}: this cluster has no such setting\n`,
+        `Skipping ${unknown.join(', ')} for topic ${topic.name}: this cluster has no such setting\n`,
       )
     }
     return { ...topic, partitions: size, configs: { ...wanted, ...topic.configs } }

@@ -89,7 +89,7 @@ function chosen({ topic, partition, replicas: existing, bytes }: BalancedPartiti
     .map(({ broker }) => broker.id)
   const replicas = take(kept, others, choice)
   if (replicas.length === count) return replicas
-  const reason = `only ${replicas.length} brokers have a replica, or run and have room for one`
+  const reason = `only ${replicas.length} brokers host a replica, or are running and have disk space for one`
   throw new TooFewBrokersError(`Cannot give "${topic}-${partition}" ${count} replicas: ${reason}`)
 }
 

@@ -119,8 +119,8 @@ function tellSingleCopies(
   if (hosts < 2) return
   for (const { name } of created.filter(({ replicationFactor }) => replicationFactor === 1)) {
     streams.writeError(
-      `Topic ${name} has one copy: if its broker fails, nobody can read it.\n` +
-        `To add copies: ottla topic alter ${name} --replication-factor ${Math.min(COPIES, hosts)} --execute\n`,
+      `Topic ${name} has replication factor 1: if a broker fails, its partitions are unavailable.\n` +
+        `To add replicas: ottla topic alter ${name} --replication-factor ${Math.min(COPIES, hosts)} --execute\n`,
     )
   }
 }
@@ -150,7 +150,7 @@ function difference({ name, partitions }: TopicDescription, wanted: CreateOption
     (wanted.partitions ?? partitions.length) === partitions.length &&
     (wanted.replicationFactor ?? replicas) === replicas
   if (isWanted) return null
-  return `Topic ${name} stays as it is, with ${countOf(partitions.length, 'partition')}, replication factor ${replicas}\n`
+  return `Topic ${name} is unchanged, with ${countOf(partitions.length, 'partition')}, replication factor ${replicas}\n`
 }
 
 async function existing(
@@ -207,7 +207,7 @@ export async function alter(
   const { replicationFactor, set, unset, execute, throttle, json: isJson } = options
   if (replicationFactor !== undefined) {
     if (set !== undefined || unset !== undefined)
-      throw new UsageError('Give either --replication-factor, or --set and --unset')
+      throw new UsageError('Specify either --replication-factor, or --set and --unset')
     const { alterReplicas } = await import('./topic-replicas.ts')
     return await alterReplicas(context, { name, replicationFactor }, options)
   }

@@ -30,7 +30,7 @@ export async function set(context: CommandContext, user: string, options: Mechan
   const { signal } = context
   const credential = { user, password, mechanism: options.mechanism }
   await retryChange(client, async () => await setUserCredential(client, credential, { signal }), { signal })
-  await print(context, `User ${user} can log in with ${options.mechanism}\n`)
+  await print(context, `User ${user} can authenticate with ${options.mechanism}\n`)
 }
 
 export async function remove(context: CommandContext, user: string, options: MechanismOptions): Promise<void> {
@@ -46,7 +46,7 @@ export async function remove(context: CommandContext, user: string, options: Mec
     },
     { signal },
   )
-  await print(context, `User ${user} cannot log in with ${options.mechanism} any more\n`)
+  await print(context, `User ${user} can no longer authenticate with ${options.mechanism}\n`)
 }
 
 /** An editor or a shell of Windows may have saved the file. */
@@ -58,7 +58,7 @@ async function firstLine({ streams, signal }: CommandContext): Promise<string> {
 
 function checked(line: string): string {
   if (line === '' || line.length > PASSWORD_BYTES_MAX) {
-    throw new UsageError('Give the password as the first line of standard input: ottla user set NAME < FILE')
+    throw new UsageError('Pass the password as the first line of standard input: ottla user set NAME < FILE')
   }
   return line
 }

@@ -37,9 +37,9 @@ export async function rangesOf(
   options: LookUpOptions,
 ): Promise<ReadRange[]> {
   if (until?.kind === 'beginning')
-    throw new UsageError('There are no records before the beginning: give --until end, an offset or a time')
+    throw new UsageError('There are no records before the beginning: --until must be end, an offset or a time')
   if (from.kind === 'offset' && until?.kind === 'offset' && from.offset > until.offset)
-    throw new UsageError(`Offset ${from.offset} comes after offset ${until.offset}: give --from the lower one`)
+    throw new UsageError(`Offset ${from.offset} comes after offset ${until.offset}: --from must be the lower one`)
   if (from.kind === 'time' && until?.kind === 'time' && from.timeMs > until.timeMs)
     throw new UsageError('The time of --from is later than that of --until')
   const places = await resolvePartitions(client, selected, options.signal)
@@ -77,6 +77,6 @@ function refuseBeyondEnd(offset: number, ends: readonly number[]): void {
   const last = Math.max(...ends)
   if (ends.length === 0 || offset <= last) return
   throw new CommandError(
-    `There is no offset ${offset}: the last partition ends at ${last}. For a time, give an ISO time or @milliseconds`,
+    `There is no offset ${offset}: the last partition ends at ${last}. For a timestamp, use an ISO time or @milliseconds`,
   )
 }

@@ -85,9 +85,9 @@ function overviewPage(cluster: ClusterFigures, groups: readonly GroupSummary[] |
     late > 0
       ? `${plural(late, 'group')} ${isOrAre(late)} behind.`
       : groups === null
-        ? 'Its groups cannot be read.'
-        : `Of ${plural(groups.length, 'group')}, ${countText(judged)} ${isOrAre(judged)} known to keep up.`
-  const well = isKnown && late === 0 ? 'All is well.' : `The cluster is well. ${ofGroups}`
+        ? 'Its groups cannot be described.'
+        : `Of ${plural(groups.length, 'group')}, ${countText(judged)} ${isOrAre(judged)} confirmed to be keeping up.`
+  const well = isKnown && late === 0 ? 'All systems healthy.' : `The cluster is healthy. ${ofGroups}`
   const health: Span[] =
     problems.length > 0
       ? worstProblems(problems, rows)
@@ -97,7 +97,7 @@ function overviewPage(cluster: ClusterFigures, groups: readonly GroupSummary[] |
   if (groups !== null) counts.push(plural(groups.length, 'group'))
   const groupList = {
     ...groupSection(groups ?? []),
-    ...(groups === null ? { empty: 'The groups cannot be read.' } : {}),
+    ...(groups === null ? { empty: 'The groups cannot be described.' } : {}),
   }
   return {
     sentences: [...health, { text: `${counts.join(', ')}${arrivalText(bytes, records)}`, style: 'plain' }],
@@ -207,10 +207,10 @@ function topicPage(reading: Extract<Reading, { page: 'topic' }>, nowMs: number):
   const leaderless = partitions.filter(({ leader }) => leader < 0).map(({ partition }) => partition)
   const late = partitions.filter(({ leader, isr, replicas }) => leader >= 0 && isr.length < replicas.length)
   const sentences: Span[] = [{ text: about, style: 'plain' }]
-  if (leaderless.length > 0) sentences.push({ text: `Without a leader: ${leaderless.join(', ')}`, style: 'bad' })
+  if (leaderless.length > 0) sentences.push({ text: `Offline partitions: ${leaderless.join(', ')}`, style: 'bad' })
   if (late.length > 0) {
     const numbers = late.map(({ partition }) => partition).join(', ')
-    sentences.push({ text: `With replicas that are not in sync: ${numbers}`, style: 'warning' })
+    sentences.push({ text: `Under-replicated partitions: ${numbers}`, style: 'warning' })
   }
   return { sentences, sections: [recordSection(name, records, nowMs)] }
 }
@@ -234,14 +234,14 @@ function recordSection(topic: string, records: readonly RecordRow[] | null, nowM
       },
       opens: { page: 'record', topic, record },
     })),
-    empty: records === null ? 'You may not read the records of this topic.' : 'No records.',
+    empty: records === null ? 'You are not authorized to read this topic.' : 'No records.',
   }
 }
 
 function groupPage(group: Group): Page {
   const { verdict, lag, lagSeconds } = group
-  const behind = lag === null || lag === 0 ? 'no lag' : `${countText(lag)} records wait`
-  const since = lagSeconds === null || lagSeconds === 0 ? '' : `, the oldest for ${spanText(lagSeconds * 1000)}`
+  const behind = lag === null || lag === 0 ? 'no lag' : `lag ${countText(lag)}`
+  const since = lagSeconds === null || lagSeconds === 0 ? '' : `, time lag ${spanText(lagSeconds * 1000)}`
   const about = `${group.state}, ${plural(group.members ?? 0, 'member')}; ${behind}${since}`
   const sentences: Span[] = [{ text: about, style: 'plain' }]
   if (verdict !== null) sentences.push({ text: VERDICTS[verdict], style: VERDICT_STYLES[verdict] })
@@ -259,7 +259,7 @@ function groupPage(group: Group): Page {
         opens: { page: 'topic', name: topic },
       }
     })
-  return { sentences, sections: [{ columns: OFFSET_COLUMNS, rows, empty: 'The group has committed nothing.' }] }
+  return { sentences, sections: [{ columns: OFFSET_COLUMNS, rows, empty: 'The group has no committed offsets.' }] }
 }
 
 const OFFSET_COLUMNS: readonly Column[] = [
@@ -274,12 +274,12 @@ const OFFSET_COLUMNS: readonly Column[] = [
 
 /** docs/operate/console.md has the same words. */
 const VERDICTS: Readonly<Record<Verdict, string>> = {
-  fine: 'Fine: it keeps up.',
-  'catching-up': 'Catching up: it is behind, and its lag shrinks.',
-  behind: 'Behind: it reads, but more records come than it commits. Add members, or make them faster.',
-  stuck: 'Stuck: its members commit the same offset again and again. Look into their logs.',
-  stopped: 'Stopped: records wait, and nobody commits any more. Start its members, or look into their logs.',
-  ahead: 'Ahead: it has committed offsets beyond the end. Records were lost, or the topic was created again.',
+  fine: 'Fine: the group is keeping up.',
+  'catching-up': 'Catching up: the group is behind, but its lag is decreasing.',
+  behind: 'Behind: records arrive faster than the group consumes them. Add members, or make them faster.',
+  stuck: 'Stuck: the committed offsets are not advancing. Check the logs of the consumers.',
+  stopped: 'Stopped: the group has lag, and no consumer is committing. Start the consumers, or check their logs.',
+  ahead: 'Ahead: the group has committed offsets beyond the end. Records were lost, or the topic was recreated.',
 }
 
 /** The facts of a record, and its content in lines of this width. */
@@ -293,7 +293,7 @@ export function recordPage({ topic, record }: Extract<Place, { page: 'record' }>
   ]
   if (value.cut) {
     const command = `ottla consume ${topic} --partitions ${partition} --from ${offset} --count 1`
-    fields.push(`This is the beginning of ${bytesText(value.bytes)}. All of it: ${command}`)
+    fields.push(`Truncated from ${bytesText(value.bytes)}. For the full record: ${command}`)
   }
   const lines = linesOf(value, columns)
   return {
@@ -334,8 +334,8 @@ function indented(json: string): string {
 }
 
 const TRANSACTIONS = {
-  aborted: 'Its transaction was aborted: consumers with read_committed do not get it.',
-  open: 'Its transaction had not ended: consumers with read_committed do not get it yet.',
+  aborted: 'Its transaction was aborted: consumers with read_committed do not receive it.',
+  open: 'Its transaction was still open: consumers with read_committed do not receive it yet.',
 } as const
 
 /** A record that does not count must not look like one that does. */
@@ -370,7 +370,7 @@ function arrivalText(bytes: number | null, records: number | null): string {
     ...(bytes === null ? [] : [bytesText(Math.round(bytes))]),
     ...(records === null ? [] : [`${countText(records)} records`]),
   ]
-  return known.length === 0 ? '' : `; ${known.join(' and ')} arrive in a second`
+  return known.length === 0 ? '' : `; ${known.join(' and ')} per second`
 }
 
 /** Null if it is unknown for one of them. */

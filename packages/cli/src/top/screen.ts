@@ -33,20 +33,20 @@ const LATE_MS = 5_000
 const READINGS_MAX = 20
 
 const HELP = `1 2 3 4  Tab    overview, topics, groups, brokers
-Up Down  j k    choose a row; also PageUp, PageDown, Home, End
+Up Down  j k    select a row; also PageUp, PageDown, Home, End
 Enter           open the topic, group or record
 Esc             go back; clear the filter
-/               show only rows with this text
-Space           stop reading the cluster; again: go on
-q  Ctrl-C       end
+/               filter the rows by text
+Space           pause or resume updates
+q  Ctrl-C       quit
 
-SIZE      bytes in the logs of the leaders
+SIZE      size of the leader replicas
 LAG       records that the group has not committed
-WAITING   for how long the oldest of them waits
-VERDICT   fine     it keeps up
-          behind   it reads, but more records come than it commits
-          stuck    its members commit the same offset again and again
-          stopped  records wait, and nobody commits any more`
+WAITING   age of the oldest of these records
+VERDICT   fine     the group is keeping up
+          behind   records arrive faster than the group consumes them
+          stuck    the committed offsets are not advancing
+          stopped  the group has lag, and no consumer is committing`
 
 export class Screen {
   size: TerminalSize
@@ -184,7 +184,7 @@ export class Screen {
     const body = this.#isHelp
       ? HELP.split('\n').map((line) => fit(line, columns))
       : layout === null
-        ? [fit(this.#trouble === null ? 'Reading …' : '', columns)]
+        ? [fit(this.#trouble === null ? 'Loading …' : '', columns)]
         : linesOf(layout, columns)
     const room = Math.max(0, rows - FRAME_LINES)
     const filled = [...body.slice(0, room), ...Array.from({ length: Math.max(0, room - body.length) }, () => '')]
@@ -210,7 +210,7 @@ export class Screen {
     if (this.isPaused) return { text: 'paused', style: 'warning' }
     const silentMs = this.#silentMs(now)
     if (silentMs === null) return { text: this.#cluster, style: 'dim' }
-    return { text: `no answer for ${spanText(silentMs)}`, style: 'bad' }
+    return { text: `no response for ${spanText(silentMs)}`, style: 'bad' }
   }
 
   /** Null if the cluster answers. */
@@ -225,7 +225,7 @@ export class Screen {
     if (this.#trouble !== null) return painted([{ text: fit(this.#trouble, columns), style: 'bad' }])
     if (this.#isTyping) return fit(`/${filter}_   Enter: done   Esc: clear`, columns)
     const count = layout === null ? '' : `${layout.reachable.length} found`
-    const keys = 'Enter open   Esc back   / filter   ? help   q end'
+    const keys = 'Enter open   Esc back   / filter   ? help   q quit'
     const text = filter === '' ? keys : `/${filter}   ${count}   Esc: clear   ? help`
     return painted([{ text: fit(text, columns), style: 'dim' }])
   }
@@ -240,7 +240,7 @@ export class Screen {
     const sections = page.sections.map((section) => {
       if (wanted === '') return section
       const found = section.rows.filter(({ name }) => name.toLowerCase().includes(wanted))
-      return { ...section, rows: found, empty: 'Nothing has this text.' }
+      return { ...section, rows: found, empty: 'No matches.' }
     })
     return layoutOf({ ...page, sections }, { area: { columns, rows: rows - FRAME_LINES }, choice })
   }
@@ -276,6 +276,6 @@ function titled(title: string, page: Page): Page {
 
 /** Nobody knows now whether all is well. */
 function outdated({ sentences, sections }: Page): Page {
-  const old: Span = { text: 'The cluster does not answer. These are the last figures.', style: 'bad' }
+  const old: Span = { text: 'The cluster is not responding. Showing the last known values.', style: 'bad' }
   return { sentences: [old, ...sentences.filter(({ style }) => style !== 'good')], sections }
 }

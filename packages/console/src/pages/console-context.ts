@@ -30,7 +30,7 @@ export const ConsoleContext = createContext<ConsoleState | null>(null)
 
 export function useConsole(): ConsoleState {
   const state = useContext(ConsoleContext)
-  if (state === null) throw new Error('This part is outside of the console')
+  if (state === null) throw new Error('This component is rendered outside the console context')
   return state
 }
 

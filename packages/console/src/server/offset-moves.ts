@@ -19,13 +19,13 @@ export function moveOf(body: unknown): OffsetMove {
   const to = objectOf(wanted['to'])
   const partition = wholeIn(wanted, 'partition')
   const topic = wanted['topic'] === undefined ? {} : { topic: textIn(wanted, 'topic') }
-  if (partition !== undefined && wanted['topic'] === undefined) throw new HttpError(400, 'A partition needs its topic')
+  if (partition !== undefined && wanted['topic'] === undefined) throw new HttpError(400, '"partition" requires "topic"')
   const where = { ...topic, ...(partition === undefined ? {} : { partition }) }
   const [timeMs, offset] = [wholeIn(to, 'timeMs'), wholeIn(to, 'offset')]
   if (timeMs !== undefined) return { ...where, to: { timeMs } }
   if (offset !== undefined) return { ...where, to: { offset } }
   if (to['at'] === 'start' || to['at'] === 'end') return { ...where, to: { at: to['at'] } }
-  throw new HttpError(400, '"to" has to be { "at": "start" }, { "at": "end" }, { "timeMs": N } or { "offset": N }')
+  throw new HttpError(400, '"to" must be { "at": "start" }, { "at": "end" }, { "timeMs": N } or { "offset": N }')
 }
 
 /** Changes nothing. With a topic, its partitions without a committed offset get one too. */
@@ -37,7 +37,7 @@ export async function planMove(
   const committed = await listGroupOffsets(client, group)
   const all = topic === undefined ? committed : await partitionsOf(client, topic)
   const chosen = all.filter((row) => partition === undefined || row.partition === partition)
-  if (chosen.length === 0) throw new HttpError(404, `Group "${group}" has no such offsets to move`)
+  if (chosen.length === 0) throw new HttpError(404, `Group "${group}" has no matching offsets to reset`)
   const ask = async (at: OffsetSpec) =>
     await listOffsets(
       client,
@@ -61,13 +61,13 @@ export async function planMove(
 export async function plannedChange(client: Client, group: string, body: unknown): Promise<OffsetPlan> {
   const { plan } = objectOf(body)
   if (plan === undefined) return await planMove(client, group, moveOf(body))
-  if (!Array.isArray(plan)) throw new HttpError(400, '"plan" has to be a list')
+  if (!Array.isArray(plan)) throw new HttpError(400, '"plan" must be an array')
   const rows = plan.map(rowOf)
   const offsets = offsetsOf(await listGroupOffsets(client, group))
   const changed = rows.find(({ topic, partition, old }) => (offsets.get(`${partition} ${topic}`) ?? null) !== old)
   if (changed === undefined) return rows
   const where = `"${changed.topic}-${changed.partition}"`
-  const message = `Group "${group}" has committed an offset of ${where} since this was planned. Look at the new plan.`
+  const message = `Group "${group}" has committed an offset for ${where} since the preview. Review the new preview.`
   throw new HttpError(409, message, { code: 'PLAN_IS_OLD' })
 }
 
@@ -80,7 +80,7 @@ function rowOf(value: unknown): OffsetPlan[number] {
   const [partition, next] = [wholeIn(row, 'partition'), wholeIn(row, 'new')]
   const old = row['old'] === null ? null : wholeIn(row, 'old')
   if (partition === undefined || next === undefined || old === undefined || next < 0)
-    throw new HttpError(400, 'A row of a plan has "topic", "partition", "old" and "new"')
+    throw new HttpError(400, 'Each row of a plan must contain "topic", "partition", "old" and "new"')
   return { topic: textIn(row, 'topic'), partition, old, new: next }
 }
 

@@ -25,12 +25,12 @@ export async function planDeletion(client: Client, topic: string, beforeMs: numb
 /** Deletes what the plan says, and nothing that has come since. */
 export async function carryOutDeletion(client: Client, topic: string, body: unknown): Promise<void> {
   const { plan } = objectOf(body)
-  if (!Array.isArray(plan)) throw new HttpError(400, '"plan" has to be a list')
+  if (!Array.isArray(plan)) throw new HttpError(400, '"plan" must be an array')
   const deletions = plan.map((value: unknown) => {
     const row = objectOf(value)
     const [partition, beforeOffset] = [wholeIn(row, 'partition'), wholeIn(row, 'before')]
     if (partition === undefined || beforeOffset === undefined || beforeOffset < 0)
-      throw new HttpError(400, 'A row of a plan has "partition" and "before"')
+      throw new HttpError(400, 'Each row of a plan must contain "partition" and "before"')
     return { topic, partition, beforeOffset }
   })
   for (const outcome of await deleteRecords(client, deletions)) orThrow(outcome)

@@ -64,13 +64,13 @@ export class TestConsole implements AsyncDisposable {
   /** Of the API. Throws if it fails. */
   async get<T>(path: string, sent: Sent = {}): Promise<T> {
     const { status, text } = await this.ask(`/api/v1${path}`, sent)
-    if (status >= 400) throw new Error(`${path} is answered with ${status}: ${text}`)
+    if (status >= 400) throw new Error(`${path} returned ${status}: ${text}`)
     return (text === '' ? undefined : JSON.parse(text)) as T
   }
 
   async lines<T>(path: string, sent: Sent = {}): Promise<T[]> {
     const { status, text } = await this.ask(`/api/v1${path}`, sent)
-    if (status >= 400) throw new Error(`${path} is answered with ${status}: ${text}`)
+    if (status >= 400) throw new Error(`${path} returned ${status}: ${text}`)
     return text
       .trimEnd()
       .split('\n')

@@ -38,7 +38,7 @@ function* missingBrokers({ topics, brokers }: Found): Generator<Problem> {
   yield {
     severity: 'error',
     message: `${missing.length === 1 ? 'Broker' : 'Brokers'} ${missing.join(', ')} cannot be reached.`,
-    advice: 'Look into the log of the broker, and start it again. Its partitions are served by the others meanwhile.',
+    advice: 'Check the log of the broker and restart it. Meanwhile the other brokers serve its partitions.',
     page: '/brokers',
     code: 'brokers-missing',
     values: { broker: missing.join(', ') },
@@ -51,7 +51,7 @@ function* silentBrokers({ silent }: Found): Generator<Problem> {
   yield {
     severity: 'error',
     message: `${silent.length === 1 ? 'Broker' : 'Brokers'} ${broker} ${silent.length === 1 ? 'does' : 'do'} not answer.`,
-    advice: 'Look at its machine, its network and its log. The other brokers take its partitions over in a moment.',
+    advice: 'Check its host, network and log. The other brokers will take over its partitions shortly.',
     page: '/brokers',
     code: 'brokers-silent',
     values: { broker },
@@ -64,8 +64,8 @@ function* leaderless({ topics }: Found): Generator<Problem> {
     const partitions = found.reduce((sum, [, one]) => sum + one, 0)
     yield {
       severity: 'error',
-      message: `${partitions} partitions of ${found.length} topics have no leader: nobody can read or write there.`,
-      advice: 'Start the brokers that have their replicas.',
+      message: `${partitions} partitions of ${found.length} topics have no leader: clients cannot produce or consume there.`,
+      advice: 'Start the brokers that host their replicas.',
       page: '/topics',
       code: 'topics-without-leader',
       values: { partitions, topics: found.length },
@@ -75,8 +75,8 @@ function* leaderless({ topics }: Found): Generator<Problem> {
   for (const [topic, count] of found) {
     yield {
       severity: 'error',
-      message: `${partitionsOf(topic, count)} ${count === 1 ? 'has' : 'have'} no leader: nobody can read or write there.`,
-      advice: 'Start the brokers that have its replicas.',
+      message: `${partitionsOf(topic, count)} ${count === 1 ? 'has' : 'have'} no leader: clients cannot produce or consume there.`,
+      advice: 'Start the brokers that host its replicas.',
       page: `/topics/${encodeURIComponent(topic)}?tab=partitions`,
       code: 'no-leader',
       values: { topic, partitions: count },
@@ -90,7 +90,7 @@ function* failedLogs({ directories }: Found): Generator<Problem> {
     yield {
       severity: 'error',
       message: `Broker ${nodeId} cannot use its log directory ${path}.`,
-      advice: 'Repair the disk or free space. The broker then continues by itself.',
+      advice: 'Repair the disk or free up space. The broker then recovers automatically.',
       page: '/brokers',
       code: 'directory-failed',
       values: { broker: String(nodeId), path },
@@ -105,8 +105,8 @@ function* disks({ brokers }: Found): Generator<Problem> {
       if (!(share < DISK_SHARE_LOW)) continue
       yield {
         severity: share < DISK_SHARE_EMPTY ? 'error' : 'warning',
-        message: `The disk of broker ${id} at ${path} has ${Math.floor(share * 100)} % left.`,
-        advice: 'Keep records for a shorter time (retention.ms), or add space.',
+        message: `The disk of broker ${id} at ${path} has ${Math.floor(share * 100)} % free space left.`,
+        advice: 'Reduce retention (retention.ms), or add disk space.',
         page: '/brokers',
         code: 'disk-low',
         values: { broker: String(id), path, percent: Math.floor(share * 100) },
@@ -124,9 +124,10 @@ function* behind({ topics }: Found): Generator<Problem> {
     severity: 'warning',
     message:
       found.length === 1
-        ? `${partitionsOf(first![0], count)} ${count === 1 ? 'has' : 'have'} replicas that are behind.`
-        : `${count} partitions of ${found.length} topics have replicas that are behind.`,
-    advice: 'Wait if a broker was just started. Otherwise look at the brokers that are missing.',
+        ? `${partitionsOf(first![0], count)} ${count === 1 ? 'is' : 'are'} under-replicated.`
+        : `${count} partitions of ${found.length} topics are under-replicated.`,
+    advice:
+      'If a broker has just started, wait for it to catch up. Otherwise check the brokers that are not in the ISR.',
     page: found.length === 1 ? `/topics/${encodeURIComponent(first![0])}?tab=partitions` : '/topics',
     code: found.length === 1 ? 'replicas-behind' : 'topics-behind',
     values: { topic: first![0], partitions: count, topics: found.length },

@@ -118,7 +118,7 @@ export class Schemas {
     if (this.#registry === null)
       return unreadable(
         'no-registry',
-        `It may have schema ${schemaName(path)} of a registry: set console.schema.registry.url to show it`,
+        `This may be encoded with registry schema ${schemaName(path)}: set console.schema.registry.url to decode it`,
       )
     const entry = this.#entries.get(path)
     const nowMs = this.#clock.monotonicMs()
@@ -126,7 +126,10 @@ export class Schemas {
     if (this.#pause !== null && nowMs < this.#pause.untilMs) return this.#pause.why
     const { sinceMs, count } = this.#unknown
     if (count < UNKNOWN_MAX || nowMs >= sinceMs + PAUSE_MS) return undefined
-    return unreadable('schema-unknown', 'The registry has no schemas for many such records, and is asked again later')
+    return unreadable(
+      'schema-unknown',
+      'Schema lookups are paused, because the registry found no schema for many similar records',
+    )
   }
 
   /** Resolves when the schema is known, or why it is not. Never rejects. */
@@ -134,7 +137,8 @@ export class Schemas {
     if (this.known(path) !== undefined) return
     const { answered, read } = getOrInsert(this.#asked, path, () => this.#ask(path))
     if (await this.#isInTime(answered)) return await read
-    if (this.known(path) === undefined) this.#rest(unreadable('registry-slow', 'The schema registry is slow to answer'))
+    if (this.known(path) === undefined)
+      this.#rest(unreadable('registry-slow', 'The schema registry is slow to respond'))
   }
 
   /** Whether the answer comes within WAIT_MS_MAX. */
@@ -175,7 +179,7 @@ export class Schemas {
     const code = error instanceof SchemaRegistryError ? REASONS[error.code] : 'schema-unreadable'
     if (code === 'schema-unknown') this.#countUnknown()
     if (code === 'schema-unknown' || code === 'schema-unreadable') return unreadable(code, error.message)
-    this.#rest(unreadable(code, `The schema registry gives no schema: ${error.message}`))
+    this.#rest(unreadable(code, `Cannot fetch the schema from the registry: ${error.message}`))
     return null
   }
 
@@ -204,9 +208,9 @@ async function decoderOf({ type, text, references }: RegisteredSchema): Promise<
     if (type === 'JSON') return { as: 'json', read: jsonOf }
     if (type === 'AVRO') return { as: 'avro', read: await avroDecoder(text, references) }
     if (type === 'PROTOBUF') return { as: 'protobuf', read: await protobufDecoder(text, references) }
-    return unreadable('schema-unreadable', `The console does not know schemas of type ${type}`)
+    return unreadable('schema-unreadable', `The console does not support schemas of type ${type}`)
   } catch (error) {
-    return unreadable('schema-unreadable', `The schema cannot be read: ${(error as Error).message}`)
+    return unreadable('schema-unreadable', `The schema cannot be parsed: ${(error as Error).message}`)
   }
 }
 

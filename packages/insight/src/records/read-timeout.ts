@@ -21,7 +21,7 @@ export async function* patiently(
 ): AsyncGenerator<FetchedBatch, void, void> {
   const silence = new AbortController()
   const seconds = SILENCE_MS_MAX / 1_000
-  const text = `No records came for ${seconds} seconds: a partition has no leader, or its broker does not answer`
+  const text = `No records received for ${seconds} seconds: a partition has no leader, or its broker is not responding`
   const wait = () => timers.after(SILENCE_MS_MAX, () => silence.abort(new RequestTimeoutError(text)))
   const signals = signal === undefined ? [silence.signal] : [signal, silence.signal]
   let waiting = wait()

@@ -86,7 +86,7 @@ function soughtOf(text: string | undefined): SoughtText | null {
 
 function fieldOf(text: string): Field {
   const at = text.indexOf('=')
-  if (at <= 0) throw new RangeError(`Cannot search for the field "${text}": it needs the form PATH=VALUE`)
+  if (at <= 0) throw new RangeError(`Invalid field filter "${text}": expected PATH=VALUE`)
   return { path: pathOf(text.slice(0, at).trim()), wanted: text.slice(at + 1).trim() }
 }
 
@@ -94,7 +94,7 @@ function fieldOf(text: string): Field {
 export function pathOf(text: string): string[] {
   const names = text.split('.')
   if (names.length <= PATH_NAMES_MAX) return names
-  throw new RangeError(`The path of a field has at most ${PATH_NAMES_MAX} names, not ${names.length}`)
+  throw new RangeError(`A field path can have at most ${PATH_NAMES_MAX} names, not ${names.length}`)
 }
 
 function inHeaders(record: FilteredRecord, text: SoughtText): boolean {

@@ -197,7 +197,7 @@ export class RecordReader {
     const size = { bytes: bytes.length, cut: false }
     const schema = plain.schemaId === undefined ? {} : { schemaId: plain.schemaId }
     if (isText) return { as: plain.as, text, ...size, ...schema, ...(masked ? { masked } : {}) }
-    const hidden = 'It is hidden, as its fields are not known, and some fields are masked'
+    const hidden = 'Hidden because masking is enabled and the fields of this content cannot be identified'
     const why =
       'reason' in plain && plain.reasonCode !== undefined
         ? unreadable(plain.reasonCode, `${plain.reason}. ${hidden}`)
@@ -226,7 +226,7 @@ export class RecordReader {
       if (mayBeLong) return null
       // The message may have a part of the value.
       const why = this.#masks === null ? `: ${(error as Error).message}` : ''
-      const reason = `The bytes do not fit schema ${schemaName(path)}${why}`
+      const reason = `The bytes do not match schema ${schemaName(path)}${why}`
       return { ...unreadable('other-schema', reason), ...told }
     }
   }

@@ -33,14 +33,14 @@ export function cursorLengthMax(partitions: number): number {
 /** Throws RangeError if the text is no cursor. */
 export function planOfCursor(text: string): SearchPlan {
   if (!/^[no](_[0-9a-z]{1,6}(\.[0-9a-z]{1,11}){2})+$/.test(text))
-    throw new RangeError(`"${text}" is no cursor of a search`)
+    throw new RangeError(`"${text}" is not a valid search cursor`)
   const [order, ...places] = text.split('_')
   const ranges = places.map((place) => {
     const [partition, start, end] = place.split('.').map((part) => Number.parseInt(part, 36))
     return { partition: partition!, start: start!, end: end! }
   })
   if (new Set(ranges.map(({ partition }) => partition)).size < ranges.length)
-    throw new RangeError(`The cursor "${text}" has a partition twice`)
+    throw new RangeError(`The cursor "${text}" contains a partition twice`)
   return { newestFirst: order === 'n', ranges }
 }
 
@@ -71,7 +71,8 @@ export type From = 'newest' | 'oldest' | { readonly timeMs: number } | { readonl
 export function fromOf(text: string): From {
   if (text === 'newest' || text === 'oldest') return text
   const [, kind, number] = /^(time|offset):(\d{1,16})$/.exec(text) ?? []
-  if (number === undefined) throw new RangeError(`Cannot start at "${text}": give newest, oldest, time:MS or offset:N`)
+  if (number === undefined)
+    throw new RangeError(`Invalid start position "${text}": expected newest, oldest, time:MS or offset:N`)
   return kind === 'time' ? { timeMs: Number(number) } : { offset: Number(number) }
 }
 

@@ -39,7 +39,7 @@ export class BodyBudget {
     const budgetBytes = BODIES_BYTES_MAX + (bytesMax > SMALL_BYTES_MAX ? 0 : SMALL_BODIES_BYTES_MAX)
     const caller = `${request.remoteAddress} ${headers['authorization'] ?? ''}`
     if (this.#bodiesBytes + bytesMax > budgetBytes || this.#bytesOf(caller) + bytesMax > budgetBytes / CALLER_DIVISOR) {
-      return new HttpError(503, `The ${this.#service} takes other large requests now: try again`)
+      return new HttpError(503, `The ${this.#service} is busy with other large requests: try again`)
     }
     this.#bodiesBytes += bytesMax
     this.#bodies.set(id, { caller, bytes: bytesMax })
@@ -62,7 +62,7 @@ export class BodyBudget {
   admitAnswer({ length }: string | Uint8Array, gone: AbortSignal): HttpError | null {
     if (length <= SMALL_BYTES_MAX || gone.aborted) return null
     if (this.#answersLength > 0 && this.#answersLength + length > ANSWERS_LENGTH_MAX) {
-      return new HttpError(503, `The ${this.#service} sends other large answers now: try again`)
+      return new HttpError(503, `The ${this.#service} is busy with other large responses: try again`)
     }
     this.#answersLength += length
     const release = (): void => {
@@ -79,7 +79,7 @@ export class BodyBudget {
 }
 
 function tooLarge(): HttpError {
-  return new HttpError(413, `The request is too large: it may have ${BODY_BYTES_MAX} bytes`)
+  return new HttpError(413, `The request is too large: the limit is ${BODY_BYTES_MAX} bytes`)
 }
 
 /** Most DELETE requests have none, and take nothing of the budget. */

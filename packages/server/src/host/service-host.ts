@@ -14,7 +14,7 @@ const text = (status: number, body: string): HttpAnswer => ({ status, contentTyp
 const PAGES_OF_OPERATORS: ReadonlyMap<string, HttpAnswer> = new Map([
   ['/live', text(200, 'live\n')],
   ['/ready', text(200, 'ready\n')],
-  ['/metrics', text(404, 'Start the broker with --http HOST:PORT: /metrics is there\n')],
+  ['/metrics', text(404, 'Start the broker with --http HOST:PORT: /metrics is served on that address\n')],
 ])
 
 const NOT_SERVING: HttpAnswer = {
@@ -59,7 +59,10 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
       return await hosted.threadOf(found.service).answer({ ...request, url: found.url }, listener)
     } catch (error) {
       if (!request.gone.aborted)
-        this.#options.ports?.logger?.error(`The ${found.service.name} cannot answer`, { error })
+        this.#options.ports?.logger?.error(`The ${found.service.name} failed to handle a request`, {
+          event: 'service.dispatch-failed',
+          error,
+        })
       throw error
     }
   }

@@ -146,7 +146,7 @@ export class ServiceThread implements AsyncDisposable {
     const rules = rulesAt(this.config, request.listener)
     const isGuess = isTokenGiven(request, rules)
     if (isGuess && this.#guesses.areTooMany(remoteAddress)) {
-      return errorAnswer(new HttpError(429, 'Too many wrong tokens have come from this address: try again'))
+      return errorAnswer(new HttpError(429, 'Too many invalid tokens from this address: try again'))
     }
     try {
       guard(request, rules)
@@ -161,7 +161,7 @@ export class ServiceThread implements AsyncDisposable {
   async #exchange(request: ServiceRequest, { id, gone }: { id: number; gone: AbortSignal }): Promise<HttpAnswer> {
     // An open page polls until the HTTP server ends, too. A new thread would delay the shutdown of the brokers.
     if (this.#isDisposed || gone.aborted) this.#budget.release(id)
-    if (this.#isDisposed) return errorAnswer(new HttpError(503, `The ${this.config.name} has ended`))
+    if (this.#isDisposed) return errorAnswer(new HttpError(503, `The ${this.config.name} has stopped`))
     gone.throwIfAborted()
     this.#open++
     this.#idle?.cancel()
@@ -175,9 +175,12 @@ export class ServiceThread implements AsyncDisposable {
     const first = await replying
     this.#changes.delete(replying)
     if (first.kind === 'failed' && this.#isDisposed) {
-      return errorAnswer(new HttpError(503, `The ${this.config.name} has ended: the outcome of the request is unknown`))
+      return errorAnswer(
+        new HttpError(503, `The ${this.config.name} has stopped: the outcome of the request is unknown`),
+      )
     }
-    if (first.kind !== 'answer') throw new Error(first.kind === 'failed' ? first.message : 'The client has left')
+    if (first.kind !== 'answer')
+      throw new Error(first.kind === 'failed' ? first.message : 'The client has disconnected')
     const { body } = first.answer
     if (body === null) return { ...first.answer, body: this.#parts(thread, { id, gone }) }
     const excess = this.#budget.admitAnswer(body, gone)
@@ -198,7 +201,7 @@ export class ServiceThread implements AsyncDisposable {
   ): AsyncGenerator<string | Uint8Array, void, void> {
     while (!gone.aborted) {
       // Another thread does not know the answer, and it would look complete.
-      if (this.#thread !== thread) throw new Error(`The thread of the ${this.config.name} has ended`)
+      if (this.#thread !== thread) throw new Error(`The ${this.config.name} thread has exited`)
       const reply = await this.#ask(thread, { kind: 'next', id })
       if (reply.kind === 'failed') throw new Error(reply.message)
       if (reply.kind !== 'part') return
@@ -225,7 +228,8 @@ export class ServiceThread implements AsyncDisposable {
       onFailure: (error) => {
         this.#failures++
         if (!this.#isLoading)
-          this.#logger.error(`The thread of the ${this.config.name} has failed: the next request starts it again`, {
+          this.#logger.error(`The ${this.config.name} thread failed; the next request restarts it`, {
+            event: 'service.thread-failed',
             error,
           })
         // A thread can throw any value, also null.
@@ -249,7 +253,7 @@ export class ServiceThread implements AsyncDisposable {
   }
 
   /** Ends the thread, and fails its requests with this message. */
-  async #end(message = `The ${this.config.name} has ended`): Promise<void> {
+  async #end(message = `The ${this.config.name} has stopped`): Promise<void> {
     const [thread, waiting, bodies] = [this.#thread, [...this.#waiting.keys()], this.#budget.ids()]
     this.#thread = null
     await thread?.[Symbol.asyncDispose]()
@@ -260,7 +264,10 @@ export class ServiceThread implements AsyncDisposable {
   async #drain(): Promise<void> {
     const late = deferred<void>()
     const timeout = this.#options.timers.after(DRAIN_MS_MAX, () => {
-      this.#logger.warn(`Stopping the ${this.config.name} with ${this.#changes.size} requests of unknown outcome`)
+      this.#logger.warn(
+        `Stopping the ${this.config.name} with ${this.#changes.size} requests in flight; their outcome is unknown`,
+        { event: 'service.drain-timed-out' },
+      )
       late.resolve()
     })
     await Promise.race([Promise.all(this.#changes), late.promise])

@@ -35,7 +35,10 @@ export class TokenGuesses {
     const { service, timers, logger } = this.#options
     const block = blockOf(address)
     const others = this.#waiting.get(block) ?? 0
-    if (others === 0) logger.warn(`Refused a caller of the ${service} at ${address}: its token is wrong`)
+    if (others === 0)
+      logger.warn(`Rejected a request to the ${service} from ${address}: invalid token`, {
+        event: 'service.token-rejected',
+      })
     this.#waiting.set(block, others + 1)
     await timers.sleep(WAIT_MS, { signal: gone }).catch(() => {})
     const left = this.#waiting.get(block)! - 1

@@ -44,7 +44,7 @@ async function run({ name, options: given, log, serviceNames, sharesStore, broke
   const signPrincipal: Broker['signPrincipal'] = (caller) => broker.signPrincipal(caller)
   host.serve({ bootstrap, port, traffic: traffic.all, signPrincipal })
   try {
-    logger.info(`Stopping: ${await Promise.race([stopped.promise, broker.failed])}`)
+    logger.info(`Stopping: ${await Promise.race([stopped.promise, broker.failed])}`, { event: 'server.stopping' })
   } finally {
     // First the services: their open requests would delay the shutdown of the broker.
     await host[Symbol.asyncDispose]()
@@ -73,7 +73,7 @@ channel.listen((received) => {
   if (message.type === 'start') return started.resolve(message)
   // Without effect if the broker has been started.
   started.resolve(null)
-  stopped.resolve('all brokers stop')
+  stopped.resolve('the cluster is shutting down')
 })
 void outcome().then((why) => {
   channel.end({ type: 'ended', why } satisfies FromBroker)

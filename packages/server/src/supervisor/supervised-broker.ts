@@ -120,7 +120,8 @@ export class SupervisedBroker implements AsyncDisposable {
       if (!this.#hasServed) onFailedStart(why)
       const isSteady = clock.monotonicMs() - startedMs >= STEADY_MS
       pauseMs = isSteady ? 0 : Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, pauseMs * 2))
-      logger.error('The process of a broker has ended: it is started again', {
+      logger.error('Broker process exited; restarting it', {
+        event: 'supervisor.broker-exited',
         process: name,
         reason: why.text,
         pauseMs,
@@ -135,7 +136,7 @@ export class SupervisedBroker implements AsyncDisposable {
     const { name, store, timers, logger, children, mayStart } = this.#options
     const child = children.start(new URL('./broker-main.ts', import.meta.url), name)
     this.#child = child
-    logger.info('A broker starts in a process of its own', { process: name, pid: child.pid })
+    logger.info('Started broker process', { event: 'supervisor.broker-started', process: name, pid: child.pid })
     const reply = (reply: StoreReply): void => child.channel.post({ type: 'store', reply } satisfies ToBroker)
     // Disposed when the process has ended: the broker's session in the store ends then, and the next process can have one.
     await using server = store === null ? null : new StoreServer({ store, timers, reply })
@@ -155,7 +156,7 @@ export class SupervisedBroker implements AsyncDisposable {
     await Promise.race([mayStart, child.ended])
     if (!this.#stopping.signal.aborted) this.#post(this.#startMessage())
     const how = await child.ended
-    return why ?? { text: `The process of ${name} has ended with ${how}`, exitCode: 1 }
+    return why ?? { text: `The process of ${name} exited with ${how}`, exitCode: 1 }
   }
 
   async #tellTraffic(): Promise<void> {

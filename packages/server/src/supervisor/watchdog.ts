@@ -66,16 +66,16 @@ export class Watchdog implements Disposable {
     const fields = { process: name, pid: child.pid }
     this.#unanswered++
     if (this.#unanswered === UNANSWERED_MAX + 1) {
-      logger.error(
-        'The process of a broker has given no sign of life for a minute: it is killed and started again',
-        fields,
-      )
+      logger.error('Broker process has been unresponsive for a minute; killing and restarting it', {
+        event: 'supervisor.broker-unresponsive',
+        ...fields,
+      })
       child.kill()
     }
     if (this.#unanswered === UNANSWERED_MAX + 1 + UNENDED_MAX) {
       logger.error(
-        'The process of a broker does not end, because it waits for a disk: the broker is away until then. Look at the disk',
-        fields,
+        'Broker process is blocked on disk I/O and cannot be killed. The broker is unavailable until it exits; check the disk',
+        { event: 'supervisor.broker-unkillable', ...fields },
       )
     }
   }

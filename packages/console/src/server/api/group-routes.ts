@@ -32,7 +32,7 @@ export const GROUP_ROUTES: readonly Route[] = [
     gives: 'GroupSummary[]',
     answer: async ({ query }, context) => {
       const names = query.getAll('name')
-      if (names.length > FIGURES_MAX) throw new HttpError(400, `Ask for at most ${FIGURES_MAX} groups`)
+      if (names.length > FIGURES_MAX) throw new HttpError(400, `Request at most ${FIGURES_MAX} groups`)
       return await figures(context, names)
     },
   },

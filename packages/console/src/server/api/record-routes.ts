@@ -138,7 +138,7 @@ async function* searchLines(
 /** Each record is looked through for each of them. */
 function fewOf(query: URLSearchParams, name: string): string[] {
   const all = query.getAll(name)
-  if (all.length > FIELDS_MAX) throw new HttpError(400, `Give "${name}" at most ${FIELDS_MAX} times`)
+  if (all.length > FIELDS_MAX) throw new HttpError(400, `"${name}" may be specified at most ${FIELDS_MAX} times`)
   return all
 }
 
@@ -225,9 +225,9 @@ async function readOne(
 async function send(client: Client, topic: string, body: Readonly<Record<string, unknown>>): Promise<RecordPlace> {
   const partition = wholeIn(body, 'partition')
   // Taken as null, it would delete what the key has.
-  if (body['value'] === undefined) throw new HttpError(400, '"value" is missing; null stands for a tombstone')
+  if (body['value'] === undefined) throw new HttpError(400, '"value" is missing; use null for a tombstone')
   const headers = body['headers'] ?? []
-  if (!Array.isArray(headers)) throw new HttpError(400, '"headers" has to be a list')
+  if (!Array.isArray(headers)) throw new HttpError(400, '"headers" must be an array')
   const record = {
     ...(partition === undefined ? {} : { partition }),
     key: bytesOf(body['key'] ?? null, 'key'),
@@ -249,13 +249,13 @@ function bytesOf(value: unknown, what: string): Buffer | null {
   const { text, base64 } = objectOf(value)
   if (typeof text === 'string') return Buffer.from(text)
   if (typeof base64 === 'string') return decoded(base64, what)
-  throw new HttpError(400, `The ${what} has to be null, { "text": … } or { "base64": … }`)
+  throw new HttpError(400, `The ${what} must be null, { "text": … } or { "base64": … }`)
 }
 
 /** Node leaves out what is no base64, and other bytes would be stored. */
 function decoded(base64: string, what: string): Buffer {
   const text = base64.replaceAll(/\s/g, '')
   const isWhole = /^[\w+/-]*={0,2}$/.test(text) && text.replace(/=+$/, '').length % 4 !== 1
-  if (!isWhole) throw new HttpError(400, `The ${what} is no base64`)
+  if (!isWhole) throw new HttpError(400, `The ${what} is not valid base64`)
   return Buffer.from(text, 'base64')
 }

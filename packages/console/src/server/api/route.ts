@@ -44,13 +44,14 @@ export interface Route {
 
 /** Only a type that was checked: throws HttpError if the body is no object. */
 export function objectOf(body: unknown): Readonly<Record<string, unknown>> {
-  if (typeof body !== 'object' || body === null || Array.isArray(body)) throw new HttpError(400, 'Send a JSON object')
+  if (typeof body !== 'object' || body === null || Array.isArray(body))
+    throw new HttpError(400, 'The body must be a JSON object')
   return body as Readonly<Record<string, unknown>>
 }
 
 export function textIn(body: Readonly<Record<string, unknown>>, name: string): string {
   const value = body[name]
-  if (typeof value !== 'string') throw new HttpError(400, `"${name}" has to be a text`)
+  if (typeof value !== 'string') throw new HttpError(400, `"${name}" must be a string`)
   return value
 }
 
@@ -59,13 +60,13 @@ export function wholeIn(body: Readonly<Record<string, unknown>>, name: string): 
   const value = body[name]
   if (value === undefined) return undefined
   if (typeof value !== 'number' || !Number.isSafeInteger(value)) {
-    throw new HttpError(400, `"${name}" has to be a whole number`)
+    throw new HttpError(400, `"${name}" must be an integer`)
   }
   return value
 }
 
 /** A number of the path or the query. */
 export function wholeOf(text: string, what: string): number {
-  if (!/^\d{1,16}$/.test(text)) throw new HttpError(400, `${what} has to be a whole number, not "${text}"`)
+  if (!/^\d{1,16}$/.test(text)) throw new HttpError(400, `${what} must be a non-negative integer, not "${text}"`)
   return Number(text)
 }

@@ -52,7 +52,7 @@ export function addApi(
   routes.all(`${API}/*`, ({ req }) => {
     throw new HttpError(
       404,
-      `There is no ${req.path.slice(API.length) || API}; ${API}/openapi.json describes what there is`,
+      `Unknown route ${req.path.slice(API.length) || API}; see ${API}/openapi.json for the available routes`,
     )
   })
 }
@@ -68,7 +68,7 @@ function routeFor(
     throw new HttpError(405, `${path.slice(API.length)} answers to ${allow.join(', ')}`, { allow })
   }
   if (readOnly && route.method !== 'GET' && route.changes !== false) {
-    throw new HttpError(403, 'This console changes nothing: it is in read-only mode')
+    throw new HttpError(403, 'This console is in read-only mode')
   }
   return route
 }

@@ -58,7 +58,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
     gives: 'TopicFigures[]',
     answer: async ({ query }, context) => {
       const names = query.getAll('name')
-      if (names.length > FIGURES_MAX) throw new HttpError(400, `Ask for at most ${FIGURES_MAX} topics`)
+      if (names.length > FIGURES_MAX) throw new HttpError(400, `Request at most ${FIGURES_MAX} topics`)
       return await topicFigures(context, names)
     },
   },
@@ -144,7 +144,7 @@ function settingRoutes(type: 'topic' | 'broker', path: string): Route[] {
       answer: async ({ part, body }, { client }) => {
         const changes = Object.entries(objectOf(body)).map(([name, value]) => {
           if (value === null) return { name, operation: 'delete' as const, value }
-          if (typeof value !== 'string') throw new HttpError(400, `"${name}" has to be a text or null`)
+          if (typeof value !== 'string') throw new HttpError(400, `"${name}" must be a string or null`)
           return { name, operation: 'set' as const, value }
         })
         orThrow((await incrementalAlterConfigs(client, [{ resource: resourceOf(part), changes }]))[0])
@@ -182,7 +182,7 @@ async function describe(context: ApiContext, name: string): Promise<Topic> {
 
 function settingsOf(settings: unknown): Record<string, string> {
   const entries = Object.entries(objectOf(settings)).map(([name, value]): [string, string] => {
-    if (typeof value !== 'string') throw new HttpError(400, `"${name}" has to be a text`)
+    if (typeof value !== 'string') throw new HttpError(400, `"${name}" must be a string`)
     return [name, value]
   })
   return Object.fromEntries(entries)
