@@ -22,7 +22,7 @@ test('without a terminal, ottla top prints one snapshot, with the largest topic 
   const ottla = ottlaAt(bootstrap)
   assert.match(
     await ottla(['top']),
-    /All is well\.[\s\S]*TOPIC[\s\S]*\norders [\s\S]*\nquiet [\s\S]*GROUP[\s\S]*\nbilling .* 3 .*fine\n[\s\S]*BROKER/,
+    /All systems healthy\.[\s\S]*TOPIC[\s\S]*\norders [\s\S]*\nquiet [\s\S]*GROUP[\s\S]*\nbilling .* 3 .*fine\n[\s\S]*BROKER/,
   )
   const [group] = JSON.parse(await ottla(['top', 'groups', '--json']))
   assert.deepEqual([group.name, group.lag, group.verdict], ['billing', 3, 'fine'])
@@ -45,9 +45,9 @@ test('ottla top restores the terminal on Ctrl-Z and on exit', await needs('pytho
     [
       `${REPOSITORY}tests/support/clients/terminal_user.py`,
       ...[prompt, `${OTTLA} top -b ${broker.bootstrap}\n`],
-      ...['All is well', '\x1a'],
+      ...['All systems healthy', '\x1a'],
       ...[prompt, 'fg\n'],
-      ...['All is well', 'q'],
+      ...['All systems healthy', 'q'],
       ...[prompt, 'echo code $?; stty -a; exit\n'],
     ],
     { env: { PS1: prompt, TERM: 'xterm' } },

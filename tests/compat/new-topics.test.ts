@@ -51,8 +51,8 @@ test('a single replica on a multi-machine cluster causes a warning with the comm
   const said = await ottla(['topic', 'create', 'single', '-p', '2', '-r', '1'])
   const [created, warning, advice] = said.split('\n')
   assert.equal(created, 'Created topic single with 2 partitions, replication factor 1')
-  assert.equal(warning, 'Topic single has one copy: if its broker fails, nobody can read it.')
-  const [, command] = /^To add copies: ottla (.*)$/.exec(advice!)!
+  assert.equal(warning, 'Topic single has replication factor 1: if a broker fails, its partitions are unavailable.')
+  const [, command] = /^To add replicas: ottla (.*)$/.exec(advice!)!
   assert.match(await ottla(command!.split(' ')), /2 reassignments have started/)
   await ottla([...command!.split(' '), '--throttle', '50MB'])
   assert.deepEqual(await replicasOf('single'), [3, 3])

@@ -137,7 +137,7 @@ test('a wrong name or setting of a service fails the start', async () => {
     [ottla, [...start, '--set', 'inventory.titel=x'], /did you mean "inventory\.title"/],
     [OTTLA, serveArguments('console', '--set', 'console.tokn=x'), /did you mean "console\.token"/],
     [OTTLA, serveArguments('console', '--set', 'console.read.only=yes'), /^ottla: .*expected true or false\n$/],
-    [OTTLA, serveArguments('other'), /There is no service "other": give one of console/],
+    [OTTLA, serveArguments('other'), /Unknown service "other": expected one of console/],
   ] as const) {
     const { exitCode, errors } = await run(command, args)
     assert.match(errors, message)

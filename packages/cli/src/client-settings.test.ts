@@ -9,7 +9,7 @@ test('client settings have the names of Kafka’s clients, and unknown names are
   const pairs = ['client.id=nightly=job', 'request.timeout.ms=5000']
   assert.deepEqual(clientSettings(pairs), { clientId: 'nightly=job', requestTimeoutMs: 5000 })
   for (const [pair, told] of [
-    ['acks=all', /not a client setting: give one of client\.id/],
+    ['acks=all', /not a client setting: expected one of client\.id/],
     ['constructor=x', /not a client setting/],
     ['request.timeout.ms=soon', /whole number/],
   ] as const) {
@@ -54,10 +54,10 @@ for (const [lines, code, told] of [
   [['client.id=a', 'acks=all'], 3, /Cannot reach/],
   [['security.protocol=SSL'], 3, /Cannot reach/],
   [['security.protocol=sasl_plaintext', 'sasl.mechanism=PLAIN', `sasl.jaas.config=${LOGIN}`], 3, /Cannot reach/],
-  [['security.protocol=TLS'], 2, /security\.protocol=TLS .*: give one of PLAINTEXT, SSL/],
+  [['security.protocol=TLS'], 2, /security\.protocol=TLS .*: expected one of PLAINTEXT, SSL/],
   [['security.protocol=SSL', 'ssl.truststore.location=/none'], 2, /ssl\.truststore\.location.*ENOENT|no such file/],
-  [['security.protocol=SASL_SSL', 'sasl.mechanism=GSSAPI'], 2, /"sasl\.mechanism" .*: give one of PLAIN/],
-  [['security.protocol=SASL_SSL', 'sasl.mechanism=PLAIN', 'sasl.jaas.config=hush'], 2, /it needs the form/],
+  [['security.protocol=SASL_SSL', 'sasl.mechanism=GSSAPI'], 2, /"sasl\.mechanism" .*: expected one of PLAIN/],
+  [['security.protocol=SASL_SSL', 'sasl.mechanism=PLAIN', 'sasl.jaas.config=hush'], 2, /expected org\\.apache/],
   [['request.timeout.ms=soon'], 2, /whole number/],
 ] as const) {
   test(`a file with ${lines.join(', ')} ends with exit code ${code}`, async () => {

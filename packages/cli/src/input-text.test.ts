@@ -31,7 +31,7 @@ test('input in a given encoding is converted to UTF-8, and invalid input is refu
   assert.deepEqual(await linesOf(Buffer.from('\xc4\n', 'latin1'), { ...PLAIN, encoding: 'latin1' }), [utf8('Ä')])
   await assert.rejects(
     linesOf(Buffer.from([0xc4, 10]), { ...PLAIN, encoding: 'utf-8' }),
-    /not valid utf-8: give another/,
+    /not valid utf-8: specify another/,
   )
   assert.throws(
     () => inputLines(streamOf(Buffer.alloc(0), 1), { ...PLAIN, encoding: 'x' }),

@@ -49,7 +49,7 @@ test('an interrupted promotion of named topics is completed by the same command'
     runInMemory(clusters, ['link', 'promote', 'old', ...topics.flatMap((topic) => ['--topic', topic])])
   await promote('t-a')
   assert.match((await promote('t-b', 't-c')).text, /has no mirror of t-c/)
-  assert.deepEqual(await promote('t-a', 't-b'), { code: 0, text: 'Promoted t-b: it takes records now.\n' })
+  assert.deepEqual(await promote('t-a', 't-b'), { code: 0, text: 'Promoted t-b: it is now writable.\n' })
 })
 
 class Migration {

@@ -42,7 +42,7 @@ test('with --end-with-stdin a broker ends with the process that started it, also
   starting.stdout.on('data', (bytes: Buffer) => void (`${bytes}`.includes('ready') && starting.kill('SIGKILL')))
   // Its output closes once nobody has it any more, the broker included.
   assert.deepEqual(await once(starting, 'close'), [null, 'SIGKILL'], told)
-  assert.match(told, /Stopping: standard input has ended/)
+  assert.match(told, /Stopping: standard input was closed/)
   rmSync(data, { recursive: true })
 })
 
@@ -104,7 +104,7 @@ test('a secret that --set has is told, because others can see it among the argum
     told += bytes
   })
   assert.deepEqual(await once(broker, 'close'), [2, null])
-  assert.match(told, /can see console\.token among the arguments/)
+  assert.match(told, /can see console\.token in the command line/)
   assert.doesNotMatch(told, /hush|num\.partitions/)
 })
 
@@ -118,7 +118,7 @@ test('Ctrl-C during the start of several brokers ends all in order, without an e
   let told = ''
   first.stderr.on('data', (bytes: Buffer) => {
     // As a terminal does it: all processes get the signal.
-    if (!told.includes('in a process of its own') && `${bytes}`.includes('in a process of its own'))
+    if (!told.includes('Started broker process') && `${bytes}`.includes('Started broker process'))
       process.kill(-first.pid!, 'SIGINT')
     told += bytes
   })
@@ -170,7 +170,7 @@ test('a broker that cannot start says what to do, and names its directory in ful
   await using broker = await Broker.start({ dataDirectory: data, port: 0 })
   const { port } = broker
   const busy = await ended('--data', join(data, 'other'), '--listen', `127.0.0.1:${port}`)
-  const advice = 'Stop the program that uses this port, or choose another port.'
+  const advice = 'Stop the process that uses this port, or choose another port.'
   assert.deepEqual(
     [busy.code, busy.err],
     [1, `ottla: Cannot listen on 127.0.0.1:${port}: listen EADDRINUSE: address already in use. ${advice}\n`],

@@ -45,7 +45,7 @@ test('a service has the guard and the security headers without a line of its own
   assert.match(headers['content-security-policy']!, /^default-src 'none'/)
   assert.equal(headers['cache-control'], 'no-store')
   const rejected = await service.ask('/', { isLocal: false })
-  assert.match(rejected.text, /The sample is not served to other machines.*set sample\.token/)
+  assert.match(rejected.text, /The sample requires authentication for remote access.*set sample\.token/)
   assert.equal((await service.ask('/', { headers: { host: 'rebound.example' } })).status, 403)
   assert.equal((await service.ask('/', { method: 'POST', headers: { 'sec-fetch-site': 'cross-site' } })).status, 403)
 })

@@ -90,7 +90,7 @@ test('if the remaining moves wait for a missing broker, the run does the others 
   await using it = await fixture(['to-the-living', 'to-the-gone'])
   const running = await execution(it.client, [moveTo(2, 'to-the-living'), moveTo(3, 'to-the-gone')])
   await it.stopThird()
-  await assert.rejects(running.run(), /moves wait for brokers that are not running: 3\n/)
+  await assert.rejects(running.run(), /moves are waiting for brokers that are not running: 3\n/)
   assert.deepEqual([running.progress.movesDone, running.runningMoves], [1, 1])
 })
 
@@ -102,7 +102,7 @@ test('the run also fails if a move waits for a missing broker that keeps its rep
   const move = { topic: 'kept-by-the-gone', partition: 0, from: [1, 3], to: [2, 3], bytes: 0 }
   const running = await execution(it.client, [move])
   await it.stopThird()
-  await assert.rejects(running.run(), /moves wait for brokers that are not running: 3\n/)
+  await assert.rejects(running.run(), /moves are waiting for brokers that are not running: 3\n/)
 })
 
 test('a move that is cancelled meanwhile does not count as done, and no further move starts', {

@@ -37,12 +37,12 @@ test('ACLs are added, listed by the names that they match, and removed', async (
 
 test('an ACL without effect is rejected with a suggestion', async () => {
   const refused = (...args: string[]) => ottla(['acl', 'add', ...args], { code: 2 })
-  assert.match(await refused('alice', '--topic', 't', '--allow', 'read'), /give User:alice/)
+  assert.match(await refused('alice', '--topic', 't', '--allow', 'read'), /use User:alice/)
   assert.match(await refused('User:a', '--allow', 'read'), /--topic, --group/)
   assert.match(await refused('User:a', '--topic', 't'), /--allow or --deny/)
   assert.match(
     await refused('User:a', '--group', 'g', '--allow', 'write'),
-    /operation on a group: give one of all, read/,
+    /operation on a group: expected one of all, read/,
   )
   assert.match(await refused('User:a', '--topic', 't', '--allow', 'eat'), /not a known operation/)
 })
@@ -55,13 +55,13 @@ test('an ACL that can match nothing is rejected with the intended form, but can 
   assert.match(await add(2, '--allow', 'read', '-t', '.*'), /for all names: --topic '\*'/)
   assert.match(await add(2, '--allow', 'read', '-t', '*', '--prefix'), /without --prefix/)
   assert.match(await add(2, '--allow', 'read', '-t', 'a,b'), /repeat --topic/)
-  assert.match(await add(2, '--allow', 'read', '-t', 'zoë'), /no topic can have/)
+  assert.match(await add(2, '--allow', 'read', '-t', 'zoë'), /invalid for a topic/)
   assert.match(await add(2, '--allow', 'read', '-t', 't', '--host', 'app1.example.com'), /no address/)
-  assert.match(await ottla(['acl', 'add', 'user:test', '--allow', 'read', '-t', 't'], { code: 2 }), /give User:test/)
+  assert.match(await ottla(['acl', 'add', 'user:test', '--allow', 'read', '-t', 't'], { code: 2 }), /use User:test/)
   // A group may have any name.
   assert.match(await add(0, '--allow', 'read', '-g', 'bill*'), /bill\*[\s\S]*Perhaps you mean.*--group bill --prefix/)
   assert.match(await ottla(['acl', 'remove', 'User:a', '-g', 'bill*']), /bill\*/)
-  assert.match(await ottla(['acl', 'remove', 'user:test', '-t', 'pay*']), /No entry matches: nothing was removed/)
+  assert.match(await ottla(['acl', 'remove', 'user:test', '-t', 'pay*']), /No ACL matches: nothing was removed/)
 })
 
 test('reset-offsets with permission for only some offsets reports which ones it set', async () => {

@@ -93,7 +93,7 @@ test('offsets are found by position and time, and records before an offset are d
   assert.match(await ottla(['topic', 'offsets', 'old', '--at', 'beginning']), /old +0 +4/)
   assert.match(await ottla([...deletion, '6', '--partitions', '0']), /0 +6 +4 +10\n$/)
   assert.match(await ottla(['topic', 'offsets', 'old', '--at', 'beginning']), /old +0 +6/)
-  assert.match(await ottla([...deletion, 'beginning'], { code: 2 }), /give end/)
+  assert.match(await ottla([...deletion, 'beginning'], { code: 2 }), /expected end/)
 })
 
 test('delete-records deletes nothing if the position is implausible', async () => {
@@ -161,7 +161,7 @@ test('moves --cancel removes the throttle that an interrupted command has left',
   await topicWithRecords('slow')
   await ottla(['topic', 'alter', 'slow', '--set', 'leader.replication.throttled.replicas=0:1'])
   await ottla(['broker', 'alter', '1', '--set', 'leader.replication.throttled.rate=1000'])
-  assert.match(await ottla(['cluster', 'moves', '--cancel']), /The throttle of reassignments is removed\.\n$/)
+  assert.match(await ottla(['cluster', 'moves', '--cancel']), /Removed the reassignment throttle\.\n$/)
   assert.match(await ottla(['topic', 'describe', 'slow']), /configs: -\n/)
   assert.doesNotMatch(await ottla(['broker', 'describe', '1']), /throttled/)
 })
@@ -205,12 +205,12 @@ test('a probable typo causes a warning, although the command succeeds', async ()
   assert.match(await ottla(['group', 'describe', 'far']), /Records were lost, .*: typed:0\n$/)
   const provided = ['topic', 'create', 'typed', '--if-not-exists', '-p']
   assert.equal(await ottla([...provided, '2']), '')
-  assert.match(await ottla([...provided, '20']), /^Topic typed stays as it is, with 2 partitions/)
+  assert.match(await ottla([...provided, '20']), /^Topic typed is unchanged, with 2 partitions/)
   const reset = ['group', 'reset-offsets', 'far', '--topic', 'typed', '--to', '2262-01-01']
   assert.match(await ottla(reset), /^2262-01-01 is in the future: the group skips every record/)
   const resetTo = ['group', 'reset-offsets', 'far', '--topic', 'typed', '--to']
   assert.match(await ottla(resetTo.with(2, 'fra').concat('5')), /^Group "fra" does not exist\. .*\nTOPIC/)
-  assert.match(await ottla([...resetTo, '1797890000']), /^The group skips all .*: typed:0 at 10\nFor a time, .*\nTOPIC/)
+  assert.match(await ottla([...resetTo, '1797890000']), /^The group skips all .*: typed:0 at 10\nFor a timestamp, .*\nTOPIC/)
   assert.match(await ottla([...resetTo, '10']), /^TOPIC/)
   await ottla(['topic', 'alter', 'typed', '--set', 'min.insync.replicas=2'])
   assert.match(await ottla(['topic', 'list', '--under-min-isr']), /^TOPIC.*\ntyped +0 +1 +1 +1\ntyped +1 +1 +1 +1\n$/)
@@ -242,8 +242,8 @@ test('a change whose response was lost is applied once, and reported as successf
   assert.match(await lost('topic', 'alter', 'unheard', '--set', 'retention.ms=5'), /^Altered topic unheard/)
   await ottla(['produce', 'unheard', '-p', '0'], { file: 'a\nb\n' })
   assert.match(await lost('topic', 'delete-records', 'unheard', '--before', 'end'), / 0 +2 +0 +2\n/)
-  assert.match(await lost('user', 'set', 'unheard'), /can log in/)
-  assert.match(await lost('user', 'remove', 'unheard'), /cannot log in/)
+  assert.match(await lost('user', 'set', 'unheard'), /can authenticate/)
+  assert.match(await lost('user', 'remove', 'unheard'), /can no longer authenticate/)
   const file = JSON.stringify({ partitions: [{ topic: 'unheard', partition: 0, replicas: [1, 2] }] })
   const started = await ottla(['cluster', 'reassign', 'plan.json', '--execute'], { file, losesAnswer: true })
   assert.match(started, /1 reassignments have started/)

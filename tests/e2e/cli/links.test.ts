@@ -27,7 +27,7 @@ test('a link mirrors topics until they are promoted, after which they accept wri
   await there(['topic', 'create', 'orders', 'others', '--partitions', '2'])
   await there(['produce', 'orders', '--quiet'], { file: 'a\nb\nc\n' })
   const created = await here(['link', 'create', 'old', '--from', source!.bootstrap, '--topics', 'ord*'])
-  assert.match(created, /^Created link old, which copies 1 topic:/)
+  assert.match(created, /^Created link old, which mirrors 1 topic:/)
   assert.match(await here(['link', 'list']), /^old +\S+ +ord\* +\*$/m)
   const isCopied = async () => {
     const text = await here(['link', 'describe', 'old'])
@@ -40,7 +40,7 @@ test('a link mirrors topics until they are promoted, after which they accept wri
     /"orders" is a mirror of the link: promote or delete/,
   )
   assert.match(await here(['link', 'verify', 'old', '--records']), /^Compared 1 topic and 0 groups .*: no differences/)
-  assert.equal(await here(['link', 'promote', 'old']), 'Promoted orders: it takes records now.\n')
+  assert.equal(await here(['link', 'promote', 'old']), 'Promoted orders: it is now writable.\n')
   await here(['produce', 'orders', '--quiet'], { file: 'd\n' })
   assert.deepEqual((await here(['consume', 'orders'])).trim().split('\n').sort(), ['a', 'b', 'c', 'd'])
   assert.equal(await here(['link', 'delete', 'old']), 'Deleted link old.\n')
@@ -83,7 +83,7 @@ test('an unmirrored topic is shown, and blocks promotion until it is accepted by
 
 test('altering a link changes only the given settings, and rejects an address without a cluster', async () => {
   await here(['link', 'create', 'changed', '--from', source!.bootstrap, '--topics', 'none*'])
-  assert.match(await here(['link', 'alter', 'changed'], { code: 2 }), /Say what to change/)
+  assert.match(await here(['link', 'alter', 'changed'], { code: 2 }), /Specify what to change/)
   assert.equal(await here(['link', 'alter', 'changed', '--topics', 'late*']), 'Changed link changed.\n')
   assert.match(await here(['link', 'list']), /^changed +\S+ +late\* +\*$/m)
   const alter = ['link', 'alter', 'changed', '--from-config', '/source']

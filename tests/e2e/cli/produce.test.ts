@@ -87,6 +87,6 @@ test('progress output does not interleave with typed input', { timeout: 30_000 }
     yield Buffer.from('{"value":"2"}\n')
   }
   const done = await produced(input, {}, { inputIsTerminal: true, errorIsTerminal: true })
-  assert.equal(done.said, 'Each line that you type becomes a record. Ctrl+D ends.\n2 records stored in t\n')
+  assert.equal(done.said, 'Each line that you type becomes a record. Press Ctrl+D to finish.\n2 records stored in t\n')
   assert.match((await produced(input, {}, { errorIsTerminal: true })).said, /records\/s/)
 })

@@ -39,9 +39,9 @@ test('addresses have a quota for new connections', async () => {
 
 test('a quota for an impossible name is rejected, but can be removed', async () => {
   const refused = async (...args: string[]) => await ottla(['quota', 'set', ...args], { code: 2 })
-  assert.match(await refused('--user', '<default>', '--fetch', '1MB'), /give --every-user/)
-  assert.match(await refused('--user', 'User:alice', '--fetch', '1MB'), /give --user alice/)
-  assert.match(await refused('--client-id', '*', '--fetch', '1MB'), /give --every-client-id/)
-  assert.match(await refused('--address', '<default>', '--connections', '9'), /give --every-address/)
+  assert.match(await refused('--user', '<default>', '--fetch', '1MB'), /use --every-user/)
+  assert.match(await refused('--user', 'User:alice', '--fetch', '1MB'), /use --user alice/)
+  assert.match(await refused('--client-id', '*', '--fetch', '1MB'), /use --every-client-id/)
+  assert.match(await refused('--address', '<default>', '--connections', '9'), /use --every-address/)
   await ottla(['quota', 'set', '--user', '<default>', '--fetch', 'none'])
 })

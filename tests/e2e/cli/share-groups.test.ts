@@ -102,5 +102,5 @@ test('options that do not apply to a share group are rejected', async () => {
   await using it = await fixture()
   const refused = await it.run('consume', 't', '--share', 'work', '--group', 'other')
   assert.equal(refused.code, 2)
-  assert.match(refused.error, /leave it out with --share/)
+  assert.match(refused.error, /cannot be used with --share/)
 })

@@ -137,7 +137,7 @@ test('records of aborted and open transactions do not become valid through an ex
   ])
   await createTopic('imported')
   const told = await ottla(['produce', 'imported', '--json'], { file })
-  assert.match(told, /^Left out 1 record of transactions that had not ended\..*: exported:0 10\n$/)
+  assert.match(told, /^Skipped 1 record of open transactions\..*: exported:0 10\n$/)
   assert.equal(await ottla(['consume', 'imported']), `${[...valid, 'behind the open one', 'late'].join('\n')}\n`)
   assert.equal(await ottla(['consume', 'imported', '--format', '%k %h;', '--count', '1']), 'k h=1;')
   await open.end()
@@ -165,7 +165,7 @@ test('consume --json --follow waits for open transactions, says so, and marks wh
   await leaveOpen('followed')
   const waiting = deferred<void>()
   const onOutput = (text: string): void => {
-    if (text.includes('Waiting for the end of open transactions, from these offsets on: followed:0 0\n'))
+    if (text.includes('Waiting for open transactions to end, at these offsets: followed:0 0\n'))
       waiting.resolve()
   }
   const following = ottla(['consume', 'followed', '--json', '-f', '-n', '2'], { isHasty: true, onOutput })
@@ -210,14 +210,14 @@ test('a transaction known to its coordinator is not considered hanging, however 
 test('a search for a nonexistent broker, topic or partition is rejected', async () => {
   await createTopic('here')
   const cases: [args: string[], code: number, says: RegExp][] = [
-    [['find-hanging'], 2, /Give --broker or --topic/],
+    [['find-hanging'], 2, /Specify --broker or --topic/],
     [['find-hanging', '--broker', '9'], 4, /Broker 9 is not in the cluster/],
     [['find-hanging', '--topic', 'gone'], 4, /gone/],
     [['find-hanging', '--topic', 'here:7'], 4, /no partition 7/],
-    [['abort', 'here', '--start-offset', '0'], 2, /not one partition/],
+    [['abort', 'here', '--start-offset', '0'], 2, /not a single partition/],
     [['abort', 'here:0'], 2, /--start-offset/],
     [['abort', 'here:7', '--start-offset', '0'], 4, /no partition 7/],
-    [['list', '--state', 'open'], 2, /not a transaction state: give one of Empty, Ongoing/],
+    [['list', '--state', 'open'], 2, /not a transaction state: expected one of Empty, Ongoing/],
     [['list', '--match', '('], 2, /INVALID_REGULAR_EXPRESSION/],
   ]
   for (const [args, code, says] of cases) assert.match(await ottla(['transaction', ...args], { code }), says)
@@ -251,7 +251,7 @@ test('no transaction is reported as certainly hanging while a coordinator is una
   broker.on(DescribeProducers, () => OPEN)
   const { said, exitCode } = run(['transaction', 'find-hanging', '--topic', 't'], { time, open })
   assert.equal(await settled(time, exitCode, 1000), 1)
-  assert.match(said(), /Cannot tell which transactions hang: partition "__transaction_state-0" has no leader/)
+  assert.match(said(), /Cannot determine which transactions are hanging: partition "__transaction_state-0" has no leader/)
 })
 
 test('an abort is reported only if the partition confirms it, even after a lost response or without a leader', async () => {

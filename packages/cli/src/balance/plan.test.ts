@@ -270,7 +270,7 @@ test('no broker gets more than it has room for, and draining is refused before t
   assert.equal(moves.filter(({ bytes }) => bytes > 0).length, 40)
   assert.throws(
     () => planBalance(stateWith(1500), { drain: 3 }),
-    (error) => error instanceof TooFewBrokersError && /broker [12].*lacks.*make room/.test(error.message),
+    (error) => error instanceof TooFewBrokersError && /broker [12].*lacks.*free up space/.test(error.message),
   )
 })
 

@@ -8,6 +8,6 @@ test('a principal with a star gets a note, as the entry applies to nobody else',
       ...{ principal, host: '*', permission: 'deny', operation: 'all' },
       ...{ resourceType: 'topic', resourceName: 't', patternType: 'literal' },
     })
-  assert.match(noteFor('User:b*') ?? '', /^"User:b\*" is taken as one user/)
+  assert.match(noteFor('User:b*') ?? '', /^"User:b\*" is treated as one user/)
   for (const principal of ['User:*', 'User:bob']) assert.equal(noteFor(principal), null)
 })

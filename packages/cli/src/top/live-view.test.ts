@@ -236,11 +236,11 @@ test('a cluster that goes away is told with the last figures, and the view goes 
   await time.run(10_000)
   assert.match(
     terminal.text,
-    /no answer for \d+ s[\s\S]*These are the last figures[\s\S]*orders[\s\S]*Cannot reach any broker/,
+    /no response for \d+ s[\s\S]*Showing the last known values[\s\S]*orders[\s\S]*Cannot reach any broker/,
   )
   cluster.away = null
   await time.run(3_000)
-  assert.doesNotMatch(terminal.text, /no answer|last figures|Cannot reach/)
+  assert.doesNotMatch(terminal.text, /no response|last known values|Cannot reach/)
 })
 
 test('a refusal is told, and is no silence', async () => {
@@ -249,7 +249,7 @@ test('a refusal is told, and is no silence', async () => {
   cluster.away = Object.assign(new Error('Not allowed to see groups'), { error: 'GROUP_AUTHORIZATION_FAILED' })
   await time.run(10_000)
   assert.match(terminal.text, /orders[\s\S]*Not allowed to see groups/)
-  assert.doesNotMatch(terminal.text, /no answer|last figures/)
+  assert.doesNotMatch(terminal.text, /no response|last known values/)
 })
 
 test('another size and the return from Ctrl-Z draw the whole screen, an unchanged one writes nothing', async () => {

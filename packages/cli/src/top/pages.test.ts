@@ -45,12 +45,12 @@ test('all is well only if every group has answered', () => {
     const cluster = { controllerId: 1, brokers: [], problems: [], topics: [] }
     return pageOf({ page: 'overview', ...cluster, groups }, { nowMs: 0, rows: 24 }).sentences[0]!.text
   }
-  assert.equal(told([{ ...lagging, verdict: 'fine' }]), 'All is well.')
-  assert.equal(told(null), 'The cluster is well. Its groups cannot be read.')
+  assert.equal(told([{ ...lagging, verdict: 'fine' }]), 'All systems healthy.')
+  assert.equal(told(null), 'The cluster is healthy. Its groups cannot be described.')
   const silent = { ...lagging, name: 'silent', members: null, lag: null, verdict: null }
   assert.equal(
     told([{ ...lagging, verdict: 'fine' }, silent]),
-    'The cluster is well. Of 2 groups, 1 is known to keep up.',
+    'The cluster is healthy. Of 2 groups, 1 is confirmed to be keeping up.',
   )
 })
 

@@ -309,7 +309,7 @@ export const english = {
     fine: 'Keeping up',
     'catching-up': 'Catching up',
     behind: 'Falling behind',
-    stuck: 'Stalled',
+    stuck: 'Stuck',
     stopped: 'Stopped',
     ahead: 'Offset out of range',
   },

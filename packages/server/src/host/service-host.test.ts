@@ -52,7 +52,7 @@ test('the console is where clients connect, and the log names this address alone
   using _ = await announce()
   assert.deepEqual(
     logger.lines.map(({ message }) => message),
-    [`The console for the browser is at http://127.0.0.1:${broker.port}`],
+    [`The web console is at http://127.0.0.1:${broker.port}`],
   )
   const { status, body } = await httpGet(broker.port, '/')
   assert.deepEqual([status, body.slice(0, 15)], [200, '<!doctype html>'])
@@ -228,7 +228,7 @@ test('on a listener that wants a certificate and a login, the browser gives both
     body: async () => Buffer.alloc(0),
   })
   assert.equal(elsewhere.status, 403)
-  assert.match(String(elsewhere.body), /open https:\/\/127\.0\.0\.1:\d+ with one in the browser/)
+  assert.match(String(elsewhere.body), /open https:\/\/127\.0\.0\.1:\d+ in a browser that has one/)
 })
 
 test('the brokers see the address of who uses the console, in their log and for access control lists', async () => {

@@ -269,7 +269,7 @@ test('wrong tokens are answered late, few at a time, and the log tells who tries
   await Promise.all(guesses)
   assert.deepEqual(new Set(statuses), new Set([401]))
   assert.equal(await ask('right'), 200)
-  const told = (address: string) => `Refused a caller of the console at ${address}: its token is wrong`
+  const told = (address: string) => `Rejected a request to the console from ${address}: invalid token`
   assert.deepEqual(
     logger.lines.map(({ message }) => message),
     [told('192.0.2.7'), told('2001:db8::0')],
@@ -341,7 +341,7 @@ test('a change that outlasts the shutdown is reported with an unknown outcome', 
   time.advance(DRAIN_MS_MAX)
   await disposing
   assert.match(String((await change).body), /the outcome of the request is unknown/)
-  assert.match(logger.lines[0]!.message, /1 requests of unknown outcome/)
+  assert.match(logger.lines[0]!.message, /1 requests in flight; their outcome is unknown/)
 })
 
 test('when the browser leaves before the answer begins, its stream ends, too', async () => {

@@ -67,7 +67,7 @@ test('of a process that ends without a reason the start tells its name', async (
   const { time, children, broker } = keep()
   await time.settle()
   children.all[0]!.ends('SIGKILL')
-  await assert.rejects(broker.ready, { message: 'The process of broker-1 has ended with SIGKILL' })
+  await assert.rejects(broker.ready, { message: 'The process of broker-1 exited with SIGKILL' })
 })
 
 test('a process that does not stop is killed', async () => {
