@@ -305,7 +305,7 @@ test('the installed command prints its help, starts a broker, and runs as one pr
   }
   assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
   // The output has only the broker's own log, and no warning of Node.
-  assert.match(broker.logLines.join('\n'), /^\{[^\n]*console for the browser[^\n]*\n\{[^\n]*Stopping: SIGTERM[^\n]*$/)
+  assert.match(broker.logLines.join('\n'), /^\{[^\n]*web console[^\n]*\n\{[^\n]*Stopping: SIGTERM[^\n]*$/)
 })
 
 test('startup loads only a few ASCII files with essential code, and no unused Node modules', async () => {

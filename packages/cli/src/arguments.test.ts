@@ -25,7 +25,7 @@ test("earliest and latest are positions too, as in Kafka's tools", () => {
   assert.deepEqual(parsePosition('LATEST'), { kind: 'end' })
 })
 
-test('a wrong position is a usage error that names the right forms', () => {
+test('an invalid position is a usage error that lists the valid forms', () => {
   for (const text of ['', 'start', '1.5', '99999999999999999999', '@x']) {
     assert.throws(() => parsePosition(text), UsageError, text)
   }
@@ -46,14 +46,14 @@ test('a pair is split at its first equals sign', () => {
   assert.throws(() => parsePair('a'), UsageError)
 })
 
-test('whole numbers outside the bounds are refused', () => {
+test('rejects integers outside the bounds', () => {
   assert.equal(parseWhole('3', { min: 3, max: 3 }), 3)
   assert.throws(() => parseWhole('2', { min: 3 }), /at least 3/)
   assert.throws(() => parseWhole('4', { min: 3, max: 3 }), /from 3 to 3/)
   assert.throws(() => parseWhole('1e3', { min: 0 }), UsageError)
 })
 
-test('escapes become bytes and unknown ones are refused', () => {
+test('converts escapes to bytes and rejects unknown ones', () => {
   assert.deepEqual(parseEscapes('a\\tb\\x00\\xff\\\\n'), Buffer.from([97, 9, 98, 0, 255, 92, 110]))
   assert.throws(() => parseEscapes('\\q'), UsageError)
   assert.throws(() => parseEscapes('end\\'), UsageError)

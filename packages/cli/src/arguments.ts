@@ -4,12 +4,12 @@
  */
 import { parseIsoTime } from '@ottla/base/time'
 
-/** The arguments are wrong: exit code 2. */
+/** The arguments are invalid: exit code 2. */
 export class UsageError extends Error {
   override readonly name = 'UsageError'
 }
 
-/** A place in a partition; `before-end` counts records back from the end. */
+/** A position in a partition; `before-end` counts records back from the end. */
 export type Position =
   | { readonly kind: 'beginning' }
   | { readonly kind: 'end' }
@@ -17,7 +17,7 @@ export type Position =
   | { readonly kind: 'before-end'; readonly count: number }
   | { readonly kind: 'time'; readonly timeMs: number }
 
-/** A longer range of partitions is taken for a typing error. */
+/** A longer range of partitions is treated as a typo. */
 const PARTITIONS_MAX = 100_000
 
 /** `earliest` and `latest` are the words of Kafka's own tools. */
@@ -64,7 +64,7 @@ export function parsePair(text: string): readonly [name: string, value: string] 
   return [text.slice(0, at), text.slice(at + 1)]
 }
 
-/** One of the known names, in any case. Throws for an unknown name, because a list that is filtered by it would be empty. */
+/** Parses one of the known names, case-insensitively. Throws for an unknown name, because a list filtered by it would be empty. */
 export function parseKnown(text: string, known: readonly string[], what: string): string {
   const found = known.find((name) => name.toLowerCase() === text.toLowerCase())
   if (found === undefined) throw new UsageError(`"${text}" is not a ${what}: expected one of ${known.join(', ')}`)
@@ -81,7 +81,7 @@ export function parseDuration(text: string): number {
   return ((((weeks * 7 + days) * 24 + hours) * 60 + minutes) * 60 + seconds) * 1000
 }
 
-/** A whole number from `min` to `max`, both included. */
+/** Parses an integer from `min` to `max`, inclusive. */
 export function parseWhole(text: string, bounds: { min: number; max?: number }): number {
   const max = bounds.max ?? Number.MAX_SAFE_INTEGER
   const value = /^-?\d+$/.test(text) ? Number(text) : Number.NaN

@@ -1,9 +1,9 @@
 /**
- * Owns a buffer that joins small writes into large ones, so that a command that writes a million short records makes only
- * some hundred system calls. It copies the bytes, so the caller may reuse the source at once.
+ * Owns a buffer that coalesces small writes, so that a command that writes a million short records makes only a few hundred system calls.
+ * It copies the bytes, so the caller may reuse the source immediately.
  */
 
-/** The first size of the buffer. */
+/** The initial size of the buffer. */
 const BLOCK_BYTES = 256 * 1024
 
 export class ByteSink {

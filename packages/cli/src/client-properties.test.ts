@@ -11,7 +11,7 @@ const PROVIDERS = `config.providers=file,env
 config.providers.file.class=${CLASS}.FileConfigProvider
 config.providers.env.class=${CLASS}.EnvVarConfigProvider
 `
-/** With `$` for `@`: the linter takes a string with `$` before a brace for a mistake. */
+/** Replaces `@` with `$`, because the linter flags a string with `$` before a brace. */
 const LOGIN = `security.protocol=SASL_PLAINTEXT
 sasl.mechanism=PLAIN
 sasl.jaas.config=a.PlainLoginModule required username="@{env:NAME}" password="@{file:/secrets/users:ann}";
@@ -25,7 +25,7 @@ function contextWith(files: Readonly<Record<string, string>>): CommandContext {
   return { disk, environment: { NAME: 'ann' } } as unknown as CommandContext
 }
 
-test('a file of client settings may name a password that is somewhere else, as in Kafka', async () => {
+test('a client properties file can refer to an external password, as in Kafka', async () => {
   const users = { '/secrets/users': 'ann=hush\n' }
   const { sasl } = await fileSettings(contextWith({ ...users, '/secrets/a': PROVIDERS + LOGIN }), '/secrets/a')
   assert.deepEqual(sasl, { mechanism: 'PLAIN', username: 'ann', password: 'hush' })
@@ -34,7 +34,7 @@ test('a file of client settings may name a password that is somewhere else, as i
   assert.match(plain.sasl.password, /^\$\{file:/, 'There is no provider')
 })
 
-test('a named value that a command needs, and that is missing, is told with its setting and file', async () => {
+test('reports an unresolvable value that a command needs, with its setting and file', async () => {
   const context = contextWith({ '/secrets/users': 'bob=hush\n', '/secrets/a': PROVIDERS + LOGIN })
   await assert.rejects(fileSettings(context, '/secrets/a'), (error: Error) => {
     return error instanceof UsageError && /users:ann\} of sasl\.jaas\.config \(\/secrets\/a\)$/.test(error.message)

@@ -1,9 +1,12 @@
-/** Reads a file with settings of Kafka's clients. As in Kafka, `config.providers` finds the values that it only names. */
+/** Reads a Kafka client properties file. As in Kafka, `config.providers` resolves references to external values. */
 import { type ConfigProviders, decodeText, type Property, parseProperties } from '@ottla/base'
 import { UsageError } from './arguments.ts'
 import type { CommandContext } from './context.ts'
 
-/** `get` throws UsageError for a value that cannot be found: the other settings of a program's file need not have theirs here. */
+/**
+ * `get` throws UsageError for a value that cannot be resolved. An application's file may have other settings whose values are not available
+ * here.
+ */
 export type ClientProperties = Pick<ReadonlyMap<string, string>, 'get' | 'keys'>
 
 /** Rejects with UsageError. */

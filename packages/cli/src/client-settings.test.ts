@@ -5,7 +5,7 @@ import type { ClientSettings, CommandContext } from './context.ts'
 import { resolveBootstrap } from './named-clusters.ts'
 import { run } from './testing/cli-fixture.ts'
 
-test('client settings have the names of Kafka’s clients, and unknown names are refused', async () => {
+test('client settings use Kafka’s names, and unknown names are rejected', async () => {
   const pairs = ['client.id=nightly=job', 'request.timeout.ms=5000']
   assert.deepEqual(clientSettings(pairs), { clientId: 'nightly=job', requestTimeoutMs: 5000 })
   for (const [pair, told] of [
@@ -57,7 +57,7 @@ for (const [lines, code, told] of [
   [['security.protocol=TLS'], 2, /security\.protocol=TLS .*: expected one of PLAINTEXT, SSL/],
   [['security.protocol=SSL', 'ssl.truststore.location=/none'], 2, /ssl\.truststore\.location.*ENOENT|no such file/],
   [['security.protocol=SASL_SSL', 'sasl.mechanism=GSSAPI'], 2, /"sasl\.mechanism" .*: expected one of PLAIN/],
-  [['security.protocol=SASL_SSL', 'sasl.mechanism=PLAIN', 'sasl.jaas.config=hush'], 2, /expected org\\.apache/],
+  [['security.protocol=SASL_SSL', 'sasl.mechanism=PLAIN', 'sasl.jaas.config=hush'], 2, /expected org\.apache/],
   [['request.timeout.ms=soon'], 2, /whole number/],
 ] as const) {
   test(`a file with ${lines.join(', ')} ends with exit code ${code}`, async () => {
@@ -69,13 +69,13 @@ for (const [lines, code, told] of [
   })
 }
 
-test('a missing file of client settings is told', async () => {
+test('reports a missing client properties file', async () => {
   const { code, err } = await run(['topic', 'list', '--command-config', '/none'])
   assert.equal(code, 2)
   assert.match(err, /Cannot read the client settings in \/none/)
 })
 
-test('a user gets no empty password', async () => {
+test('rejects an empty password for a user', async () => {
   const { code, err } = await run(['user', 'set', 'ann'])
   assert.equal(code, 2)
   assert.match(err, /first line of standard input/)

@@ -41,8 +41,8 @@ export function clientSettings(pairs: readonly string[]): ClientSettings {
 }
 
 /**
- * The settings in a file of Kafka's clients, as Kafka's own scripts take it. Other names than those of connections have no
- * effect, so that a program's file serves too. Rejects with UsageError or TlsSettingsError.
+ * Reads the settings from a Kafka client properties file, as Kafka's own scripts accept it. Settings unrelated to connections are ignored,
+ * so that an application's file works too. Rejects with UsageError or TlsSettingsError.
  */
 export async function fileSettings(context: CommandContext, path: string): Promise<ClientSettings> {
   const { disk, clock } = context
@@ -63,7 +63,7 @@ export async function fileSettings(context: CommandContext, path: string): Promi
   return Object.assign({}, ...plain, { tls })
 }
 
-/** No message shows a part of sasl.jaas.config. */
+/** No error message includes any part of sasl.jaas.config. */
 async function saslOf(
   values: ClientProperties,
   { path, ...sources }: { path: string; readFile: (path: string) => Buffer; clock: Clock },

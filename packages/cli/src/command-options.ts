@@ -20,18 +20,15 @@ export function brokerGroup(parent: Command, name: string, description: string):
   return takingBrokerOptions(parent.command(name).description(description))
 }
 
-/**
- * Takes the options for the connection also in front of the subcommand, and hands them down. Only the subcommands show them in
- * their help.
- */
+/** Also accepts the connection options before the subcommand, and passes them down. Only the subcommands show them in their help. */
 export function takingBrokerOptions(command: Command): Command {
   for (const option of brokerOptions()) command.addOption(option.hideHelp())
   return handingDown(command)
 }
 
 /**
- * Hands the options that stand before the name of a subcommand down to the subcommand. Otherwise `ottla cluster -b HOST
- * plan` would ask the default broker. An option after the name wins.
+ * Passes the options that precede the name of a subcommand down to the subcommand. Otherwise `ottla cluster -b HOST plan` would connect to
+ * the default broker. An option after the name takes precedence.
  */
 export function handingDown(command: Command): Command {
   // Options after the name of a subcommand belong to the subcommand. Each command with both needs this call.

@@ -17,7 +17,7 @@ test('completion knows commands, options, and where topic names belong', async (
   }
 })
 
-test('completion of ottla start takes the options from its help, and leaves other words to the names of files', async () => {
+test('completion of ottla start takes the options from its help, and falls back to file names', async () => {
   const { out } = await run(['completion', 'bash'])
   const completed = (word: string): string => {
     const help = `ottla() { printf '%s\\n' 'Usage: ottla start --x' '  --data DIR  with --brokers' '  --brokers N  and'; }`
@@ -29,7 +29,7 @@ test('completion of ottla start takes the options from its help, and leaves othe
   assert.equal(completed(''), '\n')
 })
 
-test('a name from the broker is text, whatever it contains: bash runs nothing of it, and completes it as one word', async (t) => {
+test('bash executes nothing in a name from the broker, and completes it as one word', async (t) => {
   const { out } = await run(['completion', 'bash'])
   const directory = mkdtempSync(join(tmpdir(), 'ottla-completion-'))
   t.after(() => rmSync(directory, { recursive: true }))
@@ -47,7 +47,7 @@ test('a name from the broker is text, whatever it contains: bash runs nothing of
       const done = spawnSync('bash', ['-c', `${out}\n${stub}\n${asked}`], { encoding: 'utf8', cwd: directory, env })
       return done.stdout.split('\n').filter((line) => line !== '' && !isOption(line))
     }
-    // What a shell makes of the completed words are the names. Those that JSON escapes, and options, are left out.
+    // The shell expands the completed words to the names. Names that JSON escapes, or that look like options, are omitted.
     assert.deepEqual(completed(''), names.slice(0, -2), kind)
     assert.deepEqual(
       completed('', (line) => !line.includes('other:9092')),

@@ -1,6 +1,6 @@
 /**
- * Owns the completion scripts. They are made from the tree of commands, so they always match it. They ask the broker for the
- * names of topics and groups.
+ * Owns the completion scripts. They are generated from the command tree, so they always match it. They query the broker for the names of
+ * topics and groups.
  */
 import type { Command, Option } from 'commander'
 
@@ -20,7 +20,7 @@ interface Path {
   /** Subcommands, or the values that an argument can have. */
   readonly commands: readonly { readonly name: string; readonly description: string }[]
   readonly options: readonly Option[]
-  /** What its arguments are the names of, if the broker can list them. */
+  /** The kind of resource that its arguments name, if the broker can list them. */
   readonly names: 'topic' | 'group' | 'transaction' | null
 }
 
@@ -42,9 +42,9 @@ function namesOf([first = '', second]: readonly string[]): Path['names'] {
 }
 
 /**
- * Prints the names that the broker lists, one a line. It takes them from JSON, because a table does not show where a name with
- * blanks ends. It leaves out names with characters that JSON escapes, and
- * names that a command would take for its options: any client may call its group `--bootstrap=other:9092`.
+ * Prints the names that the broker lists, one per line. It extracts them from JSON, because a table does not show where a name with spaces
+ * ends. It omits names with characters that JSON escapes, and names that a command would parse as options: any client may call its group
+ * `--bootstrap=other:9092`.
  */
 function listNames(kind: string): string {
   const expression = String.raw`s/^ *"(name|groupId|transactionalId)": "([^\\-][^\\]*)",?$/\2/p`

@@ -32,10 +32,10 @@ export async function alterConfigs(
   throwFirst(outcomes.map(({ error }) => error))
 }
 
-/** Kafka's settings are accepted also where they have no effect. Then their documentation begins so. */
+/** Kafka's settings are accepted even if they have no effect. Their documentation then begins with this prefix. */
 const NO_EFFECT = 'Has no effect: '
 
-/** Says which of the altered settings have no effect, and why. */
+/** Reports which of the altered settings have no effect, and why. */
 export async function printWithoutEffect(
   context: CommandContext,
   client: Client,

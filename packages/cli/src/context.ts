@@ -1,4 +1,4 @@
-/** Owns the connections of a command to the outside. Tests replace them, and need no process and no network. */
+/** Owns a command's I/O ports. Tests replace them, and so need no process and no network. */
 import type { Disk } from '@ottla/base/disk'
 import type { Stdio, Terminal, TerminalListener } from '@ottla/base/terminal'
 import type { Clock } from '@ottla/base/time'
@@ -14,15 +14,15 @@ export interface CommandContext {
   readonly signal: AbortSignal
   /** Connects, or rejects with BrokersUnreachableError. The caller disposes of the client. */
   openClient(bootstrap: string, settings?: ClientSettings): Promise<Client>
-  /** What `openClient` uses unless it gets others. */
+  /** The default settings of `openClient`. */
   readonly clientSettings?: ClientSettings
   /** Reads the clusters file of the user; null if it does not exist. */
   readonly clustersFile?: () => Buffer | null
-  /** The variables that settings may name. */
+  /** The environment variables that settings may refer to. */
   readonly environment?: { readonly [name: string]: string | undefined }
-  /** Reads a line that does not appear on the screen. Missing if standard input is no terminal. */
+  /** Reads a line without echoing it. Absent if standard input is not a terminal. */
   readonly readSecretLine?: () => Promise<string>
-  /** Takes the whole screen. Missing if there is no terminal for keys or output. */
+  /** Opens a full-screen terminal. Absent if input or output is not a terminal. */
   readonly openTerminal?: (listener: TerminalListener) => Promise<Terminal>
 }
 

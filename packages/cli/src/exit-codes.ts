@@ -62,7 +62,7 @@ export class CommandError extends Error {
   override readonly name = 'CommandError'
 }
 
-/** What helps after some errors, by the same keys as CODES. */
+/** Advice for some errors, by the same keys as CODES. */
 const ADVICE: Readonly<Record<string, string>> = {
   BrokersUnreachableError:
     'Is a broker running there? To start a broker: ottla start. To connect to another broker: --bootstrap HOST:PORT',
@@ -92,7 +92,7 @@ function entryFor<Entry>(error: unknown, entries: Readonly<Record<string, Entry>
   return entryFor(error.cause, entries)
 }
 
-/** Throws if there is an error. The message has all different errors; the first error decides the exit code. */
+/** Throws if there is an error. The message contains all distinct errors; the first error determines the exit code. */
 export function throwFirst(errors: readonly (Error | null)[]): void {
   const real = errors.filter((error) => error !== null)
   const [first] = real

@@ -28,7 +28,7 @@ test('each letter of a format writes its part, and bytes stay unchanged', () => 
   assert.equal(written(compileFormat('%v|%s\\x01')), '\xff\0|\xff\0\x01')
 })
 
-test('a terminal obeys nothing of a record, and the format of the user', () => {
+test('escapes control characters in records for a terminal, but not in the user’s format', () => {
   const value = Buffer.from('\x1b[2J\ta\r\nb\rc\x9b1m\u202e')
   const hostile = { ...record, value, headers: [{ key: '\x07', value: Buffer.from('\b') }] }
   const [sink, escapes] = [new ByteSink(), true]
@@ -51,7 +51,7 @@ test('an unknown letter is a usage error', () => {
   assert.throws(() => compileFormat('100%'), UsageError)
 })
 
-test('JSON keeps null, text and bytes apart', () => {
+test('JSON distinguishes null, text and bytes', () => {
   assert.deepEqual(JSON.parse(written(writeJson)), {
     topic: 't',
     partition: 3,

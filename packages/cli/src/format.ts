@@ -17,19 +17,19 @@ export interface PrintableRecord {
   readonly key: Buffer | null
   readonly value: Buffer | null
   readonly headers: readonly { readonly key: string; readonly value: Buffer | null }[]
-  /** The transaction of the record was aborted, or had not ended when the record was read. */
+  /** The transaction of the record was aborted, or was still open when the record was read. */
   readonly transaction?: 'aborted' | 'open'
 }
 
 export type RecordWriter = (record: PrintableRecord, sink: ByteSink) => void
-/** Makes of the bytes of a record what is written. */
+/** Converts the bytes of a record to what is written. */
 type Shown = (bytes: Buffer) => Uint8Array
 type PartWriter = (record: PrintableRecord, sink: ByteSink, shown: Shown) => void
 
-/** A terminal obeys these: the text of a record could change what stands above it. Tabs and the ends of lines are no harm. */
+/** A terminal interprets these control characters, so a record could alter earlier output. Tabs and line breaks are harmless. */
 const OBEYED = /(?!\r\n)[^\P{Cc}\t\n]|[\u202a-\u202e\u2066-\u2069]/gu
 
-/** Explains the letters of a format string to the user. */
+/** The help text for the placeholders of a format string. */
 export const FORMAT_HELP = `%t topic  %p partition  %o offset  %T timestamp in ms  %k key  %v or %s value
 %K size of the key in bytes (-1: null)  %S size of the value  %h headers as a=1,b=2  %% a percent sign
 Escapes: \\n \\t \\r \\0 \\\\ \\xHH`
@@ -49,8 +49,8 @@ const WRITERS: Readonly<Record<string, PartWriter>> = {
 }
 
 /**
- * Compiles a format string once. Writing a record then costs one call for each part of the format. With `escapes` a terminal does not obey
- * what a record has.
+ * Compiles a format string once. Writing a record then costs one call for each part of the format. With `escapes`, control characters in
+ * records are escaped for a terminal.
  */
 export function compileFormat(format: string, { escapes = false }: { escapes?: boolean } = {}): RecordWriter {
   const shown = escapes ? escaped : (bytes: Buffer): Buffer => bytes
@@ -69,7 +69,7 @@ export function writeJson(record: PrintableRecord, sink: ByteSink): void {
   sink.text(jsonText(record))
 }
 
-/** The same for a terminal. JSON may have some control characters as they are. */
+/** The same for a terminal. JSON leaves some control characters unescaped. */
 export function writeEscapedJson(record: PrintableRecord, sink: ByteSink): void {
   sink.text(printable(jsonText(record), { lines: true }))
 }
@@ -78,7 +78,7 @@ function jsonText(record: PrintableRecord): string {
   const headers = record.headers.map((header) => ({ key: header.key, value: jsonBytes(header.value) }))
   const { topic, partition, offset, timestampMs: timestamp, transaction } = record
   const [key, value] = [jsonBytes(record.key), jsonBytes(record.value)]
-  // JSON has no member for `undefined`.
+  // JSON omits members that are `undefined`.
   return `${JSON.stringify({ topic, partition, offset, timestamp, key, value, headers, transaction })}\n`
 }
 

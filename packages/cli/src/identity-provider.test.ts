@@ -38,7 +38,7 @@ test('the provider gets the credentials of the client in the form that Java’s 
   assert.equal(encoded.sent.body, 'grant_type=client_credentials')
 })
 
-test('a refusal of the provider ends the login, and its failure can be tried again', async () => {
+test('a rejection by the provider fails authentication, and a provider failure is retriable', async () => {
   const refused = { status: 401, body: '{"error":"invalid_client","error_description":"who?"}' }
   await assert.rejects(ask(refused), (error) => {
     assert.ok(error instanceof AuthenticationError)
@@ -49,7 +49,7 @@ test('a refusal of the provider ends the login, and its failure can be tried aga
   await assert.rejects(ask({ status: 503, body: '' }), NetworkError)
 })
 
-test('a token serves all logins for most of its time, and a failure is not kept', async () => {
+test('a token is reused for most of its lifetime, and a failure is not cached', async () => {
   const time = new FakeTime({ wallMs: 1_000_000 })
   let asked = 0
   const token = keptToken(async () => {
@@ -67,7 +67,7 @@ test('a token serves all logins for most of its time, and a failure is not kept'
   assert.equal(asked, 3)
 })
 
-/** A provider whose clock is `aheadMs` before that of the client, and whose tokens are valid for 100 seconds. */
+/** A provider whose clock is `aheadMs` ahead of the client's, and whose tokens are valid for 100 seconds. */
 function provider(aheadMs = 0) {
   const time = new FakeTime({ wallMs: 1_000_000 })
   const state = { failure: null as Error | null, asked: 0 }
@@ -80,7 +80,7 @@ function provider(aheadMs = 0) {
   return { time, state, token }
 }
 
-test('while the provider is away its last token serves until it ends', async () => {
+test('uses the last token until it expires while the provider is unavailable', async () => {
   const { time, state, token } = provider()
   const first = await token()
   state.failure = new NetworkError('away', 'ECONNREFUSED')
@@ -94,7 +94,7 @@ test('while the provider is away its last token serves until it ends', async () 
   assert.notEqual(await token(), first)
 })
 
-test('a client that the provider refuses does not go on with its last token', async () => {
+test('a client that the provider rejects stops using its last token', async () => {
   const { time, state, token } = provider()
   await token()
   state.failure = new AuthenticationError('refused')
@@ -102,7 +102,7 @@ test('a client that the provider refuses does not go on with its last token', as
   await assert.rejects(token(), /refused/)
 })
 
-test('a token is not kept longer than it is valid if the clock of the provider is ahead', async () => {
+test('does not cache a token beyond its lifetime if the provider’s clock is ahead', async () => {
   const { time, token } = provider(600_000)
   const first = await token()
   time.advance(79_999)

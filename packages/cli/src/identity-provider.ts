@@ -1,6 +1,6 @@
 /**
- * Gets tokens for OAUTHBEARER as Java's client does: from the token endpoint of an identity provider, with the name and the
- * secret of a client (RFC 6749, 4.4), or from a file. A token serves all logins until most of its time has passed.
+ * Obtains tokens for OAUTHBEARER as Java's client does: from the token endpoint of an identity provider, with a client id and secret (RFC
+ * 6749, 4.4), or from a file. A token is reused for all connections until most of its lifetime has passed.
  */
 import { fileURLToPath } from 'node:url'
 import type { JaasEntry } from '@ottla/base'
@@ -22,9 +22,9 @@ export interface ProviderSources {
 
 const URL_SETTING = 'sasl.oauthbearer.token.endpoint.url'
 const EXTENSION = 'extension_'
-/** The part of a token's time after which the next login gets a new one. Clients log in again later than that. */
+/** The fraction of a token's lifetime after which the next authentication fetches a new one. Clients re-authenticate later than that. */
 const USED_SHARE = 0.8
-/** After a failure of the provider, while its last token is still valid. */
+/** The retry backoff after a provider failure, while the last token is still valid. */
 const ASK_AGAIN_MS = 10_000
 
 /** Throws UsageError, whose message has no secret, or TlsSettingsError. */
@@ -51,7 +51,7 @@ export async function tokenSettings(login: JaasEntry | null, sources: ProviderSo
     clientSecret: needed('sasl.oauthbearer.client.credentials.client.secret', 'clientSecret'),
     scope: values.get('sasl.oauthbearer.scope') ?? options.get('scope') ?? '',
     encodes: values.get('sasl.oauthbearer.header.urlencode')?.toLowerCase() === 'true',
-    // As in Kafka, the settings of TLS towards the provider are options of the login module.
+    // As in Kafka, the TLS settings for the provider are options of the login module.
     tls: clientTls({ setting: (name) => options.get(name) ?? null, readFile }),
   }
   return { ...form, token: keptToken(() => askForToken(request), clock) }
@@ -68,8 +68,7 @@ function endpointOf(text: string): URL {
 }
 
 /**
- * Connections that log in together share one request. While the provider does not answer, its last token serves as long as it is
- * valid.
+ * Connections that authenticate concurrently share one request. While the provider is unavailable, its last token is used until it expires.
  */
 export function keptToken(ask: () => Promise<string>, clock: Clock): () => Promise<string> {
   let [kept, untilMs] = [Promise.resolve(''), 0]
@@ -83,7 +82,7 @@ export function keptToken(ask: () => Promise<string>, clock: Clock): () => Promi
       untilMs = nowMs + validMs * USED_SHARE
     } catch (error) {
       const nowMs = clock.wallMs()
-      // A provider that refuses the client has taken its rights.
+      // A provider that rejects the client has revoked its access.
       const isLastValid = nowMs < last.endMs && !(error instanceof AuthenticationError)
       untilMs = isLastValid ? Math.min(last.endMs, nowMs + ASK_AGAIN_MS) : 0
       if (!isLastValid) throw error
@@ -100,8 +99,8 @@ export function keptToken(ask: () => Promise<string>, clock: Clock): () => Promi
 }
 
 /**
- * How long the token is valid from now on, in ms. 0 if it does not tell its end: then it serves one login. Where the provider's
- * clock is ahead of ours, the time from its issue to its end counts.
+ * Returns the token's remaining lifetime in ms. 0 if it has no expiry time: it is then used for one authentication. If the provider's clock
+ * is ahead of ours, the time from issue to expiry is used.
  */
 function validityMs(token: string, nowMs: number): number {
   try {
@@ -123,12 +122,12 @@ export interface TokenRequest {
   readonly clientId: string
   readonly clientSecret: string
   readonly scope: string
-  /** Whether name and secret are written as in a URL before they are joined (RFC 6749, 2.3.1). Not all providers expect it. */
+  /** Whether the client id and secret are URL-encoded before they are joined (RFC 6749, 2.3.1). Not all providers expect it. */
   readonly encodes: boolean
   readonly tls?: ClientTls
 }
 
-/** Rejects with AuthenticationError if the provider refuses the client, or with NetworkError. */
+/** Rejects with AuthenticationError if the provider rejects the client, or with NetworkError. */
 export async function askForToken(request: TokenRequest, http: HttpClient = httpRequest): Promise<string> {
   const { url, clientId, clientSecret, scope, encodes, tls } = request
   const user = [clientId, clientSecret].map((part) => (encodes ? formEncoded(part) : part)).join(':')

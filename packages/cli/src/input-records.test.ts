@@ -64,7 +64,7 @@ test('the partition from the command line overrides the one in the JSON', () => 
   assert.equal(parse(Buffer.from('{"value":"v"}'), 2)?.partition, 0)
 })
 
-test('the error for a wrong JSON line has its number and the reason', () => {
+test('the error for an invalid JSON line contains its number and the reason', () => {
   const parse = jsonLines({ headers: [], partition: null, onLeftOut: refuse })
   const wrong = [
     '[]',
@@ -87,7 +87,7 @@ test('the error for a wrong JSON line has its number and the reason', () => {
     )
 })
 
-test('JSON that is not a record is refused, and is not stored as a tombstone', () => {
+test('rejects JSON that is not a record, rather than storing a tombstone', () => {
   const parse = jsonLines({ headers: [], partition: null, onLeftOut: refuse })
   assert.throws(
     () => parse(Buffer.from('{"key":"42","name":"Ada"}'), 3),
@@ -97,7 +97,7 @@ test('JSON that is not a record is refused, and is not stored as a tombstone', (
   assert.deepEqual(parse(Buffer.from('{"key":"42","value":null}'), 5), { key: '42', value: null })
 })
 
-test('JSON that is not UTF-8 is refused, not stored with wrong characters', () => {
+test('rejects JSON that is not UTF-8, rather than storing wrong characters', () => {
   const parse = jsonLines({ headers: [], partition: null, onLeftOut: refuse })
   assert.throws(() => parse(Buffer.from('{"value":"\xfc"}', 'latin1'), 2), /Line 2: it is not UTF-8; .* --encoding/)
 })
@@ -150,7 +150,7 @@ test('records pass from consume --json to produce --json unchanged, whatever the
   )
 })
 
-test('a record whose transaction is not committed is left out, with its place', () => {
+test('skips a record whose transaction is not committed, and reports its position', () => {
   const leftOut: unknown[] = []
   const parse = jsonLines({ headers: [], partition: null, onLeftOut: (record) => leftOut.push(record) })
   const line = (transaction: unknown) =>

@@ -8,7 +8,7 @@ import type { ProducerRecord } from '@ottla/client/producer'
 import { parsePair, UsageError } from './arguments.ts'
 
 export interface LineOptions {
-  /** The bytes between key and value. A line without them has no key. Null: no line has a key. */
+  /** The bytes between key and value. A line without them has no key. If null, no line has a key. */
   readonly keySeparator: Buffer | null
   /** A key or value that is exactly these bytes becomes null. */
   readonly nullMarker: Buffer | null
@@ -19,7 +19,7 @@ export interface LineOptions {
 /** Returns null for a line without a record. */
 export type LineParser = (line: Buffer, lineNumber: number) => ProducerRecord | null
 
-/** A line of the input has the wrong form. */
+/** A line of the input is malformed. */
 export class InputError extends Error {
   constructor(lineNumber: number, reason: string) {
     super(`Line ${lineNumber}: ${reason}`)
@@ -31,7 +31,7 @@ export function parseHeaders(texts: readonly string[]): { key: string; value: st
   return texts.map(parsePair).map(([key, value]) => ({ key, value }))
 }
 
-/** Looks at the options once, so that the common case costs one object per line. */
+/** Evaluates the options once, so that the common case costs one object per line. */
 export function plainLines(options: LineOptions): LineParser {
   const { keySeparator, nullMarker, headers, partition } = options
   const common = { ...(headers.length === 0 ? {} : { headers }), ...(partition === null ? {} : { partition }) }
@@ -46,7 +46,7 @@ export function plainLines(options: LineOptions): LineParser {
   }
 }
 
-/** The fields that `consume --json` writes. `topic` and `offset` only tell where a record was. */
+/** The fields that `consume --json` writes. `topic` and `offset` only indicate where a record came from. */
 const RECORD_FIELDS = ['key', 'value', 'headers', 'partition', 'timestamp', 'topic', 'offset', 'transaction']
 const TRANSACTION_STATES = ['aborted', 'open'] as const
 const HEADER_FIELDS = ['key', 'value']
@@ -59,7 +59,7 @@ export interface LeftOut {
 }
 
 export interface JsonOptions extends Pick<LineOptions, 'headers' | 'partition'> {
-  /** Called for each line that is no record, because its transaction is not committed. */
+  /** Called for each line that is skipped because its transaction is not committed. */
   readonly onLeftOut: (record: LeftOut) => void
 }
 
@@ -109,7 +109,7 @@ function parseObject(line: Buffer, lineNumber: number): JsonObject {
   return parsed
 }
 
-/** Ignores the case of names, because programs in C# and Go write `Key` and `Value`. */
+/** Field names are case-insensitive, because C# and Go applications write `Key` and `Value`. */
 function knownFields(parsed: JsonObject, known: readonly string[], lineNumber: number): JsonObject {
   const names = Object.keys(parsed)
   if (names.every((name) => known.includes(name))) return parsed

@@ -27,7 +27,7 @@ test('a text file gives the same lines whether Windows, PowerShell or Linux save
   }
 })
 
-test('input in a given encoding is converted to UTF-8, and invalid input is refused', async () => {
+test('converts input in a given encoding to UTF-8, and rejects invalid input', async () => {
   assert.deepEqual(await linesOf(Buffer.from('\xc4\n', 'latin1'), { ...PLAIN, encoding: 'latin1' }), [utf8('Ä')])
   await assert.rejects(
     linesOf(Buffer.from([0xc4, 10]), { ...PLAIN, encoding: 'utf-8' }),

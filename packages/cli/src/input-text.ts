@@ -8,7 +8,7 @@ import { CommandError } from './exit-codes.ts'
 import { splitLines } from './lines.ts'
 
 export interface InputForm {
-  /** A label that TextDecoder knows. `raw`: change nothing. Undefined: decide by the byte order mark. */
+  /** A label that TextDecoder knows, or `raw` for no conversion. If undefined, the byte order mark decides. */
   readonly encoding: string | undefined
   /** The lines are text, not arbitrary bytes. Then UTF-16 is recognized without a byte order mark too. */
   readonly isText: boolean

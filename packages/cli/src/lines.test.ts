@@ -19,7 +19,7 @@ test('a last line without a newline and an empty line count as lines', async () 
   assert.deepEqual(await lines([]), [])
 })
 
-test('carriage returns and binary bytes are kept', async () => {
+test('preserves carriage returns and binary bytes', async () => {
   assert.deepEqual(await lines([Buffer.from([13, 10, 0, 255, 13, 10])]), ['\r', '\0\xff\r'])
 })
 
@@ -36,7 +36,7 @@ test('lines do not depend on the chunks of the stream', async () => {
   )
 })
 
-test('an endless line is refused before it fills the memory', async () => {
+test('rejects an endless line before it exhausts memory', async () => {
   const chunk = Buffer.alloc(LINE_BYTES_MAX / 2)
   await assert.rejects(lines([chunk, chunk, Buffer.from('a')]), /Cannot read a line/)
 })

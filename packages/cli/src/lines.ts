@@ -1,6 +1,6 @@
 /**
- * Owns the splitting of a byte stream into lines at `\n`. All other bytes stay unchanged, also `\r` and invalid UTF-8. A last
- * line without a newline counts too.
+ * Owns the splitting of a byte stream into lines at each line feed. All other bytes are unchanged, including `\r` and invalid UTF-8. A last
+ * line without a newline is yielded too.
  */
 
 /** In bytes. A longer line probably means a wrong file: the default of message.max.bytes is far lower. */

@@ -20,7 +20,7 @@ const CHANGES_MAX = 16
 const OF_LINK = { patternType: 'literal', principal: 'User:link', host: '*' } as const
 const CLUSTER = { resourceType: 'cluster', resourceName: 'kafka-cluster' } as const
 
-/** What the migration guide asks for. */
+/** The permissions that the migration guide requires. */
 const PERMISSIONS: readonly admin.Acl[] = (
   [
     { resourceType: 'topic', resourceName: '*', operation: 'read' },
@@ -188,7 +188,7 @@ class Migration {
     await (isAborted ? transacting.catch(() => undefined) : transacting)
   }
 
-  /** The facts of the source that do not hold here. */
+  /** Returns the facts about the source that are not true of this cluster. */
   async #missing(): Promise<string[]> {
     const { there, here, source, own } = this.#clusters
     const ours = new Set(await factsOf(here, own))

@@ -5,7 +5,7 @@ import { BATCH_HEX, run } from './testing/cli-fixture.ts'
 const SEGMENT = '/data/t-0/00000000000000000000.log'
 const BATCH_BYTES = BATCH_HEX.length / 2
 
-/** A partition of two batches of three records, as a broker leaves it that was stopped. */
+/** A partition with two batches of three records, as left by a clean shutdown. */
 function dataDirectory(): Record<string, Buffer> {
   const second = Buffer.from(BATCH_HEX, 'hex')
   second.writeBigInt64BE(3n, 0)
@@ -76,7 +76,7 @@ test('--json prints the same as one object per line, with the totals last', asyn
   assert.deepEqual(others, [])
 })
 
-test('files that a start rebuilds are reported but are no failure; several paths have one total', async () => {
+test('files that startup rebuilds are reported but are not a failure; several paths have one total', async () => {
   const files = dataDirectory()
   delete files['/data/t-0/00000000000000000000.index']
   const { code, out } = await run(['log', 'verify', '/data/t-0', SEGMENT], files)

@@ -4,7 +4,7 @@ import { decodeText } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
 import { UsageError } from './arguments.ts'
 
-/** A person writes this file, so it is small. */
+/** This file is written by hand, so it is small. */
 const FILE_BYTES_MAX = 1_000_000
 
 export const CLUSTERS_HELP = `Named clusters:

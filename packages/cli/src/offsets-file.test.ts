@@ -29,7 +29,7 @@ test('a file from a spreadsheet is read', () => {
   for (const file of files) assert.deepEqual(parseOffsetsFile(file, 'g'), EXPECTED, file)
 })
 
-test('an ambiguous row is refused with its line number', () => {
+test('rejects an ambiguous row with its line number', () => {
   const wrong: [string, RegExp][] = [
     ['a,0,1\nb,0', /^Line 2: "b,0" is not topic,partition,offset/],
     ['a,0,1\n\nb,0,1.2E+11', /^Line 3: "1.2E\+11" is not a whole number/],

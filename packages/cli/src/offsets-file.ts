@@ -14,7 +14,7 @@ export interface GivenOffset {
   readonly topic: string
   readonly partition: number
   readonly offset: number
-  /** Left out: the file has none. */
+  /** Absent if the file has none. */
   readonly times?: ReadTimes
 }
 
@@ -28,7 +28,7 @@ export function offsetsFileWithTimes(rows: readonly (GivenOffset & ReadTimes)[])
   return `${[[...COLUMNS.slice(1), NEXT_TIME, LAST_TIME].join(','), ...lines].join('\n')}\n`
 }
 
-/** The offsets of this group. Throws UsageError for a wrong line, and NotFoundError if all rows are for other groups. */
+/** Returns the offsets of this group. Throws UsageError for an invalid line, and NotFoundError if all rows are for other groups. */
 export function parseOffsetsFile(text: string, groupId: string): GivenOffset[] {
   const rows = parseRows(text)
   const named = columnsOf(rows[0])
@@ -75,7 +75,7 @@ function offsetOf({ cells, line }: Row, named: readonly string[] | null) {
   }
 }
 
-/** Programs that count in floating point write `12.0`. */
+/** Tools that use floating-point numbers write `12.0`. */
 function wholeAt(line: number, text: string): number {
   try {
     return parseWhole(text.replace(/^(\d+)\.0$/, '$1'), { min: 0 })

@@ -45,7 +45,7 @@ test('JSON ends with a newline', () => {
   assert.equal(json('\x9b1m\u202e'), '"\\u009b1m\\u202e"\n')
 })
 
-test('sizes and counts are written for people', () => {
+test('formats sizes and counts in human-readable form', () => {
   assert.equal(bytesText(1023), '1023 B')
   assert.equal(bytesText(1536), '1.5 KiB')
   assert.equal(bytesText(2.5763), '3 B')

@@ -26,13 +26,13 @@ export function table(columns: readonly string[], rows: readonly (readonly Cell[
   return `${lines.join('\n')}\n`
 }
 
-/** Name and value a line, values aligned. */
+/** One name and value per line, with the values aligned. */
 export function fields(pairs: readonly (readonly [name: string, value: Cell])[]): string {
   const width = Math.max(...pairs.map(([name]) => widthOf(name)))
   return pairs.map(([name, value]) => `${padded(`${name}:`, width + 2)}${cellText(value)}\n`).join('')
 }
 
-/** Indented JSON with a newline at the end. Also the control characters are escaped that JSON may have as they are. */
+/** Indented JSON with a trailing newline. Also escapes the control characters that JSON allows unescaped. */
 export function json(value: unknown): string {
   return `${printable(JSON.stringify(value, null, 2), { lines: true })}\n`
 }
@@ -59,7 +59,7 @@ export function countOf(count: number, what: string): string {
   return `${countText(count)} ${what}${count === 1 ? '' : 's'}`
 }
 
-/** At most one update in this time, in ms. */
+/** The minimum interval between updates, in ms. */
 const PROGRESS_INTERVAL_MS = 200
 
 /** A progress line on standard error, shown only on a terminal. */

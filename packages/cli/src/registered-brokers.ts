@@ -1,10 +1,10 @@
-/** Finds the brokers of a cluster, also those that are not running. */
+/** Lists the registered brokers of a cluster, including those that are not running. */
 
 import type { Client } from '@ottla/client'
 import { describeCluster } from '@ottla/client/admin'
 import { UnsupportedVersionError } from '@ottla/client/errors'
 
-/** By id. Brokers of earlier versions tell only those that are running. */
+/** Sorted by id. Brokers of earlier versions report only the running brokers. */
 export async function registeredBrokers(
   client: Client,
   signal: AbortSignal,

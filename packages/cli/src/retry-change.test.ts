@@ -8,7 +8,7 @@ import { retryChange } from './retry-change.ts'
 const { signal } = new AbortController()
 const UNKNOWN = Object.assign(new Error('The request timed out'), { error: 'REQUEST_TIMED_OUT' })
 
-/** Changes with these answers, one for each attempt; the last one is repeated. Errors are thrown. */
+/** Runs a change with these results, one for each attempt; the last one repeats. Errors are thrown. */
 function changing(...answers: readonly unknown[]) {
   const time = new FakeTime()
   const client = {
@@ -25,7 +25,7 @@ function changing(...answers: readonly unknown[]) {
   return { time, asked, done: retryChange(client as never, change, { signal }) }
 }
 
-test('a change is repeated until its outcome is known, and learns that it may be done already', async () => {
+test('retries a change until its outcome is known, and signals that it may already be done', async () => {
   const known = [{ name: 't', error: null }]
   const { time, asked, done } = changing(
     new ConnectionClosedError('Lost'),
@@ -39,7 +39,7 @@ test('a change is repeated until its outcome is known, and learns that it may be
   assert.deepEqual(asked, [false, true, true, true, true])
 })
 
-test('an outcome that stays unknown takes nothing from the others, and other errors are not repeated', async () => {
+test('an outcome that stays unknown does not affect the others, and other errors are not retried', async () => {
   const partly = [
     { name: 'a', error: null },
     { name: 'b', error: UNKNOWN },
@@ -52,7 +52,7 @@ test('an outcome that stays unknown takes nothing from the others, and other err
   assert.deepEqual(refused.asked, [false])
 })
 
-test('after a lost answer, errors that pass are waited for, and one that stays does not hide that the outcome is unknown', async () => {
+test('retries retriable errors after a lost response, and a persistent one does not hide that the outcome is unknown', async () => {
   const away = new BrokersUnreachableError('Nobody answers')
   const known = changing(new ConnectionClosedError('Lost'), away, away, 'known')
   await known.time.run(10_000)

@@ -1,12 +1,12 @@
 /**
- * Retries changes whose outcome is unknown: a broker got no answer from the controller and says REQUEST_TIMED_OUT, or the answer of
- * the broker was lost, and the client could not find out what became of the change. The same change does nothing the second time.
- * But its answer may then be an error, for example that the topic exists. `mayBeDone` tells the caller that the first attempt may be
- * the reason. Errors that pass, such as a missing leader, are then waited for, too: only the outcome tells what was done.
+ * Retries changes whose outcome is unknown: a broker got no response from the controller and returned REQUEST_TIMED_OUT, or the broker's
+ * response was lost and the client could not determine the outcome. The changes are idempotent, but a retry may return an error, for
+ * example that the topic exists. `mayBeDone` indicates to the caller that the first attempt may be the reason. Retriable errors, such as a
+ * missing leader, are then retried too: only a definite outcome shows what was done.
  */
 import { type Client, isLostConnection, isRetriable, retryRequest } from '@ottla/client'
 
-/** In this time a broker restarts, or another one takes over. */
+/** Long enough for a broker restart or a failover. */
 const RETRY_TIMEOUT_MS = 30_000
 const UNKNOWN = 'REQUEST_TIMED_OUT'
 
@@ -32,7 +32,7 @@ export async function retryChange<T>(
   } catch (error) {
     // Some of the outcomes may be known.
     if (error instanceof UnknownOutcome) return error.result as T
-    // A later error would sound as if nothing had been changed.
+    // A later error would suggest that nothing had been changed.
     throw lost !== null && !(lost instanceof UnknownOutcome) && isRetriable(error) ? lost : error
   }
 }

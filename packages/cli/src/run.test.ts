@@ -31,7 +31,7 @@ test('without arguments the help lists every command and the exit codes', async 
     assert.match(out, new RegExp(word))
 })
 
-test('wrong arguments are exit code 2, with the reason', async () => {
+test('invalid arguments are exit code 2, with the reason', async () => {
   const cases: readonly (readonly [string[], RegExp])[] = [
     [['bogus'], /unknown command 'bogus'/],
     [['topic', 'create'], /missing required argument/],
@@ -46,7 +46,7 @@ test('wrong arguments are exit code 2, with the reason', async () => {
     [['group', 'list', '--type', 'old'], /not a group type/],
     [['consume', 't', '--follow', '--until', 'end'], /--follow or --until/],
     [['consume', 't', '--json', '--format', '%v'], /not both/],
-    [['consume', 't', '--format', '%q'], /unknown/],
+    [['consume', 't', '--format', '%q'], /Unknown placeholder/],
     [['consume', 't', '--partitions', '3-1'], /is not a range/],
     [['consume', 't', '--protocol', 'classic'], /need --group/],
     [['consume', 't', '--group', 'g', '--until', 'end'], /--partitions and --until cannot be used with --group/],
@@ -84,7 +84,7 @@ test('an unreachable broker is exit code 3 with advice, a missing file exit code
   assert.equal((await run(['log', 'dump', '/d/00000000000000000000.log'])).code, 4)
 })
 
-test('the options of cluster subcommands are checked, and --bootstrap may stand before the subcommand', async () => {
+test('validates the options of cluster subcommands, and accepts --bootstrap before the subcommand', async () => {
   const rows: [args: string[], code: number, text: RegExp][] = [
     [['cluster', 'balance', '--throttle', '10M', '--execute'], 2, /is not a rate/],
     [['cluster', 'drain', 'x'], 2, /not a whole number/],
@@ -123,7 +123,7 @@ test('every command has --version and --help, and an error names the help of its
   assert.match((await run(['help', 'topic', 'create'])).out, /^Usage: ottla topic create/)
 })
 
-test('the options for the connection may stand before every command', async () => {
+test('accepts the connection options before every command', async () => {
   const places = [
     ['--bootstrap', 'before:3', 'topic', 'list'],
     ['topic', '-b', 'before:3', 'list'],

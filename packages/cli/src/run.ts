@@ -1,4 +1,4 @@
-/** Owns one run of the command line, from arguments to exit code. The context has its streams and its way to brokers. */
+/** Owns one run of the command line, from arguments to exit code. The context provides its streams and broker connections. */
 import { outputFailure } from '@ottla/base/terminal'
 import { type Command, CommanderError } from 'commander'
 import type { CommandContext } from './context.ts'
@@ -33,7 +33,7 @@ async function runToItsEnd(args: readonly string[], context: CommandContext): Pr
   }
 }
 
-/** `help topic create` means `topic create --help`. The library itself looks only at the first name. */
+/** `help topic create` means `topic create --help`. The library itself considers only the first name. */
 function asOption(args: readonly string[]): string[] {
   const [first, ...names] = args
   return first === 'help' && names.length > 1 ? [...names, '--help'] : [...args]

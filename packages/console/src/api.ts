@@ -1,19 +1,18 @@
 /**
- * The contract between the console's pages and its server: the JSON of each path below `/api/v1`. The pages, the server and the
- * OpenAPI description use these types. Those that `ottla top` shares are in views.ts.
- * Names of topics and groups in paths are percent-encoded.
+ * The contract between the console's pages and its server: the JSON of each path below `/api/v1`. The pages, the server and the OpenAPI
+ * description use these types. The types shared with `ottla top` are in views.ts. Names of topics and groups in paths are percent-encoded.
  *
- * Offsets are numbers: they stay exact up to 2^53. Values of settings and records are texts, so that no digit is lost.
+ * Offsets are numbers, which are exact up to 2^53. Values of settings and records are strings, so that no digit is lost.
  */
 import type { BrokerSummary, Problem, Rates, StoredPart } from '@ottla/insight/views'
 
 export type * from '@ottla/insight/views'
 
-/** The body of every answer with a status of 400 or more. */
+/** The body of every response with a status of 400 or higher. */
 export interface ApiError {
-  /** What is wrong and what to do, for people. */
+  /** A human-readable description of the problem and its remedy. */
   readonly message: string
-  /** Kafka's name of the error, as TOPIC_AUTHORIZATION_FAILED, if a broker gave one. */
+  /** Kafka's error name, such as TOPIC_AUTHORIZATION_FAILED, if a broker returned one. */
   readonly code?: string
 }
 
@@ -22,40 +21,40 @@ export interface ClusterOverview {
   readonly clusterId: string
   readonly version: string
   readonly bootstrap: string
-  /** How the caller is known to access control. Null on a cluster without logins. */
+  /** The caller's principal. Null on a cluster without authentication. */
   readonly user: string | null
-  /** True: the server refuses everything that changes something. */
+  /** Whether the server rejects all changes. */
   readonly readOnly: boolean
   readonly controllerId: number | null
   readonly brokers: readonly BrokerSummary[]
   readonly topics: number
   readonly partitions: number
-  /** Null if a broker does not answer. */
+  /** Null if a broker does not respond. */
   readonly groups: number | null
-  /** The worst first. Empty: all is well. */
+  /** The most severe first. Empty if the cluster is healthy. */
   readonly problems: readonly Problem[]
   readonly rates: Rates
 }
 
-/** A topic that a link copies from another cluster. */
+/** A topic that a link mirrors from another cluster. */
 export interface MirrorSummary {
   readonly link: string
   readonly topic: string
   readonly partitions: number
   readonly state: 'starting' | 'copying' | 'waiting' | 'failed' | 'ending' | 'ended'
-  /** Records of the source that are missing here. Null until the source has answered. */
+  /** The number of source records that are not mirrored yet. Null until the source has responded. */
   readonly behind: number | null
-  /** Why the copy has stopped. */
+  /** Why mirroring has stopped. */
   readonly error: string | null
 }
 
-/** `GET /topics?internal=true`: all names and what metadata says. Cheap with 10,000 topics. */
+/** `GET /topics?internal=true`: all topic names with their metadata. Cheap even with 10,000 topics. */
 export interface TopicSummary {
   readonly name: string
   readonly internal: boolean
   readonly partitions: number
   readonly replicationFactor: number
-  /** Partitions without a leader, or with fewer replicas in sync than replicas. */
+  /** The numbers of offline and under-replicated partitions. */
   readonly leaderless: number
   readonly underReplicated: number
 }
@@ -63,7 +62,7 @@ export interface TopicSummary {
 /** `POST /topics` */
 export interface NewTopic {
   readonly name: string
-  /** Absent: the broker's default. */
+  /** If absent, the broker's default applies. */
   readonly partitions?: number
   readonly replicationFactor?: number
   readonly settings?: Readonly<Record<string, string>>
@@ -76,12 +75,12 @@ export interface Topic extends TopicSummary {
 }
 
 /**
- * `GET /topics/NAME/deletions?before=MS`: which records are older, and would be deleted. `POST /topics/NAME/deletions` with `plan` deletes
+ * `GET /topics/NAME/deletions?before=MS` previews which older records would be deleted. `POST /topics/NAME/deletions` with `plan` deletes
  * them.
  */
 export type DeletionPlan = readonly {
   readonly partition: number
-  /** The first offset, and the end. */
+  /** The start and end offsets. */
   readonly start: number
   readonly end: number
   /** Records below this offset are deleted. */
@@ -92,7 +91,7 @@ export interface Deletion {
   readonly plan: DeletionPlan
 }
 
-/** `GET /topics/NAME/oldest`. Null if the topic is empty, and if the caller may not read it. */
+/** `GET /topics/NAME/oldest`. Null if the topic is empty, or if the caller is not authorized to read it. */
 export interface OldestRecord {
   readonly timestampMs: number | null
 }
@@ -105,16 +104,16 @@ export interface Partition {
   readonly start: number | null
   readonly end: number | null
   readonly bytes: number | null
-  /** Of a tiered topic: what the object store has. */
+  /** For a tiered topic: the part that is in the object store. */
   readonly stored?: StoredPart
 }
 
-/** `POST /topics/NAME/partitions`: how many there will be. */
+/** `POST /topics/NAME/partitions`: the new partition count. */
 export interface PartitionTotal {
   readonly total: number
 }
 
-/** `PATCH /topics/NAME/settings`, `PATCH /brokers/ID/settings`. Null restores the default. Settings without a name stay. */
+/** `PATCH /topics/NAME/settings`, `PATCH /brokers/ID/settings`. Null restores the default. Settings that are not listed are unchanged. */
 export type SettingChanges = Readonly<Record<string, string | null>>
 
 /** `GET /topics/NAME/settings`, `GET /brokers/ID/settings` */
@@ -128,16 +127,16 @@ export interface Setting {
   readonly defaultValue: string | null
   readonly readOnly: boolean
   readonly secret: boolean
-  /** Kafka's explanation of the setting, in our words. */
+  /** The documentation of the setting. */
   readonly explanation: string | null
 }
 
-/** `POST /topics/NAME/records/search`: goes on with a search. An address has no room for the cursor of a topic with thousands of partitions. */
+/** `POST /topics/NAME/records/search` resumes a search. The cursor of a topic with thousands of partitions is too long for a URL. */
 export interface SearchCursor {
   readonly cursor: string
 }
 
-/** `POST /topics/NAME/records`, answered with a `RecordPlace`. */
+/** `POST /topics/NAME/records`. The response is a `RecordPlace`. */
 export interface NewRecord {
   readonly partition?: number
   readonly key: Bytes
@@ -157,11 +156,11 @@ export type Bytes = null | { readonly text: string } | { readonly base64: string
 export interface JobCounts {
   /** Unfinished, and neither active nor known to be delayed. */
   readonly waiting: number
-  /** With a member: running, or in the backoff after a failed attempt. */
+  /** Held by a member: running, or in the backoff after a failed attempt. */
   readonly active: number
   /** Null while no member is connected. */
   readonly delayed: number | null
-  /** Null if the group has no topic for dead letters. */
+  /** Null if the group has no dead-letter topic. */
   readonly dead: number | null
   readonly deadTopic: string | null
 }
@@ -169,11 +168,11 @@ export interface JobCounts {
 /** `POST /groups/NAME/jobs/retry` moves dead letters back to their topics. */
 export interface RetriedJobs {
   readonly retried: number
-  /** Letters that stay dead, because they have no value or name no topic of the group. */
+  /** Dead letters that were not retried, because they have no value or name no topic of the group. */
   readonly kept: number
 }
 
-/** `POST /groups/NAME/offsets/plan` answers with the plan and changes nothing. */
+/** `POST /groups/NAME/offsets/plan` returns the plan and changes nothing. */
 export interface OffsetMove {
   readonly topic?: string
   readonly partition?: number
@@ -185,13 +184,13 @@ export type OffsetPlan = readonly {
   readonly partition: number
   readonly old: number | null
   readonly new: number
-  /** No record is as new as the wanted time, or the offset does not exist yet. So `new` is the end of the partition. */
+  /** No record is at or after the requested time, or the offset does not exist yet, so `new` is the end offset of the partition. */
   readonly isBeyond?: boolean
 }[]
 
 /**
- * `POST /groups/NAME/offsets`. A plan is carried out to the letter, and is refused with 409 if the group has committed since. A move is
- * planned and carried out at once.
+ * `POST /groups/NAME/offsets`. A plan is applied exactly, or rejected with 409 if the group has committed since. A move is planned and
+ * applied in one step.
  */
 export type OffsetChange = OffsetMove | { readonly plan: OffsetPlan }
 
@@ -212,9 +211,9 @@ export interface UserEntry {
 }
 
 export interface QuotaEntry {
-  /** As `user alice, client id report` or `every user`. */
+  /** For example `user alice, client id report` or `every user`. */
   readonly entity: string
-  /** The same in parts: the names by `user`, `client-id` and `ip`. Null: every other one. */
+  /** The same entity in structured form: its names by `user`, `client-id` and `ip`. Null denotes the default entity. */
   readonly names: Readonly<Record<string, string | null>>
   readonly limits: Readonly<Record<string, number>>
 }

@@ -8,7 +8,7 @@ import { PageFiles } from './page-files.ts'
 
 const files = new PageFiles(new NodeDisk())
 
-test('a page finds its files below any path of a proxy', () => {
+test('a page finds its files under any path prefix of a proxy', () => {
   const baseOf = (path: string) => /<base href="([^"]*)"/.exec(files.find(path)!.body)?.[1]
   assert.equal(baseOf('/'), './')
   assert.equal(baseOf('/topics'), './')
@@ -16,7 +16,7 @@ test('a page finds its files below any path of a proxy', () => {
   assert.equal(baseOf('/groups/a%2Fb'), '../')
 })
 
-test('modules come as JavaScript, and packages by their address', () => {
+test('serves modules as JavaScript, with package names rewritten to URLs', () => {
   const main = files.find('/assets/main.ts')!
   assert.equal(main.contentType, 'text/javascript; charset=utf-8')
   for (const name of ['main.ts', 'hooks.mjs']) {
@@ -25,7 +25,7 @@ test('modules come as JavaScript, and packages by their address', () => {
   assert.match(files.find('/assets/hooks.mjs')!.body, /from\s*["']\.\/preact\.mjs["']/)
 })
 
-test('a page names each module that it needs', () => {
+test('a page preloads every module that it needs', () => {
   const page = files.find('/')!.body
   const named = [...page.matchAll(/rel="modulepreload" href="assets\/([^"]+)"/g)].map(([, name]) => name!)
   for (const name of ['app.ts', 'json-text.ts', 'preact.mjs', 'hooks.mjs']) assert.ok(named.includes(name), name)
@@ -38,7 +38,7 @@ test('only files of the pages are served', () => {
   }
 })
 
-test('the whole console has less than 104 KiB compressed', () => {
+test('the whole console is smaller than 104 KiB compressed', () => {
   const names = readdirSync(fileURLToPath(new URL('./pages/', import.meta.url)))
   const sizes = [...names, 'preact.mjs', 'hooks.mjs'].map((name) => {
     const file = files.find(`/assets/${name}`)

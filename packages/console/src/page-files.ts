@@ -1,11 +1,11 @@
 /**
- * The files of `pages/` as a browser gets them. There is no build step: types are stripped when a file is first asked for, and the
- * names of npm packages become addresses. A browser needs about 40 small files, which it keeps until they change. `index.html` names
- * them all, so that the browser asks for them at once, and not for each when it has read the one that imports it.
+ * Serves the files of `pages/` to a browser. There is no build step: types are stripped when a file is first requested, and the names of
+ * npm packages are rewritten to URLs. A browser needs about 40 small files, which it caches until they change. `index.html` preloads them
+ * all, so that the browser requests them in parallel rather than one import level at a time.
  *
  * - `/assets/NAME` is a file of `pages/`, or a module of a package that they import.
- * - Each other path is `index.html`, because the pages have addresses of their own, as `/topics/orders`. Its `<base>` leads back to
- *   the root by `../`, so the console works below any path of a proxy.
+ * - Every other path is `index.html`, because the pages have their own URLs, such as `/topics/orders`. Its `<base>` points to the root with
+ *   `../`, so the console works under any path prefix of a proxy.
  */
 import { createHash } from 'node:crypto'
 import { stripTypeScriptTypes } from 'node:module'
@@ -15,9 +15,9 @@ import { type Disk, DiskError } from '@ottla/base/disk'
 export interface PageFile {
   readonly contentType: string
   readonly body: string
-  /** For the header `etag`; with `if-none-match` the answer is a 304. */
+  /** For the `etag` header; a matching `if-none-match` gets a 304. */
   readonly etag: string
-  /** True: no page has this address. The body says so. */
+  /** Whether no page has this URL. The body then says so. */
   readonly isMissing?: boolean
 }
 
@@ -29,7 +29,7 @@ const TYPES: Readonly<Record<string, string>> = {
   svg: 'image/svg+xml',
 }
 
-/** The modules that pages import by the names of packages. */
+/** The modules that pages import by package name. */
 const PACKAGES: Readonly<Record<string, string>> = {
   preact: 'preact.mjs',
   'preact/hooks': 'hooks.mjs',
@@ -37,7 +37,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
 }
 
 const ASSETS = '/assets/'
-/** The first part of the address of each page; app.ts chooses the page by it. */
+/** The first path segment of each page; app.ts selects the page by it. */
 const SECTIONS: ReadonlySet<string> = new Set(['', 'topics', 'groups', 'brokers', 'access'])
 
 export class PageFiles {
@@ -49,7 +49,7 @@ export class PageFiles {
     this.#disk = disk
   }
 
-  /** The answer to a GET of this path, without its query. Null if there is no such asset. */
+  /** Returns the response to a GET of this path, which has no query. Null if there is no such asset. */
   find(path: string): PageFile | null {
     if (path.startsWith(ASSETS)) return this.#asset(path.slice(ASSETS.length))
     const page = this.#asset('index.html')
@@ -64,7 +64,7 @@ export class PageFiles {
     return { ...file, isMissing: !SECTIONS.has(path.split('/')[1] ?? '') }
   }
 
-  /** The modules that this one needs, and those that they need. */
+  /** Returns the transitive imports of this module. */
   #imported(name: string, found: Set<string>): ReadonlySet<string> {
     for (const [, next] of this.#asset(name)?.body.matchAll(/(?:from|import)\s*["']\.\/([\w.-]+)["']/g) ?? []) {
       if (!found.has(next!)) this.#imported(next!, found.add(next!))
@@ -93,7 +93,7 @@ export class PageFiles {
   }
 }
 
-/** Null for a name that no page has: tests, other folders. */
+/** Returns null for a name that is not a page file, such as tests and other folders. */
 function locationOf(name: string): URL | null {
   const specifier = Object.keys(PACKAGES).find((key) => PACKAGES[key] === name)
   if (specifier !== undefined) return new URL(import.meta.resolve(specifier))

@@ -32,7 +32,7 @@ async function open() {
   return { broker, console, [Symbol.asyncDispose]: () => stack.disposeAsync() }
 }
 
-test('a topic shows with its figures after its creation, and is gone after its deletion', async () => {
+test('a topic is listed with its statistics after its creation, and not after its deletion', async () => {
   await using opened = await open()
   const { broker, console } = opened
   await console.get('/topics', { body: { name: 'orders', partitions: 2, settings: { 'retention.ms': '123' } } })
@@ -62,7 +62,7 @@ test('a topic shows with its figures after its creation, and is gone after its d
   assert.deepEqual(await console.get('/topics'), [])
 })
 
-test('a tiered topic shows what the object store has, and other topics do not', async (t) => {
+test('only a tiered topic shows its data in the object store', async (t) => {
   const objects = mkdtempSync(join(tmpdir(), 'ottla-objects-'))
   t.after(() => rmSync(objects, { recursive: true }))
   const settings = { 'remote.log.storage.system.enable': 'true', 'object.store': pathToFileURL(objects).href }
@@ -77,7 +77,7 @@ test('a tiered topic shows what the object store has, and other topics do not', 
   assert.equal(await stored('plain', {}), undefined)
 })
 
-test('old records are deleted as the plan says, and the oldest one that is left has its time', async () => {
+test('deletes old records according to the plan, and reports the timestamp of the oldest remaining one', async () => {
   await using opened = await open()
   const { broker, console } = opened
   await using client = await openClient({ bootstrap: broker.bootstrap })
@@ -99,7 +99,7 @@ test('old records are deleted as the plan says, and the oldest one that is left 
   assert.equal((await console.ask('/api/v1/topics/orders/deletions', { body: { plan: [{}] } })).status, 400)
 })
 
-test('after a change that has failed, the next look asks the brokers again', async () => {
+test('a failed change invalidates the cache', async () => {
   await using opened = await open()
   const { broker, console } = opened
   assert.deepEqual(await console.get('/topics'), [])
@@ -109,14 +109,14 @@ test('after a change that has failed, the next look asks the brokers again', asy
   assert.equal((await console.get<TopicSummary[]>('/topics')).length, 1)
 })
 
-test('a record for a topic that is not there is refused, and creates none', async () => {
+test('rejects a record for an unknown topic, and does not create the topic', async () => {
   await using opened = await open()
   const { status } = await opened.console.ask('/api/v1/topics/ordres/records', { body: { key: null, value: null } })
   assert.equal(status, 404)
   assert.deepEqual(await opened.console.get('/topics'), [])
 })
 
-test('a setting is changed and restored, and says its default and what it does', async () => {
+test('changes and resets a setting, and reports its default and documentation', async () => {
   await using opened = await open()
   const { console } = opened
   const path = '/topics/orders/settings'
@@ -130,7 +130,7 @@ test('a setting is changed and restored, and says its default and what it does',
   assert.equal((await setting()).isDefault, true)
 })
 
-test('a broker that has just gone holds up no page', { timeout: 20_000 }, async () => {
+test('a broker that has just stopped blocks no page', { timeout: 20_000 }, async () => {
   await using cluster = await LocalCluster.start({ storage: 'memory', port: 0, brokers: 3 })
   await using console = new TestConsole(cluster.bootstrap)
   await console.get('/topics', { body: { name: 'orders', partitions: 3, replicationFactor: 1 } })
@@ -141,7 +141,7 @@ test('a broker that has just gone holds up no page', { timeout: 20_000 }, async 
   assert.equal((await console.lines('/topics/orders/records')).length, 1)
 })
 
-test('a broker that does not answer is named at once, and holds up no figures of others', {
+test('reports an unresponsive broker promptly, without blocking the statistics of the others', {
   timeout: 20_000,
 }, async () => {
   await using cluster = await LocalCluster.start({ storage: 'memory', port: 0, brokers: 2 })
@@ -163,14 +163,14 @@ test('a broker that does not answer is named at once, and holds up no figures of
     [...figures].map(([partition, { end }]) => [partition, end]),
     [[0, 0]],
   )
-  // The cluster may count it as alive for some seconds.
+  // The cluster may consider it alive for a few seconds.
   assert.deepEqual(
     state.problems.map(({ code, values }) => [code, values]),
     [['brokers-silent', { broker: String(silent) }]],
   )
 })
 
-test('a password is in no answer', async () => {
+test('no response contains a password', async () => {
   const settings = { 'console.schema.registry.user.info': 'me:hidden-one' }
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings })
   await using console = new TestConsole(broker.bootstrap)
@@ -180,7 +180,7 @@ test('a password is in no answer', async () => {
   assert.deepEqual([secret.secret, secret.value, secret.isDefault], [true, null, false])
 })
 
-test('an error has a status, a message and the name that Kafka gives it', async () => {
+test('an error has a status, a message and Kafka’s error name', async () => {
   await using opened = await open()
   const { console } = opened
   const errorOf = async (path: string, sent = {}) => {
@@ -205,7 +205,7 @@ test('an error has a status, a message and the name that Kafka gives it', async 
   assert.equal((await console.ask('http://[')).status, 400)
 })
 
-test('what cannot be sent as it is written is refused, and nothing is stored', async () => {
+test('rejects a record that cannot be sent exactly as written, and stores nothing', async () => {
   await using opened = await open()
   const { console } = opened
   await console.get('/topics', { body: { name: 'a' } })
@@ -227,7 +227,7 @@ test('what cannot be sent as it is written is refused, and nothing is stored', a
   assert.equal((await console.get<Topic>('/topics/a')).partitionList[0]!.end, 5)
 })
 
-test('an old link to a record is answered at once, also if its topic is gone', { timeout: 20_000 }, async () => {
+test('responds promptly to a stale record link, even if its topic was deleted', { timeout: 20_000 }, async () => {
   await using opened = await open()
   await opened.console.get('/topics', { body: { name: 'orders' } })
   for (const path of ['/topics/gone/records/0/0', '/topics/orders/records/999/0']) {
@@ -235,7 +235,7 @@ test('an old link to a record is answered at once, also if its topic is gone', {
   }
 })
 
-test('nginx is asked to pass on the parts of a live view as they come', async () => {
+test('disables nginx buffering for a live view', async () => {
   await using opened = await open()
   await opened.console.get('/topics', { body: { name: 'orders' } })
   const gone = new AbortController()
@@ -244,7 +244,7 @@ test('nginx is asked to pass on the parts of a live view as they come', async ()
   assert.equal(headers?.['x-accel-buffering'], 'no')
 })
 
-test('pages have a policy that forbids scripts of others, and are not sent twice', async () => {
+test('pages have a content security policy that forbids foreign scripts, and support conditional requests', async () => {
   await using opened = await open()
   const { console } = opened
   const first = await console.ask('/topics/orders')
@@ -258,7 +258,7 @@ test('pages have a policy that forbids scripts of others, and are not sent twice
   assert.match((await console.ask('//')).text, /^<!doctype html>/)
 })
 
-test('a comment after the masked fields is no part of a name, so that the last field is masked too', () => {
+test('a comment after the masked fields is not part of a name, so the last field is masked too', () => {
   for (const [text, fields] of [
     ['password,*secret*    # hides these, at every depth', ['password', '*secret*']],
     ['a, #id, b', ['a', '#id', 'b']],

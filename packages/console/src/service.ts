@@ -8,7 +8,7 @@ import { addApi } from './server/api/router.ts'
 
 export const service: Service = consoleService()
 
-/** Tests give `registryTime`, on which the timeouts for the schema registry run. */
+/** Tests pass `registryTime`, the clock for the schema registry's timeouts. */
 export function consoleService(registryTime?: SchemasTime): Service {
   return ({ routes, settings, traffic }) => {
     const masks = Masks.of({ hidden: fieldsIn(settings, 'masked.fields'), shown: fieldsIn(settings, 'shown.fields') })

@@ -5,7 +5,7 @@ import { HeldObjects } from '@ottla/base/testing/held-objects.ts'
 import type { Client } from '@ottla/client'
 import { ClusterMemory, GrowthRates } from './cluster-memory.ts'
 
-test('figures that failed are computed again for the next request, however long the failure took', async () => {
+test('recomputes a failed result on the next request, however long the failure took', async () => {
   const time = new FakeTime()
   const memory = new ClusterMemory(time)
   const failing = memory.shared('overview', async () => {
@@ -22,7 +22,7 @@ test('figures that failed are computed again for the next request, however long 
   assert.equal(await memory.shared('overview', async () => 'well'), 'well')
 })
 
-test('figures that took long because a broker was silent are computed again after a second, with all that they were made from', async () => {
+test('a result that was slow because of an unresponsive broker expires after a second, with its inputs', async () => {
   const time = new FakeTime()
   const memory = new ClusterMemory(time)
   const topics = memory.shared('topics', async () => {
@@ -41,7 +41,7 @@ test('figures that took long because a broker was silent are computed again afte
   for (const name of ['topics', 'overview']) assert.equal(await memory.shared(name, async () => 'new'), 'new')
 })
 
-test('figures that took long are computed again after half a minute', async () => {
+test('a slow result expires after 30 seconds', async () => {
   const time = new FakeTime()
   const memory = new ClusterMemory(time)
   const first = memory.shared('overview', async () => {
@@ -57,7 +57,7 @@ test('figures that took long are computed again after half a minute', async () =
   assert.equal(await now(), 'new')
 })
 
-test('what nobody asks for any more is forgotten', async () => {
+test('evicts results that are no longer requested', async () => {
   const time = new FakeTime()
   const memory = new ClusterMemory(time)
   const held = new HeldObjects()
@@ -72,7 +72,7 @@ test('what nobody asks for any more is forgotten', async () => {
   assert.equal((await held.left()).length, 1)
 })
 
-test('a user without the right to see the state of the brokers sees no traffic, and not that there is none', async () => {
+test('a user who may not describe the brokers sees unknown traffic rather than zero', async () => {
   const time = new FakeTime()
   const memory = new ClusterMemory(time)
   const rates = async (traffic: { brokers: number; inBytes: number; outBytes: number } | null) => {
@@ -86,7 +86,7 @@ test('a user without the right to see the state of the brokers sees no traffic, 
   }
 })
 
-test('a rate is what was added in a second, and deleted records do not count', () => {
+test('a rate is the increase per second, and ignores deleted records', () => {
   const time = new FakeTime()
   const rates = new GrowthRates(time)
   assert.equal(rates.of('orders', 1_000, 1), null)
@@ -98,7 +98,7 @@ test('a rate is what was added in a second, and deleted records do not count', (
   assert.equal(rates.of('orders', 800, 1), 200)
 })
 
-test('a topic that has become quiet has no rate after ten seconds', () => {
+test('the rate of an idle topic is zero after ten seconds', () => {
   const time = new FakeTime()
   const rates = new GrowthRates(time)
   rates.of('orders', 0, 1)
@@ -110,7 +110,7 @@ test('a topic that has become quiet has no rate after ten seconds', () => {
   assert.equal(rate, 0)
 })
 
-test('a partition whose leader is back is no growth', () => {
+test('the return of a partition’s leader is not counted as growth', () => {
   const time = new FakeTime()
   const rates = new GrowthRates(time)
   const counts = [

@@ -1,6 +1,6 @@
 /**
- * What is cached for one user between two requests: results that several pages ask for at the same time, and the
- * last counts, from which rates are computed. Nothing is read while nobody asks.
+ * The per-user cache between requests: results that several pages request at the same time, and the latest counts, from which rates are
+ * computed. Nothing is read without a request.
  */
 import { type Clock, systemClock } from '@ottla/base/time'
 import { type Client, listOffsets } from '@ottla/client'
@@ -16,21 +16,24 @@ import type { GroupSummary, GroupsBehind, Rates } from './views.ts'
 
 const FRESH_MS = 1_000
 const SHARE_OF_TIME = 10
-/** However long it took: people wait for a broker to come back, and want to see it. */
+/** Applies however long the computation took: users who wait for a broker to return want to see it promptly. */
 const SHARED_MS_MAX = 30_000
-/** Above it, the ends of all partitions cost too much for a figure on the first page. */
+/** With more partitions, listing all end offsets is too expensive for one number on the overview. */
 const COUNTED_PARTITIONS_MAX = 2_000
 
 const FURTHEST_SHOWN = 5
 const FURTHEST_ASKED = 20
 const UNKNOWN = { members: null, lag: null, lagSeconds: null, verdict: null }
 
-/** A mean over this time keeps rows from changing places all the time. */
+/** Averaging over this window keeps rows from being reordered constantly. */
 const RATE_WINDOW_MS = 10_000
-/** A name that is counted no more is forgotten. */
+/** A name that is no longer counted is evicted. */
 const RATE_FORGOTTEN_MS = 60_000
 
-/** What a view is read with. Each user has a memory of their own, because another user may not be authorized to see its content. */
+/**
+ * The client and the cache with which a view is read. Each user has a separate cache, because another user may not be authorized to see its
+ * content.
+ */
 export interface Access {
   readonly client: Client
   readonly memory: ClusterMemory
@@ -38,7 +41,7 @@ export interface Access {
 
 interface Counted {
   readonly topics: readonly TopicDescription[]
-  /** Empty if the caller has no right to see the state of the brokers. Then it sees no traffic either. */
+  /** Empty if the caller is not authorized to describe the brokers. The caller then sees no traffic either. */
   readonly directories: readonly LogDirectory[]
   /** The bytes that the brokers have received and sent, which Kafka's protocol does not report. Null unless all brokers were counted. */
   readonly traffic: { readonly brokers: number; readonly inBytes: number; readonly outBytes: number } | null
@@ -57,7 +60,7 @@ export class ClusterMemory {
   readonly recordTimes = new RecordTimes(this.readable)
   readonly pastEnds = new PastEnds()
   readonly #shared = new Map<string, { readonly value: Promise<unknown>; untilMs: number }>()
-  /** When a broker did not answer the last time. */
+  /** The last time at which a broker did not respond. */
   #doubtMs = Number.NEGATIVE_INFINITY
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly growth: GrowthRates
@@ -68,15 +71,15 @@ export class ClusterMemory {
   }
 
   /**
-   * What all pages that are open ask for again and again is computed once for all of them. It counts for a second, or for ten times
-   * as long as it took: so a cluster with thousands of topics does not spend its time on being watched. A failure counts for those
-   * who wait for it, and no longer.
+   * Computes once what all open pages poll. A result is valid for a second, or for ten times as long as it took to compute, so that a
+   * cluster with thousands of topics does not spend its time on monitoring. A failure is shared with the callers that are waiting for it,
+   * and is not cached.
    */
   async shared<T>(name: string, compute: () => Promise<T>): Promise<T> {
     const startMs = this.#clock.monotonicMs()
     const known = this.#shared.get(name)
     if (known !== undefined && startMs < known.untilMs) return (await known.value) as T
-    // Callers name topics, also some that are not there.
+    // Callers may name topics that do not exist.
     for (const [old, { untilMs }] of this.#shared) if (untilMs <= startMs) this.#shared.delete(old)
     const value = compute()
     const entry = { value, untilMs: Number.POSITIVE_INFINITY }
@@ -93,7 +96,7 @@ export class ClusterMemory {
     return await value
   }
 
-  /** A broker does not answer. What was computed may say the opposite, and took long only because of that broker. */
+  /** Called when a broker does not respond. Cached results may contradict that, and were slow to compute only because of that broker. */
   doubt(): void {
     this.#doubtMs = this.#clock.monotonicMs()
     const untilMs = this.#doubtMs + FRESH_MS
@@ -101,7 +104,7 @@ export class ClusterMemory {
       if (Number.isFinite(entry.untilMs)) entry.untilMs = Math.min(entry.untilMs, untilMs)
   }
 
-  /** After a change: the caller wants to see it. */
+  /** Called after a change, which the caller expects to see. */
   forget(): void {
     this.#shared.clear()
   }
@@ -115,7 +118,7 @@ export class ClusterMemory {
     const isSeen = directories.length > 0
     const counted = led.length > COUNTED_PARTITIONS_MAX ? null : await endsOf(client, led).catch(() => null)
     return {
-      // Without a count, the growth of the logs is near it.
+      // Without a byte count, the growth of the logs is an approximation.
       bytesIn: !isSeen
         ? null
         : traffic === null
@@ -145,19 +148,19 @@ async function endsOf(client: Client, led: readonly { topic: string; partition: 
 }
 
 /**
- * Knows the figures of thousands of groups by asking for some at a time: for those that somebody looks at or that are behind, and then
- * for the ones that nobody has asked for the longest time. So a look costs the same with any number of groups.
+ * Tracks the statistics of thousands of groups by refreshing some at a time: first those that are displayed or lagging, then the least
+ * recently refreshed. So a poll costs the same with any number of groups.
  */
 class KnownGroups {
-  /** The ones that were asked for last are at the end. */
+  /** The most recently refreshed groups are last. */
   #groups = new Map<string, GroupSummary>()
 
-  /** Those that were not asked for yet have names and states only. */
+  /** Groups that were not refreshed yet have only a name and a state. */
   get all(): readonly GroupSummary[] {
     return [...this.#groups.values()]
   }
 
-  /** Looks which groups there are. Their figures stay. */
+  /** Refreshes the list of groups. Their statistics are retained. */
   async list(client: Client, options: { signal?: AbortSignal } = {}): Promise<void> {
     const listed = new Map((await withoutFigures(client, options)).map((group) => [group.name, group]))
     const isNew = ({ name }: GroupSummary): boolean => !this.#groups.has(name)
@@ -168,22 +171,22 @@ class KnownGroups {
     this.#groups = new Map([...[...listed.values()].filter(isNew), ...known].map((group) => [group.name, group]))
   }
 
-  /** Asks for the figures of so many groups, of these at first. */
+  /** Refreshes the statistics of this many groups, beginning with the named ones. */
   async ask(access: GroupAccess, { first, count }: { first: readonly string[]; count: number }): Promise<void> {
     const wanted = first.filter((name) => this.#groups.has(name))
     const names = [...new Set([...wanted, ...this.#groups.keys()])].slice(0, count)
     const found = new Map((await figures(access, names)).map((group) => [group.name, group]))
     for (const name of names) {
       const last = this.#groups.get(name)
-      // It was deleted meanwhile.
+      // The group was deleted meanwhile.
       if (last === undefined) continue
       this.#groups.delete(name)
-      // What was known of a group that does not answer is old.
+      // The cached statistics of a group whose coordinator does not respond are stale.
       this.#groups.set(name, found.get(name) ?? { ...last, ...UNKNOWN })
     }
   }
 
-  /** Which groups do not keep up. */
+  /** Returns the lagging groups. */
   async look(access: GroupAccess): Promise<GroupsBehind> {
     await this.list(access.client)
     const late = this.#byLag().filter(({ lag }) => (lag ?? 0) > 0)
@@ -214,7 +217,7 @@ interface LastCount {
   readonly samples: readonly Sample[]
 }
 
-/** Computes how much is added in a second, from counts that are taken again and again. */
+/** Computes rates per second from periodic counts. */
 export class GrowthRates {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #counted = new Map<string, LastCount>()
@@ -224,8 +227,8 @@ export class GrowthRates {
   }
 
   /**
-   * In a second. Null at the first count of a name, and when the count is the sum of fewer or more parts than before: a partition whose
-   * leader is back brings all its records at once. Deleted records make a count smaller, and are not counted.
+   * Returns the rate per second. Null on the first count of a name, and when the count sums a different number of parts than before: a
+   * partition whose leader returns adds all its records at once. Decreases caused by deleted records are ignored.
    */
   of(name: string, count: number, parts: number): number | null {
     const atMs = this.#clock.monotonicMs()
@@ -241,7 +244,7 @@ export class GrowthRates {
         all.findLastIndex((one) => atMs - one.atMs >= RATE_WINDOW_MS),
       ),
     )
-    // The names are in the order of their last counts.
+    // The names are ordered by the time of their last count.
     this.#counted.delete(name)
     this.#counted.set(name, { count, parts, samples })
     const [first] = samples

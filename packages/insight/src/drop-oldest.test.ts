@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dropOldest } from './drop-oldest.ts'
 
-test('a map keeps what was used last, and is bounded', () => {
+test('bounds a map, and retains the most recently used entries', () => {
   const known = new Map<number, string>()
   for (let i = 0; i < 1_000; i++) {
     known.delete(7)

@@ -1,6 +1,6 @@
 /**
- * Bounds a map that is in the order of use. To find the oldest entry, a map steps over the places of all that were deleted before. So many
- * are dropped at once: one at a time, each would take as long as thousands of look-ups.
+ * Bounds a map that is in LRU order. To find its oldest entry, a Map skips the slots of all previously deleted entries. So entries are
+ * evicted in bulk: one at a time, each eviction would cost as much as thousands of lookups.
  */
 
 const DROPPED_SHARE = 1 / 4

@@ -1,4 +1,4 @@
-/** Does the same for many things, some at a time, so that thousands of groups do not fill the connection's queue. */
+/** Maps over items with bounded concurrency, so that thousands of groups do not fill the connection's queue. */
 
 const AT_A_TIME_MAX = 32
 

@@ -11,13 +11,13 @@ function written(node: JsonNode): string {
   return node.kind === 'text' ? JSON.stringify(node.text) : node.text
 }
 
-test('each digit stays as it was written', () => {
+test('preserves every digit', () => {
   for (const text of ['9223372036854775807', '0.10', '1E400', '-0', '{"a":1.0,"a":2}']) {
     assert.equal(written(readJson(text)!), text)
   }
 })
 
-test('it reads what JSON.parse reads', () => {
+test('parses what JSON.parse parses', () => {
   fc.assert(
     fc.property(fc.json(), fc.boolean(), (text, isWide) => {
       const given = isWide ? JSON.stringify(JSON.parse(text), null, 2) : text
@@ -27,13 +27,13 @@ test('it reads what JSON.parse reads', () => {
   )
 })
 
-test('what is no JSON is null', () => {
+test('returns null for invalid JSON', () => {
   for (const text of ['', '{', '{"a"}', '[1,]', '01', 'nul', '"a', '{"a":1} x', '"\n"', '['.repeat(100_000)]) {
     assert.equal(readJson(text), null, text.slice(0, 20))
   }
 })
 
-test('of a text that was cut, the tree has what was there', () => {
+test('the tree of a truncated text contains its complete parts', () => {
   const text = '{"a":{"b":[1,2,{"c":"long"}]},"d":1}'
   const at = (length: number) => written(readJson(text.slice(0, length), { isCut: true })!)
   assert.equal(at(text.length), text)
@@ -52,7 +52,7 @@ test('a field is found by its path', () => {
   assert.deepEqual([fieldText(dotted, 'customer.id'), fieldText(dotted, 'in.a.b.c')], ['17', '1'])
 })
 
-test('of a text that was cut, a field behind the cut is not known, and a number at the cut is none', () => {
+test('in a truncated text, fields after the truncation and a number at it are unknown', () => {
   const text = '{"total":12345,"list":[1,2,3],"status":"failed"}'
   const fields = (length: number) => {
     const node = readJson(text.slice(0, length), { isCut: true })

@@ -1,6 +1,5 @@
 /**
- * Reads JSON without making numbers of it: 9223372036854775807 stays as it was written, and so do the order of fields and names that
- * occur twice.
+ * Parses JSON without converting numbers: 9223372036854775807 is preserved as written, and so are the order of fields and duplicate names.
  */
 export type JsonNode =
   | { readonly kind: 'object'; readonly fields: readonly JsonField[]; readonly isCut: boolean }
@@ -20,7 +19,7 @@ const SPACE = /[ \t\r\n]*/y
 const TEXT = /"[^"\\]*(?:\\.[^"\\]*)*"/y
 const WORD = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y
 
-/** Null if the text is not JSON. `isCut`: the end is missing, and the tree has what is whole. */
+/** Returns null if the text is not JSON. `isCut`: the text is truncated, and the tree contains its complete parts. */
 export function readJson(text: string, { isCut = false } = {}): JsonNode | null {
   try {
     return new JsonReader(text, isCut).whole()
@@ -30,12 +29,12 @@ export function readJson(text: string, { isCut = false } = {}): JsonNode | null 
   }
 }
 
-/** What stands for a value that is behind the place where the text was cut. */
+/** The placeholder for a value after the point of truncation. */
 export const UNKNOWN_FIELD = '…'
 
 /**
- * The value at a path as `customer.id`: its text, or how many fields or items it has. Null if there is none. A name may have dots
- * itself.
+ * Returns the value at a path such as `customer.id`: its text, or its number of fields or items. Null if there is none. A name may itself
+ * contain dots.
  */
 export function fieldText(node: JsonNode | null, path: string): string | null {
   return node === null ? null : textAt(node, path.split('.'))
@@ -72,7 +71,7 @@ class JsonReader {
   readonly #text: string
   readonly #isCut: boolean
   #at = 0
-  /** The text was cut here, so each open list ends. */
+  /** The text was truncated here, so every open list ends. */
   #hasEnded = false
 
   constructor(text: string, isCut: boolean) {
@@ -104,7 +103,7 @@ class JsonReader {
     if (first === '[') return { kind: 'list', ...this.#list(']', () => this.#node(depth + 1)) }
     if (first === '"') return { kind: 'text', text: this.#string() }
     const word = this.#some(WORD)
-    // Of a number that ends where the text was cut, more digits may follow.
+    // A number that ends at the point of truncation may have more digits.
     if (this.#isCut && this.#at === this.#text.length) throw new SyntaxError('Truncated within a value')
     return { kind: 'word', text: word }
   }
@@ -135,7 +134,7 @@ class JsonReader {
     }
   }
 
-  /** False if the text has ended. An item without an end is left out. */
+  /** Returns false if the text has ended. An incomplete item is omitted. */
   #pushTo<Item>(items: Item[], item: () => Item): boolean {
     try {
       items.push(item())

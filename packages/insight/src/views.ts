@@ -17,13 +17,13 @@ export interface BrokerSummary {
 
 export interface Problem {
   readonly severity: 'error' | 'warning'
-  /** What is wrong, in one sentence. */
+  /** The problem, in one sentence. */
   readonly message: string
-  /** What to do about it. */
+  /** The suggested remedy. */
   readonly advice: string
-  /** The page that shows it, as `/topics/orders?tab=partitions`. */
+  /** The page that shows the problem, such as `/topics/orders?tab=partitions`. */
   readonly page: string | null
-  /** With `values` it says the same as the texts, for a page in another language. */
+  /** Together with `values`, identifies the message, so that a page can translate it. */
   readonly code: ProblemCode
   readonly values: ProblemValues
 }
@@ -40,11 +40,11 @@ export type ProblemCode =
   | 'task-failing'
 
 export interface ProblemValues {
-  /** Ids of brokers, separated by commas. */
+  /** Broker ids, separated by commas. */
   readonly broker?: string
   readonly topic?: string
   readonly path?: string
-  /** Of the disk that is free. */
+  /** The percentage of the disk that is free. */
   readonly percent?: number
   readonly partitions?: number
   readonly topics?: number
@@ -53,14 +53,14 @@ export interface ProblemValues {
   readonly reason?: string
 }
 
-/** In a second, over the last seconds. Null while not yet measured. */
+/** Per second, over the last few seconds. Null until measured. */
 export interface Rates {
   readonly bytesIn: number | null
   readonly bytesOut: number | null
   readonly recordsIn: number | null
 }
 
-/** `GET /topic-figures?name=A&name=B` (at most 100): the costly columns, for the rows that can be seen. */
+/** `GET /topic-figures?name=A&name=B` (at most 100): the expensive statistics, for the visible rows. */
 export interface TopicFigures {
   readonly name: string
   readonly bytes: number | null
@@ -73,7 +73,7 @@ export interface TopicFigures {
   readonly cleanupPolicy: string | null
 }
 
-/** `GET /topics/NAME/groups`: those that have committed offsets for the topic. Costly with thousands of groups. */
+/** `GET /topics/NAME/groups`: the groups that have committed offsets for the topic. Expensive with thousands of groups. */
 export interface TopicGroup {
   readonly name: string
   readonly lag: number | null
@@ -82,26 +82,26 @@ export interface TopicGroup {
 export interface StoredPart {
   /** Null while the leader does not know it yet. */
   readonly bytes: number | null
-  /** In closed segments that are not copied yet. */
+  /** The bytes in closed segments that are not uploaded yet. */
   readonly waitingBytes: number
-  /** Why the last attempt to copy or delete has failed. */
+  /** Why the last upload or deletion failed. */
   readonly error: string | null
 }
 
 /**
- * `GET /topics/NAME/records`: one JSON value in each line. First come records, in between progress, at last one end. A client that
- * closes the connection ends the search.
+ * `GET /topics/NAME/records`: one JSON value per line. Record lines are interleaved with progress lines, and followed by one end line.
+ * Closing the connection cancels the search.
  *
  * - `from`: `newest` (default), `oldest`, `time:MS`, `offset:N`
  * - `partition`: a number, may be repeated; all if absent
- * - `search`: text that must be in the key, the value or a header; `key`, `value`, `header`: text in that part only
- * - `field`: PATH=VALUE, a field of a JSON value, as `customer.id=17`; may be repeated
- * - `exactKey`: the whole key. The partition where Java's clients put it is read first. If it is there, the cursor of the end goes on in
- *   the others. Else they are read at once
- * - `column`: the path of a JSON field that each record shall have, also if its value is cut; may be repeated
- * - `limit`: the most records to show (default 50, at most 1,000)
- * - `cursor`: from the `end` line of an earlier answer: go on there
- * - `live=true`: do not end, but with an error; show what arrives from now on
+ * - `search`: text to find in the key, the value or a header; `key`, `value`, `header`: text to find in that part only
+ * - `field`: PATH=VALUE, a field of a JSON value, such as `customer.id=17`; may be repeated
+ * - `exactKey`: the whole key. The partition that Java's partitioner chooses is read first. If the key is found there, the cursor of the
+ *   end line continues with the other partitions. Otherwise they are read immediately
+ * - `column`: the path of a JSON field to return for each record, even if its value is truncated; may be repeated
+ * - `limit`: the maximum number of records (default 50, at most 1,000)
+ * - `cursor`: resume from the `end` line of an earlier response
+ * - `live=true`: stream new records, and end only on an error
  */
 export type RecordLine = RecordRow | SearchProgress | SearchEnd
 
@@ -113,34 +113,36 @@ export interface RecordRow {
   readonly key: Content
   readonly value: Content
   readonly headers: readonly { readonly name: string; readonly value: Content }[]
-  /** How many headers are left out behind these. Lists have a hundred at most. Absent: none. */
+  /** The number of further headers that were omitted. Lists contain at most a hundred. Absent if none were omitted. */
   readonly moreHeaders?: number
   /**
-   * Absent for a record that counts. `aborted`: it was taken back with its transaction; `open`: its transaction had not ended when the
-   * record was read. Consumers with read_committed do not get it.
+   * Absent for a committed or non-transactional record. `aborted`: its transaction was aborted; `open`: its transaction was still open when
+   * the record was read. Consumers with read_committed do not receive such a record.
    */
   readonly transaction?: 'aborted' | 'open'
-  /** If the value is cut: the texts of the fields that were asked for with `column`; null if the value does not have the field. */
+  /** If the value is truncated: the texts of the fields requested with `column`; null if the value does not have the field. */
   readonly columns?: Readonly<Record<string, string | null>>
 }
 
-/** Bytes as people read them. `GET /topics/NAME/records/PARTITION/OFFSET` has all of them, lists only their beginning. */
+/** Bytes rendered for display. `GET /topics/NAME/records/PARTITION/OFFSET` returns all of them; lists return only a prefix. */
 export interface Content {
-  /** `null` is a missing value (a tombstone); an empty value is a text of length 0. */
+  /** `null` is a missing value (a tombstone); an empty value is an empty string. */
   readonly as: 'null' | 'json' | 'text' | 'hex' | 'avro' | 'protobuf' | 'message-pack'
   /** JSON exactly as it was written, digit for digit. */
   readonly text: string
   readonly bytes: number
-  /** True: the text has only the beginning. The record itself is whole. */
+  /** Whether the text is truncated. The stored record is complete. */
   readonly cut: boolean
-  /** Of four or eight bytes that are no text: the number that they are, if they are one. */
+  /** For four or eight bytes of binary data: their value as an integer, if they represent one. */
   readonly number?: string
   readonly schemaId?: number
-  /** The bytes in base64, if the text is not theirs, as with Avro. Missing if the text is cut, and if values may be hidden. */
+  /**
+   * The raw bytes in base64, if the text was decoded from them, as with Avro. Absent if the text is truncated, or if values may be masked.
+   */
   readonly original?: string
-  /** Values in it are hidden, so the record cannot be sent again as it is shown. */
+  /** The content has masked values, so the record cannot be resent as shown. */
   readonly masked?: boolean
-  /** Why it is shown as hex, if another form was expected, or not at all. */
+  /** Why the content is shown as hex although another format was expected, or is not shown at all. */
   readonly reason?: string
   readonly reasonCode?: ReasonCode
 }
@@ -160,29 +162,29 @@ export interface SearchProgress {
   readonly read: number
   readonly found: number
   readonly bytes: number
-  /** Of the records between start and end, from 0 to 1. */
+  /** The fraction of the search range that has been read, from 0 to 1. */
   readonly share: number
-  /** Goes on behind the last record that was shown, if the search is stopped now. */
+  /** Resumes after the last returned record, if the search is stopped now. */
   readonly cursor?: string | null
-  /** Live view only: records that were left out because there were too many. */
+  /** Live view only: the number of records that were skipped because there were too many. */
   readonly skipped?: number
 }
 
 export interface SearchEnd {
   readonly type: 'end'
   /**
-   * `complete`: all was read; `limit`: enough found; `key`: the partition of the key was read, the others were not; `time`: a bound
-   * of the server; `error`: see message.
+   * `complete`: everything was read; `limit`: enough records were found; `key`: only the partition of the key was read; `time`: the
+   * server's timeout expired; `error`: see message.
    */
   readonly reason: 'complete' | 'limit' | 'key' | 'time' | 'error'
   readonly message?: string
   readonly read: number
   readonly found: number
-  /** Goes on behind the last record that was shown. Null if nothing is left. */
+  /** Resumes after the last returned record. Null if nothing is left. */
   readonly cursor: string | null
 }
 
-/** `GET /groups`. With more than 100 groups their figures are null; `GET /group-figures?name=A&name=B` has them for at most 100. */
+/** `GET /groups`. With more than 100 groups their statistics are null; `GET /group-figures?name=A&name=B` returns them for at most 100. */
 export interface GroupSummary {
   readonly name: string
   readonly state: string
@@ -190,29 +192,30 @@ export interface GroupSummary {
   readonly members: number | null
   readonly lag: number | null
   readonly lagSeconds: number | null
-  /** Null if it is not known: a user may not read the commits, the group has committed nothing, or it is a share group. */
+  /** Null if unknown: the user is not authorized to read the commits, the group has no committed offsets, or it is a share group. */
   readonly verdict: Verdict | null
-  /** With the verdict `catching-up`: when it has read everything, if the lag shrinks on as it does. Absent if it is too early to say. */
+  /** With the verdict `catching-up`: the estimated time to catch up at the current rate. Absent if there is too little history. */
   readonly caughtUpSeconds?: number
 }
 
 /**
- * `GET /groups-behind`: cheap, also with thousands of groups. Each call asks for the figures of some of them, so `counted` grows from
- * call to call, until it is `total`.
+ * `GET /groups-behind`: cheap, even with thousands of groups. Each call refreshes the statistics of some of them, so `counted` grows with
+ * each call until it reaches `total`.
  */
 export interface GroupsBehind {
   readonly total: number
-  /** Groups that have answered, and whose lag can be judged. */
+  /** The groups whose coordinator has responded, and whose lag can be evaluated. */
   readonly counted: number
-  /** Of these, the ones that do not keep up. */
+  /** How many of these are lagging. */
   readonly behind: number
-  /** The ones with the highest lag. */
+  /** The groups with the highest lag. */
   readonly furthest: readonly GroupSummary[]
 }
 
 /**
- * `fine`: it keeps up; `catching-up`: it is behind, and its lag shrinks; `behind`: it reads, but falls back; `stuck`: its offsets stand
- * still; `stopped`: records wait, and nobody commits any more; `ahead`: its offset is beyond the end of the partition.
+ * `fine`: the group is keeping up; `catching-up`: it is lagging, but its lag is decreasing; `behind`: it is consuming, but falling behind;
+ * `stuck`: its offsets are not advancing; `stopped`: it has lag, and no consumer is committing; `ahead`: its offset is beyond the end of
+ * the partition.
  */
 export type Verdict = 'fine' | 'catching-up' | 'behind' | 'stuck' | 'stopped' | 'ahead'
 
@@ -226,7 +229,7 @@ export interface GroupMember {
   readonly id: string
   readonly clientId: string
   readonly host: string
-  /** How many partitions it has. Several members of a share group may have the same. */
+  /** The number of assigned partitions. Several members of a share group may be assigned the same partition. */
   readonly partitions: number
 }
 
@@ -238,24 +241,24 @@ export interface GroupOffset {
   readonly lag: number | null
   readonly memberId: string | null
   readonly verdict: Verdict | null
-  /** Only with share groups. Null if no member reads the partition, or its leader does not answer. */
+  /** Only for share groups. Null if no member consumes the partition, or its leader does not respond. */
   readonly inFlight?: RecordsInFlight | null
 }
 
-/** Records of a share group: those that a member has, that came back and wait for one, that are not due yet, and that were archived. */
+/** The records of a share group that are acquired by a member, released and awaiting redelivery, not yet due, or archived. */
 export interface RecordsInFlight {
   readonly locked: number
   readonly waiting: number
   readonly delayed: number
-  /** Rejected or delivered too often, since members of the group read from this leader. */
+  /** Records that were rejected or reached the delivery limit since members of the group began to fetch from this leader. */
   readonly archived: number
   /** Deprecated: use `archived`. */
   readonly givenUp: number
 }
 
 /**
- * `GET /groups/NAME/lag?minutes=60`: the lag of each partition, minute by minute, at last now. An hour at most. With thousands of partitions
- * the steps are larger.
+ * `GET /groups/NAME/lag?minutes=60`: the lag of each partition by minute, ending now. At most an hour. With thousands of partitions the
+ * steps are larger.
  */
 export interface LagHistory {
   readonly timesMs: readonly number[]

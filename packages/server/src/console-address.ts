@@ -1,4 +1,4 @@
-/** Logs where the console of `ottla start` is. Without `--http` it also opens a port that only this machine can reach. */
+/** Logs the address of the console of `ottla start`. Without `--http` it also opens a loopback-only port. */
 import { type Connection, NetworkError, NodeNetwork } from '@ottla/base/network'
 import { BrowserConnections, bracketed, configFor, type HttpServices, type StartOptions } from '@ottla/broker/options'
 import { type BrokerConfig, isEveryAddress, isLoopback, type Listener } from '@ottla/config'
@@ -6,14 +6,14 @@ import type { ServingAddresses } from './host/broker-access.ts'
 import { byPreference, hasSasl, hasTls, lacksPasswords, listenerForUsers } from './host/client-listeners.ts'
 
 const LOOPBACK = '127.0.0.1'
-/** The console of a broker on port 9092 is also on port 8092, where earlier versions had it. */
+/** The console of a broker on port 9092 is also served on port 8092, for compatibility with earlier versions. */
 const BELOW_CLIENT_PORT = 1_000
 const LOWEST_PORT = 1_024
 
 const CLOSED =
   'The web console cannot authenticate users with OAUTHBEARER: add SCRAM-SHA-512 to sasl.enabled.mechanisms'
 
-/** Of several processes only the first does this. The result closes the port. */
+/** With several broker processes, only the first calls this. Disposing of the result closes the port. */
 export async function announceConsole(
   options: StartOptions,
   { host, port, bootstrap }: ServingAddresses & { readonly host: HttpServices },
@@ -32,7 +32,7 @@ export async function announceConsole(
   return local ?? { [Symbol.dispose]() {} }
 }
 
-/** Null if another application has the port. Nothing is missing then. */
+/** Returns null if the port is in use. The console is still served on the client port. */
 async function listenLocally(host: HttpServices, port: number): Promise<Disposable | null> {
   const browsers = new BrowserConnections((request) => host.answer(request))
   const accept = (socket: Connection): void => browsers.take({ socket, begin: null, principal: null })
@@ -56,8 +56,9 @@ function onlyHere(port: number | null): string {
 }
 
 /**
- * The address of the console for a browser. `firstPort` is the real port of the first listener. Null if nobody gets an answer there: without a
- * login, a certificate or a token the console serves only this machine, at a loopback address, for which no certificate is made.
+ * Returns the console's URL for a browser. `firstPort` is the bound port of the first listener. Returns null if every request there would
+ * be rejected: without SASL, a client certificate or a token, the console serves only local callers at a loopback address, which no
+ * certificate covers.
  */
 export function consoleUrl(options: StartOptions, firstPort: number): string | null {
   const { config } = configFor(options)
@@ -74,7 +75,7 @@ function urlAt(listener: Listener, config: BrokerConfig, firstPort: number): str
   const { bindHost } = listener
   const host = isEveryAddress(bindHost) ? '127.0.0.1' : bindHost
   if (!knowsPeople(config, listener) && (hasTls(listener) || !isLoopback(host))) return null
-  // A certificate is for the name that clients are told.
+  // A server certificate is issued for the advertised host name.
   if (hasTls(listener)) return `https://${bracketed(listener.advertisedHost)}:${listener.advertisedPort || port}`
   return `http://${bracketed(host)}:${port}`
 }

@@ -10,13 +10,13 @@ import { fileURLToPath } from 'node:url'
 import { VERSION } from '@ottla/base'
 import { Broker } from '@ottla/broker'
 
-test('a broker whose standard output takes nothing serves all the same, and stops in order', {
+test('a broker whose standard output is full still serves, and shuts down cleanly', {
   skip: process.platform !== 'linux' && 'only Linux has /dev/full',
 }, async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
   const full = openSync('/dev/full', 'w')
-  // What it says of this setting is the last that it says before it is ready.
+  // The message about this setting is the last one before the broker is ready.
   const args = [main, '--data', data, '--listen', '127.0.0.1:0', '--set', 'num.io.threads=8']
   const broker = spawn(process.execPath, args, { stdio: ['ignore', full, 'pipe'] })
   closeSync(full)
@@ -29,7 +29,7 @@ test('a broker whose standard output takes nothing serves all the same, and stop
   rmSync(data, { recursive: true })
 })
 
-test('with --end-with-stdin a broker ends with the process that started it, also when that one is killed', async () => {
+test('with --end-with-stdin a broker exits with its parent process, even if that is killed', async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
   const args = [main, '--data', data, '--listen', '127.0.0.1:0', '--end-with-stdin', '--log-format', 'human']
@@ -40,13 +40,13 @@ test('with --end-with-stdin a broker ends with the process that started it, also
     told += bytes
   })
   starting.stdout.on('data', (bytes: Buffer) => void (`${bytes}`.includes('ready') && starting.kill('SIGKILL')))
-  // Its output closes once nobody has it any more, the broker included.
+  // The output closes once no process holds it any more, including the broker.
   assert.deepEqual(await once(starting, 'close'), [null, 'SIGKILL'], told)
   assert.match(told, /Stopping: standard input was closed/)
   rmSync(data, { recursive: true })
 })
 
-test('a file of settings names the same data directory in Latin-1, UTF-8 and UTF-16', { timeout: 60_000 }, async () => {
+test('a properties file names the same data directory in Latin-1, UTF-8 and UTF-16', { timeout: 60_000 }, async () => {
   const parent = mkdtempSync(join(tmpdir(), 'ottla-'))
   const file = join(parent, 'server.properties')
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
@@ -62,7 +62,7 @@ test('a file of settings names the same data directory in Latin-1, UTF-8 and UTF
   rmSync(parent, { recursive: true })
 })
 
-test('a file whose listeners have names of their own, and none is called PLAINTEXT, starts a broker', async () => {
+test('starts from a file whose listeners have custom names, none of them PLAINTEXT', async () => {
   const parent = mkdtempSync(join(tmpdir(), 'ottla-'))
   const file = join(parent, 'server.properties')
   const settings = [
@@ -81,7 +81,7 @@ test('a file whose listeners have names of their own, and none is called PLAINTE
   rmSync(parent, { recursive: true })
 })
 
-test('a password for SCRAM on the command line is refused, and not repeated', async () => {
+test('rejects a SCRAM password on the command line, without echoing it', async () => {
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
   const args = [main, '--add-scram', 'SCRAM-SHA-256=[name=admin,password=secret]']
   const broker = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'] })
@@ -94,9 +94,9 @@ test('a password for SCRAM on the command line is refused, and not repeated', as
   assert.doesNotMatch(told, /secret/)
 })
 
-test('a secret that --set has is told, because others can see it among the arguments', async () => {
+test('warns about a secret in --set, because other users can see the command line', async () => {
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
-  // It does not start, as nothing is named so.
+  // The broker does not start, because the name is unknown.
   const args = [main, '--set', 'console.token=hush', '--set', 'num.partitions=3', '--set', 'nothing=1']
   const broker = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'] })
   let told = ''
@@ -108,8 +108,8 @@ test('a secret that --set has is told, because others can see it among the argum
   assert.doesNotMatch(told, /hush|num\.partitions/)
 })
 
-test('Ctrl-C during the start of several brokers ends all in order, without an error', {
-  skip: process.platform === 'win32' && 'Windows has no groups of processes',
+test('Ctrl-C during the startup of several brokers shuts all down cleanly, without an error', {
+  skip: process.platform === 'win32' && 'Windows has no process groups',
 }, async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
@@ -117,7 +117,7 @@ test('Ctrl-C during the start of several brokers ends all in order, without an e
   const first = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'], detached: true })
   let told = ''
   first.stderr.on('data', (bytes: Buffer) => {
-    // As a terminal does it: all processes get the signal.
+    // As in a terminal, all processes receive the signal.
     if (!told.includes('Started broker process') && `${bytes}`.includes('Started broker process'))
       process.kill(-first.pid!, 'SIGINT')
     told += bytes
@@ -127,7 +127,7 @@ test('Ctrl-C during the start of several brokers ends all in order, without an e
   rmSync(data, { recursive: true })
 })
 
-test('--brokers 1, as "auto" may choose, listens where a file says it, as several brokers do', async () => {
+test('--brokers 1, which "auto" may choose, uses the listeners from the file, as several brokers do', async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
   const file = join(data, 'server.properties')
@@ -144,7 +144,7 @@ test('--brokers 1, as "auto" may choose, listens where a file says it, as severa
   rmSync(data, { recursive: true })
 })
 
-/** Runs the command to its end. */
+/** Runs the command until it exits. */
 async function ended(...args: string[]): Promise<{ code: number; out: string; err: string }> {
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
   const command = spawn(process.execPath, [main, ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
@@ -152,7 +152,7 @@ async function ended(...args: string[]): Promise<{ code: number; out: string; er
   return { code, out, err }
 }
 
-test('--version prints the version, and a wrong option is refused with the nearest one and the way to the help', async () => {
+test('--version prints the version, and an unknown option is rejected with a suggestion and a pointer to the help', async () => {
   for (const option of ['--version', '-V']) {
     assert.deepEqual(await ended(option), { code: 0, out: `${VERSION}\n`, err: '' })
   }
@@ -165,7 +165,9 @@ test('--version prints the version, and a wrong option is refused with the neare
   for (const [args, err] of rows) assert.deepEqual(await ended(...args), { code: 2, out: '', err })
 })
 
-test('a broker that cannot start says what to do, and names its directory in full', { timeout: 60_000 }, async () => {
+test('a broker that cannot start suggests a remedy, and names its directory by its absolute path', {
+  timeout: 60_000,
+}, async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   await using broker = await Broker.start({ dataDirectory: data, port: 0 })
   const { port } = broker
@@ -186,7 +188,7 @@ test('a broker that cannot start says what to do, and names its directory in ful
   rmSync(data, { recursive: true })
 })
 
-test('--listen, which takes a listener with TLS away, is a warning', { timeout: 60_000 }, async () => {
+test('warns if --listen replaces a TLS listener', { timeout: 60_000 }, async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   const file = join(data, 'server.properties')
   writeFileSync(file, 'listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092\nnum.io.threads=3\n')
@@ -198,13 +200,13 @@ test('--listen, which takes a listener with TLS away, is a warning', { timeout: 
   rmSync(data, { recursive: true })
 })
 
-test('fewer brokers than a directory has data of are a warning, with the number that has all', async () => {
+test('warns if fewer brokers start than the directory has data for, and names the full count', async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   for (const name of ['broker-1', 'broker-2', 'broker-3']) mkdirSync(join(data, name))
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
   const args = [main, '--brokers', '1', '--data', data, '--listen', '127.0.0.1:0', '--no-console', '--end-with-stdin']
   const broker = spawn(process.execPath, [...args, '--log-level', 'warn'], { stdio: ['pipe', 'ignore', 'pipe'] })
   broker.stdin.end()
-  assert.match(await text(broker.stderr), /"warn".*data of 3 brokers, and 1 start: .*--brokers 3/)
+  assert.match(await text(broker.stderr), /"warn".*data of 3 brokers, but only 1 will start: .*--brokers 3/)
   rmSync(data, { recursive: true })
 })

@@ -1,12 +1,12 @@
 /**
- * The entry of a broker's process; start-command.ts has the command. The thread of the metadata store takes as long to get ready as the
+ * The entry point of a broker's process; the command is in start-command.ts. The metadata store's thread takes as long to start as the
  * broker's code takes to load. So this file imports little, starts that thread first, and loads the code meanwhile.
  */
 import { endProcess } from '@ottla/base/process'
 import { nodeBackgroundThreads } from '@ottla/base/threads'
 import { StoreThread } from '@ottla/metadata/thread'
 
-/** With these options the command starts no single broker on a disk. */
+/** With any of these options the command does not start a single disk-backed broker. */
 const WITHOUT_STORE_THREAD = /^(--brokers(=|$)|(--help|-h|--version|-V|--warm)$)/
 
 async function main(argv: readonly string[]): Promise<number> {
@@ -16,6 +16,6 @@ async function main(argv: readonly string[]): Promise<number> {
   return await startCommand(argv, storeThread)
 }
 
-// If the reader of the output has ended, or its disk is full, these lines are lost and the broker continues.
+// If the reader of the output has exited, or its disk is full, these lines are lost and the broker continues.
 process.stdout.on('error', () => {})
 void main(process.argv.slice(2)).then(endProcess)

@@ -1,12 +1,12 @@
-/** The list of services. README.md shows how to add one. Each start loads this file, so it imports no service until that is used. */
+/** The list of services. README.md shows how to add one. This file is loaded at every startup, so it imports each service lazily. */
 import type { Service } from '@ottla/service'
 
 export interface ServiceEntry {
   /** A noun in lower-case letters. It is the prefix of the settings and metrics, and the argument of `ottla serve`. */
   readonly name: string
-  /** Where `ottla start` serves it, such as `/registry`. The service at `/` gets what no other one has. */
+  /** The path at which `ottla start` serves it, such as `/registry`. The service at `/` receives all unmatched requests. */
   readonly path: string
-  /** The names of its settings without the prefix, so that a misspelt one fails the start. Each service also has `token`. */
+  /** The names of its settings without the prefix, so that a misspelt setting fails startup. Each service also has `token`. */
   readonly settings?: readonly string[]
   readonly load: () => Promise<{ readonly service: Service }>
 }
@@ -20,12 +20,12 @@ export const SERVICES: readonly ServiceEntry[] = [
   { name: 'console', path: '/', settings: CONSOLE_SETTINGS, load: () => import('@ottla/console') },
 ]
 
-/** With their prefix. */
+/** The names of all service settings, including their prefix. */
 export function settingNames({ name, settings = [] }: ServiceEntry): string[] {
   return ['token', ...settings].map((setting) => `${name}.${setting}`)
 }
 
-/** Those that have a value, by their names without the prefix. */
+/** The settings that have a value, by name without the prefix. */
 export function settingsOf(entry: ServiceEntry, lookUp: (name: string) => string | null): Record<string, string> {
   const found = settingNames(entry).map((name) => [name.slice(entry.name.length + 1), lookUp(name)])
   return Object.fromEntries(found.filter(([, value]) => value !== null))

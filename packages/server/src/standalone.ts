@@ -1,6 +1,6 @@
 /**
- * Runs one service without a broker, against any Kafka: `ottla serve`. It has the same thread, guard and limits as in `ottla start`,
- * and is at the root of its own port, beside /live, /ready and /metrics.
+ * Runs one service without a broker, against any Kafka cluster: `ottla serve`. It has the same thread, guard and limits as in `ottla
+ * start`, and is served at the root of its own port, alongside /live, /ready and /metrics.
  */
 
 import { nearest } from '@ottla/base'
@@ -14,20 +14,20 @@ import { SERVICES, type ServiceEntry, settingNames, settingsOf } from './service
 
 export interface StandaloneOptions {
   readonly host: string
-  /** 0 takes a free port. */
+  /** 0 selects a free port. */
   readonly port: number
   readonly cluster: ClusterAddress
-  /** With their prefix, as `ottla start` takes them. */
+  /** The names include their prefix, as for `ottla start`. */
   readonly settings: Readonly<Record<string, string>>
   readonly logger: Logger
 }
 
-/** There is no such service, or it cannot start with its settings. */
+/** The service is unknown, or cannot start with its settings. */
 export class ServiceError extends Error {
   override readonly name = 'ServiceError'
 }
 
-/** Resolves when the service is loaded and listens. Rejects with ServiceError or NetworkError; nothing is left running then. */
+/** Resolves when the service is loaded and listening. Rejects with ServiceError or NetworkError, leaving nothing running. */
 export async function serveAlone(
   name: string,
   { host, port, cluster, settings, logger }: StandaloneOptions,
@@ -41,7 +41,7 @@ export async function serveAlone(
     throw new ServiceError(`Cannot start the ${name}: ${cause.message}`, { cause })
   })
   const server = stack.use(await HttpServer.listen({ host, port, answer: (request) => answer(thread, request) }))
-  // The thread ends first, so that the answers to its last requests still have their connections.
+  // The thread stops first, so that the connections are still open for its last responses.
   stack.use(thread)
   const running = stack.move()
   return { port: server.port, [Symbol.asyncDispose]: () => running.disposeAsync() }

@@ -1,4 +1,4 @@
-/** Owns the arguments of `ottla start`: their help text, and the start options that they, their files and the environment give. */
+/** Owns the arguments of `ottla start`: their help text, and the start options derived from them, their files and the environment. */
 
 import { decodeText, nearest, util } from '@ottla/base'
 import { NodeDisk } from '@ottla/base/disk'
@@ -15,7 +15,7 @@ interface StartOption {
   readonly type: 'string' | 'boolean'
   readonly multiple?: true
   readonly short?: string
-  /** The name of its value in the help. */
+  /** The placeholder for the option's value in the help. */
   readonly value?: string
   /** An option without help is internal. */
   readonly help?: string
@@ -104,7 +104,7 @@ export function parse(argv: readonly string[]) {
   try {
     return util.parseArgs({ args: [...argv], options: START_OPTIONS, allowPositionals: true, tokens: true })
   } catch (error) {
-    // Node adds to the name of an unknown option how to name a file that begins with a hyphen.
+    // Node's message for an unknown option adds a hint about file names that begin with a hyphen.
     const [, option] = /^Unknown option '(-[^']*)'/.exec((error as Error).message) ?? []
     const problem = option === undefined ? (error as Error).message : unknownOption(option)
     throw new UsageError(`${problem}\n(see ottla start --help)`)
@@ -150,7 +150,7 @@ export function enabledServices(values: StartArguments['values']): readonly Serv
   return SERVICES.filter(({ name }) => name !== 'console' || values['no-console'] !== true)
 }
 
-/** Few settings name values that are somewhere else, so the code for them is loaded only then. */
+/** Few settings refer to external values, so the code that resolves them is loaded lazily. */
 export async function withNamedValues(options: StartOptions): Promise<StartOptions> {
   const texts = [...(options.files ?? []).map(({ text }) => text), ...Object.keys(options.settings ?? {})]
   if (!texts.some((text) => text.includes('config.providers'))) return options
@@ -159,7 +159,7 @@ export async function withNamedValues(options: StartOptions): Promise<StartOptio
   return withProvidedValues(options, { readFile, environment: process.env })
 }
 
-/** Of `--set` and `--config`. The last value of a setting wins, whichever option gave it. */
+/** Returns the settings from `--set` and `--config`. The last value of a setting wins, whichever option gave it. */
 function argumentSettings(tokens: StartArguments['tokens'], logger: NodeLogger): StartOptions['settings'] & {} {
   const settings = tokens.flatMap((token) =>
     token.kind === 'option' && ['set', 'config'].includes(token.name) ? [setting(token.rawName, token.value!)] : [],
@@ -205,7 +205,7 @@ function readConfigFile(name: string, logger: NodeLogger): string {
   }
 }
 
-/** Kafka's tool has the users as arguments, which others on this machine can see. */
+/** Kafka's tool takes the credentials as arguments, which other users of this machine can see. */
 function usersIn(name: string, logger: NodeLogger): string {
   if (!/^SCRAM[^=]*=/.test(name)) return readConfigFile(name, logger)
   const instead = 'put this text in a file and pass the file name, or set the variable OTTLA_ADD_SCRAM'

@@ -1,8 +1,8 @@
 /**
- * Runs `ottla start`: starts the brokers, and stops them at a signal.
+ * Runs `ottla start`: starts the brokers, and shuts them down on a signal.
  *
- * Prints the line `ready kafka://HOST:PORT` on standard output when the broker serves. With `--http` the line
- * `admin http://HOST:PORT` comes before it. Everything else goes to standard error.
+ * Prints the line `ready kafka://HOST:PORT` on standard output once the broker is serving. With `--http` the line `admin http://HOST:PORT`
+ * precedes it. Everything else goes to standard error.
  */
 
 import { VERSION } from '@ottla/base'
@@ -38,7 +38,7 @@ import {
 import { explained } from './start-errors.ts'
 import type { Supervisor } from './supervisor/supervisor.ts'
 
-/** Fills Node's compile cache with everything that a start loads. The installation calls it. */
+/** Fills Node's compile cache with everything that startup loads. Called during installation. */
 async function warm(): Promise<void> {
   const { Broker } = await import('@ottla/broker')
   const broker = await Broker.start({ storage: 'memory', port: 0, http: { host: '127.0.0.1', port: 0 } })
@@ -50,7 +50,7 @@ interface RunOptions {
   /** Starts the brokers. May reject with the reason of `stopping`, which aborts when this process is asked to stop. */
   readonly start: (options: StartOptions, stopping: AbortSignal) => Promise<Started>
   readonly endsWithInput: boolean
-  /** A further line to print when the broker serves. */
+  /** An additional line to print once the broker is serving. */
   readonly announcement: string | undefined
   readonly services: readonly ServiceEntry[]
 }
@@ -85,7 +85,7 @@ async function run(given: StartOptions, { start, endsWithInput, announcement, se
   for (const { httpPort } of all) {
     if (httpPort !== null) process.stdout.write(`admin ${httpUrl(options.http!, httpPort)}\n`)
   }
-  // One write, so that a program that has read the first line has the second one too.
+  // A single write, so that a parent process that has read the first line also has the second.
   const lines = [`ready kafka://${started.bootstrap}`, ...(announcement === undefined ? [] : [announcement])]
   process.stdout.write(`${lines.join('\n')}\n`)
   const brokers = servingBrokers(started)
@@ -97,7 +97,7 @@ async function run(given: StartOptions, { start, endsWithInput, announcement, se
     const signal = await Promise.race([stopped.promise, started.failed])
     logger.info(`Stopping: ${signal}`, { event: 'server.stopping' })
   } finally {
-    // First the services: their open requests would delay the shutdown of the brokers.
+    // Stop the services first: their open requests would delay the shutdown of the brokers.
     await host[Symbol.asyncDispose]()
     await started[Symbol.asyncDispose]()
   }
@@ -105,7 +105,7 @@ async function run(given: StartOptions, { start, endsWithInput, announcement, se
 
 function servingBrokers(started: Started): ServingBrokers {
   const { bootstrap } = started
-  // Brokers in processes of their own have a host each.
+  // A broker in a separate process has its own host.
   if ('traffic' in started) return { bootstrap, port: null, traffic: started.traffic }
   const brokers = 'brokers' in started ? started.brokers : [started]
   return {
@@ -116,7 +116,7 @@ function servingBrokers(started: Started): ServingBrokers {
   }
 }
 
-/** The operating system closes a pipe when the last process that can write to it has ended, however it ended. */
+/** The operating system closes a pipe when the last process that can write to it has exited, for whatever reason. */
 function onInputEnd(end: () => void): void {
   process.stdin.on('end', end).on('error', end).resume()
 }
@@ -126,7 +126,7 @@ interface StartContext extends Pick<StartArguments, 'values'> {
   readonly storeThread: StoreThread | null
 }
 
-/** Loads only the code that is needed: the process that starts other processes has no broker. */
+/** Loads only the code that is needed: the supervisor process runs no broker. */
 async function startBrokers(options: StartOptions, { values, stopping, storeThread }: StartContext): Promise<Started> {
   if (values.brokers === undefined) {
     const { Broker } = await import('@ottla/broker')
@@ -140,7 +140,7 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
   }
   if (values['in-process'] === true || brokers === 1) {
     const { LocalCluster } = await import('@ottla/broker/local-cluster')
-    // A machine with one core has the listeners that one with more cores has.
+    // A single-core machine gets the same listeners as a multi-core one.
     const given = values['in-process'] === true ? options : withListenersOfFiles(options)
     return await LocalCluster.start({ ...given, brokers })
   }
@@ -155,7 +155,7 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
   return await Supervisor.start({ ...options, brokers, ...processes })
 }
 
-/** Ends the thread if the metadata store is etcd. */
+/** Terminates the thread if the metadata store is etcd. */
 async function withStoreThread(options: StartOptions, thread: StoreThread): Promise<StartOptions> {
   if (metadataStorePlace(configFor(options).config.text('metadata.store')!).type === 'etcd') {
     await thread.discard()
@@ -172,8 +172,8 @@ function brokersAsked(text: string, options: StartOptions): number {
 }
 
 /**
- * Returns the exit code: 0 stopped by a signal, 1 cannot start or continue, 2 wrong arguments or configuration. A single broker uses
- * `storeThread` for its metadata store; without it the broker starts a thread itself.
+ * Returns the exit code: 0 if stopped by a signal, 1 if unable to start or continue, 2 for invalid arguments or configuration. A single
+ * broker uses `storeThread` for its metadata store; without it the broker starts a thread itself.
  */
 export async function startCommand(argv: readonly string[], storeThread: StoreThread | null): Promise<number> {
   try {

@@ -1,4 +1,4 @@
-/** Says why a broker could not start or go on, and chooses the exit code of its process. */
+/** Explains why a broker could not start or continue, and chooses the exit code of its process. */
 import { DiskError } from '@ottla/base/disk'
 import { NetworkError } from '@ottla/base/network'
 import { DuplicateBrokerError, LogDirectoryError, UnregisteredBrokerError } from '@ottla/broker/start-errors'
@@ -7,17 +7,17 @@ import { DocumentError, StoreBroken, StoreUnavailable, UnsupportedFeatureError }
 
 export interface Explanation {
   readonly text: string
-  /** 2 for a wrong configuration, otherwise 1. */
+  /** 2 for an invalid configuration, otherwise 1. */
   readonly exitCode: number
 }
 
-/** Errors that an operator can mend. Their message is shown without the stack trace. */
+/** Errors that an operator can fix. Their message is shown without the stack trace. */
 const EXPECTED = [
   ...[ConfigError, LogDirectoryError, NetworkError, DiskError, StoreUnavailable, StoreBroken],
   ...[DocumentError, UnsupportedFeatureError, DuplicateBrokerError, UnregisteredBrokerError],
 ]
 
-/** A broker in a process of its own has ended before it served. */
+/** A broker process exited before the broker was ready. */
 export class BrokerProcessError extends Error {
   override readonly name = 'BrokerProcessError'
   readonly explanation: Explanation

@@ -1,10 +1,10 @@
-/** Which addresses count as one caller, where the attempts of a caller are limited. */
+/** Determines which addresses are treated as one caller for rate limiting. */
 
-/** A machine with one IPv6 address can use all addresses of its network: 2 to the power of 64. */
+/** A host with one IPv6 address can use all 2^64 addresses of its network. */
 const GROUPS_OF_NETWORK = 4
 const GROUPS = 8
 
-/** The network of an IPv6 address, and any other address as it is. */
+/** Returns the network of an IPv6 address, and any other address unchanged. */
 export function blockOf(address: string): string {
   if (!address.includes(':')) return address
   const [begin = '', end] = address.split('::')

@@ -1,10 +1,10 @@
-/** What all answers of services have in common, and the answer to a request that is refused or has failed. */
+/** The headers common to all responses of services, and the response to a rejected or failed request. */
 import type { HttpAnswer } from '@ottla/base/http'
 import { httpErrorOf } from './http-error.ts'
 
 /**
- * For every answer. No script, style or image of another host, and none that stands in a page. Strict-Transport-Security is missing, as
- * browsers apply it to all ports of the host, also to those of programs without TLS.
+ * Set on every response. Forbids inline scripts, styles and images, and those from other hosts. Strict-Transport-Security is omitted,
+ * because browsers apply it to all ports of the host, including those of applications without TLS.
  */
 const HEADERS: Readonly<Record<string, string>> = {
   'content-security-policy':
@@ -13,9 +13,9 @@ const HEADERS: Readonly<Record<string, string>> = {
   'x-content-type-options': 'nosniff',
   'referrer-policy': 'same-origin',
   'cross-origin-resource-policy': 'same-origin',
-  // A site that has opened the console in another window cannot reach into it.
+  // A site that has opened the console in another window cannot access it.
   'cross-origin-opener-policy': 'same-origin',
-  // An answer is for this moment and this user, unless the service sets another value.
+  // Responses are specific to the moment and the user, so they are not cached unless the service overrides this.
   'cache-control': 'no-store',
   // nginx would otherwise buffer some kilobytes of a stream, and a live view behind it would stay empty.
   'x-accel-buffering': 'no',

@@ -11,7 +11,7 @@ import { CallerClients, NEW_LOGINS_MAX, USERS_MAX, type User } from './caller-cl
 const MINUTE_MS = 60_000
 const NOBODY = { login: null, caller: null }
 
-test('a client stays while a live view runs, and closes when nobody has asked for a while', async () => {
+test('a client stays open while a live view runs, and closes after an idle period', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const time = new FakeTime()
   await using clients = new CallerClients(
@@ -27,7 +27,7 @@ test('a client stays while a live view runs, and closes when nobody has asked fo
   assert.equal(client.connections.isDisposed, false)
 })
 
-test('a client that nobody uses closes, and the next request gets a new one', async () => {
+test('an idle client closes, and the next request gets a new one', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const time = new FakeTime()
   await using clients = new CallerClients(
@@ -66,7 +66,7 @@ async function withAlice() {
 
 const ALICE = { login: { user: 'alice', password: 'one' }, caller: null }
 
-test('a removed user is refused after a minute at the latest, and others go on', async () => {
+test('a removed user is rejected within a minute, and other users are unaffected', async () => {
   await using opened = await withAlice()
   const { time, clients, remove } = opened
   const ask = async (user: User) => {
@@ -95,7 +95,7 @@ test('a live view of a removed user ends', async () => {
   while (!client.connections.isDisposed) await systemTimers.sleep(0)
 })
 
-test('after a refusal by one broker the next request logs in again', async () => {
+test('the next request authenticates again after one broker has rejected the credentials', async () => {
   await using opened = await withAlice()
   const { clients, remove } = opened
   await clients.of(ALICE, new AbortController().signal)
@@ -104,7 +104,7 @@ test('after a refusal by one broker the next request logs in again', async () =>
   await assert.rejects(clients.of(ALICE, new AbortController().signal), AuthenticationError)
 })
 
-test('the number of users with open requests has a limit, and an ended request makes room', async () => {
+test('limits the number of users with open requests, and a completed request frees a slot', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   await using clients = new CallerClients({
     name: 'console',
@@ -122,7 +122,7 @@ test('the number of users with open requests has a limit, and an ended request m
   await another()
 })
 
-test('who tries many passwords at once takes no place of users elsewhere', async () => {
+test('concurrent password guesses do not take the slots of users at other addresses', async () => {
   await using opened = await withAlice()
   const { clients } = opened
   const ask = async (password: string, host: number) => {

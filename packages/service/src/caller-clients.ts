@@ -1,6 +1,6 @@
 /**
- * Owns a service's connections to the cluster: one client for each caller, as each has its own ACLs. The brokers check the password. A
- * client that was not used for a while is closed.
+ * Owns a service's connections to the cluster: one client for each caller, because each has its own ACLs. The brokers verify the password.
+ * Idle clients are closed.
  */
 import { createHash } from 'node:crypto'
 import { type ConnectOptions, type Network, NodeNetwork } from '@ottla/base/network'
@@ -14,33 +14,33 @@ import { HttpError, isAboutCertificates } from './http-error.ts'
 import type { ClusterAddress, ForwardedCaller, SaslMechanism } from './service-config.ts'
 
 const IDLE_MS_MAX = 10 * 60_000
-/** The brokers see a login again after this time: the user may have been removed, or may have another password. */
+/** Credentials are verified again after this time: the user may have been removed, or the password changed. */
 const LOGIN_AGE_MS_MAX = 60_000
-/** Each has connections to all brokers. */
+/** Each user's client has connections to all brokers. */
 export const USERS_MAX = 200
-/** From one address, until the brokers accept them: somebody who tries passwords must not take the places of all users. */
+/** The limit for pending authentications from one address, so that password guessing cannot take the slots of all users. */
 export const NEW_LOGINS_MAX = USERS_MAX / 4
 const CONNECT_TIMEOUT_MS = 5_000
 
-/** Each has a client of its own, as what the brokers allow depends on both. */
+/** Each combination of credentials and origin has its own client, because authorization depends on both. */
 export interface User {
-  /** Null on a cluster without logins. */
+  /** Null on a cluster without SASL. */
   readonly login: Login | null
-  /** Null if the brokers need not know where the user is: on this machine. */
+  /** Null for a local caller, whose address the brokers do not need. */
   readonly caller: ForwardedCaller | null
 }
 
 interface Entry {
   readonly user: User
-  /** The mechanism with which the brokers have accepted the login. */
+  /** The mechanism with which the brokers accepted the credentials. */
   mechanism: SaslMechanism | null
   client: Promise<Client> | null
-  /** Those that are not answered yet. */
+  /** The requests in flight. */
   requests: number
   idle: Timer | null
-  /** Runs again and again while the entry exists. Null on a cluster without logins. */
+  /** Runs periodically while the entry exists. Null on a cluster without SASL. */
   age: Timer | null
-  /** Whether the next request waits until the brokers have accepted the login again. */
+  /** Whether the next request waits until the brokers have accepted the credentials again. */
   isLoginOld: boolean
   checking: Promise<void> | null
 }
@@ -49,7 +49,7 @@ export class CallerClients implements AsyncDisposable {
   readonly #service: string
   readonly #address: ClusterAddress
   readonly #network: Network
-  /** For callers who have shown a certificate to a listener that wants one. */
+  /** For callers who have presented a certificate to a listener that requires one. */
   readonly #certifiedNetwork: Network
   readonly #timers: Timers
   readonly #entries = new Map<string, Entry>()
@@ -65,11 +65,11 @@ export class CallerClients implements AsyncDisposable {
   }
 
   /**
-   * `gone` aborts when the request is answered: a live view needs its client for hours. Rejects with AuthenticationError if the brokers
-   * refuse the login, or with BrokersUnreachableError.
+   * `gone` aborts when the response is complete: a live view needs its client for hours. Rejects with AuthenticationError if the brokers
+   * reject the credentials, or with BrokersUnreachableError.
    */
   async of(user: User, gone: AbortSignal): Promise<Client> {
-    // No event would end this request.
+    // The signal has already aborted, so no event would release this request.
     gone.throwIfAborted()
     const key = keyOf(user)
     const entry = this.#entries.get(key) ?? this.#begin(key, user)
@@ -78,7 +78,7 @@ export class CallerClients implements AsyncDisposable {
     gone.addEventListener('abort', () => this.#answered(key, entry), { once: true })
     entry.client ??= this.#open(entry)
     const client = await entry.client.catch((error) => {
-      // The next request tries again.
+      // The next request retries.
       this.#end(key, entry)
       throw error
     })
@@ -86,7 +86,7 @@ export class CallerClients implements AsyncDisposable {
     return client
   }
 
-  /** A broker has refused this login, which another one accepted before. */
+  /** A broker has rejected credentials that another broker accepted before. */
   doubt(user: User): void {
     const entry = this.#entries.get(keyOf(user))
     if (entry !== undefined) entry.isLoginOld = true
@@ -117,17 +117,17 @@ export class CallerClients implements AsyncDisposable {
     this.#end(...left)
   }
 
-  /** A page may stand open for hours with one request, so this does not wait for the next one. */
+  /** A page may stay open for hours with one request, so this does not wait for the next request. */
   #age(key: string, entry: Entry): void {
     entry.age = this.#timers.after(LOGIN_AGE_MS_MAX, () => {
       this.#age(key, entry)
       entry.isLoginOld = true
-      // Without an answer from the brokers, the next request asks again.
+      // If the brokers do not respond, the next request retries.
       if (entry.requests > 0) this.#check(key, entry).catch(() => {})
     })
   }
 
-  /** Rejects as `of`. */
+  /** Rejects as `of` does. */
   async #check(key: string, entry: Entry): Promise<void> {
     entry.checking ??= this.#logInAgain(entry).finally(() => {
       entry.checking = null
@@ -140,7 +140,7 @@ export class CallerClients implements AsyncDisposable {
     }
   }
 
-  /** On a new connection: the brokers ask for no password on one that is open. */
+  /** Uses a new connection, because the brokers do not re-authenticate an open one. */
   async #logInAgain(entry: Entry): Promise<void> {
     await using _ = await this.#open(entry)
     entry.isLoginOld = false
@@ -184,7 +184,7 @@ export class CallerClients implements AsyncDisposable {
 
   async #connect({ caller, sasl }: { caller: ForwardedCaller | null; sasl?: SaslOptions }): Promise<Client> {
     const isNamedByCertificate = caller !== null && caller.principal !== null
-    // With a login a certificate gives no rights.
+    // With SASL, a certificate grants no permissions.
     const isCertified = isNamedByCertificate || sasl !== undefined
     return await openClient({
       bootstrap: this.#address.bootstrap,
@@ -217,13 +217,13 @@ async function closed({ client, idle, age }: Entry): Promise<void> {
   await client?.then((opened) => opened[Symbol.asyncDispose]()).catch(() => {})
 }
 
-/** Connects to the brokers of this process where they listen, not where clients outside of the machine find them. */
+/** Connects to the brokers of this process at their listen addresses, not at their advertised addresses. */
 function withShortcuts(network: Network, shortcuts: ClusterAddress['shortcuts']): Network {
   const places = new Map(shortcuts.map(({ advertised, host, port }) => [advertised, { host, port }]))
   const connect = (options: ConnectOptions): ReturnType<Network['connect']> => {
     const place = places.get(`${options.host}:${options.port}`)
     if (place === undefined) return network.connect(options)
-    // The certificate is for the advertised name.
+    // The certificate is issued for the advertised name.
     const tls = options.tls === undefined ? {} : { tls: { ...options.tls, checksHostName: false } }
     return network.connect({ ...options, ...place, ...tls })
   }

@@ -34,13 +34,13 @@ function statusOf(settings: AccessRules, headers: Record<string, string>, reques
   }
 }
 
-test('without logins and token only this machine is answered', () => {
+test('admits only local callers without SASL or a token', () => {
   assert.equal(statusOf(OPEN, {}), 200)
   assert.equal(statusOf(OPEN, {}, { isLocal: false }), 403)
   assert.equal(statusOf(OPEN, basic('a:b'), { isLocal: false }), 403)
 })
 
-test('a name that someone may point at this machine is refused', () => {
+test('rejects a host name that allows DNS rebinding', () => {
   for (const host of ['127.0.0.1:8092', '[::1]:8092', 'localhost', 'ottla.localhost:80', '10.0.0.7:1']) {
     assert.equal(statusOf(OPEN, { host }), 200, host)
   }
@@ -49,7 +49,7 @@ test('a name that someone may point at this machine is refused', () => {
   }
 })
 
-test('a proxy on this machine does not make another machine a local one', () => {
+test('a local proxy does not make a remote caller local', () => {
   const by = (caller: string) => ({ 'x-forwarded-for': caller, 'x-forwarded-proto': 'https' })
   assert.equal(statusOf(OPEN, by('192.0.2.7')), 403)
   assert.equal(statusOf(OPEN, by('127.0.0.1, 192.0.2.7')), 403)
@@ -64,8 +64,8 @@ test('a proxy on this machine does not make another machine a local one', () => 
   assert.equal(statusOf(WITH_TOKEN, { ...basic('me:secret'), ...by('192.0.2.7') }), 200)
 })
 
-test('pages that come through a proxy that does not say so ask for the token', () => {
-  // As nginx without any setting forwards it: the Host header is that of the broker, and the browser knows another one.
+test('pages behind a proxy that adds no forwarding header require the token', () => {
+  // As nginx forwards by default: the Host header names the broker, and the browser uses another name.
   const page = 'https://console.example.com/topics'
   const api = { url: '/api/v1/topics' }
   assert.equal(statusOf(OPEN, { referer: page, 'sec-fetch-site': 'same-origin' }, api), 403)
@@ -79,7 +79,7 @@ test('pages that come through a proxy that does not say so ask for the token', (
   assert.equal(statusOf(WITH_TOKEN, { ...basic('me:secret'), referer: page }, api), 200)
 })
 
-test('the token opens the console for every machine, and nothing else does', () => {
+test('only the token admits remote callers', () => {
   for (const isLocal of [true, false]) {
     assert.equal(statusOf(WITH_TOKEN, {}, { isLocal }), 401)
     assert.equal(statusOf(WITH_TOKEN, basic('me:wrong'), { isLocal }), 401)
@@ -88,7 +88,7 @@ test('the token opens the console for every machine, and nothing else does', () 
   }
 })
 
-test('an empty token lets nobody in', () => {
+test('an empty token admits no caller', () => {
   const empty = { ...OPEN, token: '' }
   for (const isLocal of [true, false]) assert.equal(statusOf(empty, basic('me:'), { isLocal }), 401)
 })
@@ -102,19 +102,19 @@ test('a certificate that a listener has accepted is enough', () => {
   }
 })
 
-test('a cluster with logins gets the login of the caller', () => {
+test('passes the caller’s credentials to a cluster with SASL', () => {
   assert.equal(statusOf(WITH_LOGINS, {}), 401)
   const request = { method: 'GET', url: '/', isLocal: false, body: new Uint8Array() }
   assert.deepEqual(guard({ ...request, headers: basic('alice:a:b') }, WITH_LOGINS), { user: 'alice', password: 'a:b' })
 })
 
-test('where people cannot log in at all, nobody is asked for a password', () => {
+test('does not prompt for a password if no mechanism accepts one', () => {
   const settings = { ...WITH_TOKEN, cluster: { ...OPEN.cluster, lacksPasswords: true } }
   assert.equal(statusOf(settings, {}), 403)
   assert.equal(statusOf(settings, basic('a:secret')), 403)
 })
 
-test('another site can send nothing, and only link to a page', () => {
+test('rejects cross-site requests, except links to a page', () => {
   const cross = { 'sec-fetch-site': 'cross-site' }
   const link = { ...cross, 'sec-fetch-mode': 'navigate', 'sec-fetch-dest': 'document' }
   assert.equal(statusOf(OPEN, cross), 403)

@@ -1,22 +1,21 @@
 /**
- * Decides whether a request may be answered at all, before anything is done for it:
+ * Decides whether to admit a request, before any work is done for it:
  *
- * - On a cluster with logins the caller gives one, and the brokers check it. Otherwise the caller gives the service's token. If
- *   there is none, only callers on this machine are answered.
- * - A caller whom the certificate that a listener has accepted names needs nothing else.
- * - Where the brokers want a certificate of each client, callers at another address than that of the clients get no answer.
- * - Without a login or a token, a proxy on this machine gets no answer for callers elsewhere, as far as it can be noticed.
- * - Without a login or a token, the name in the Host header must be an address or localhost. So a site whose name is pointed at
- *   this machine's address gets nothing.
- * - A request that another site's page has made is refused.
+ * - On a cluster with SASL the caller presents credentials, which the brokers verify. Otherwise the caller presents the service's token. If
+ *   no token is set, only local callers are admitted.
+ * - A caller identified by a certificate that a listener has accepted needs nothing else.
+ * - If the brokers require client certificates, callers at an address other than a client listener are rejected.
+ * - Without SASL or a token, requests that a local proxy forwards for remote callers are rejected, as far as they can be detected.
+ * - Without SASL or a token, the Host header must be an IP address or localhost. This prevents DNS rebinding.
+ * - Cross-site requests are rejected.
  *
- * What a logged-in user may do is decided by the brokers, as for every client.
+ * The brokers authorize an authenticated user, as they do for every client.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { HttpError } from './http-error.ts'
 import type { ClusterAddress, ServiceConfig, ServiceRequest } from './service-config.ts'
 
-/** `localhost` and below it, or an IP address. Nobody can point another name at this machine in these. */
+/** `localhost` and its subdomains, or an IP address. An attacker cannot rebind these to this machine. */
 const LOCAL_NAME = /^$|^(?:.+\.)?localhost$|^\d+\.\d+\.\d+\.\d+$|^\[[0-9a-f:.]+\]$/i
 const THIS_MACHINE = /^(?:(?:::ffff:)?127\.\d+\.\d+\.\d+|::1|\[::1\])(?::\d+)?$/i
 
@@ -25,16 +24,16 @@ export interface Login {
   readonly password: string
 }
 
-/** What decides who may use a service at one address. */
+/** The rules that decide who may use a service at one address. */
 export interface AccessRules {
-  /** Of the service. */
+  /** The name of the service. */
   readonly name: string
-  /** Callers must give it, unless the cluster has SASL. Null: then only this machine is served. */
+  /** Callers must present it, unless the cluster has SASL. If null, only local callers are served. */
   readonly token: string | null
   readonly cluster: ClusterAddress
 }
 
-/** For callers at this listener for Kafka clients, or without one at another address. */
+/** Returns the rules for callers on this Kafka client listener or, without a listener, at another address. */
 export function rulesAt(
   { name, settings, cluster, listeners }: ServiceConfig,
   listener: string | undefined,
@@ -43,7 +42,7 @@ export function rulesAt(
   return { name, token: settings['token'] ?? null, cluster: own ?? cluster }
 }
 
-/** Returns the login to use towards the brokers; null on a cluster without logins. Throws HttpError. */
+/** Returns the credentials to use with the brokers; null on a cluster without SASL. Throws HttpError. */
 export function guard(request: ServiceRequest, rules: AccessRules): Login | null {
   const { name, token, cluster } = rules
   refuseOtherSites(request)
@@ -73,14 +72,14 @@ export function guard(request: ServiceRequest, rules: AccessRules): Login | null
   return null
 }
 
-/** Whether the request is let in only if its token is right, and has one. */
+/** Whether the request presents a token, and its admission depends on that token. */
 export function isTokenGiven({ headers }: ServiceRequest, { token, cluster }: AccessRules): boolean {
   return token !== null && cluster.mechanisms.length === 0 && headers['authorization'] !== undefined
 }
 
 function refuseOtherSites({ headers, method, body }: ServiceRequest): void {
   const site = headers['sec-fetch-site']
-  // A link from another site to a page is fine. Then the browser navigates, and the other site sees nothing of it.
+  // A link from another site to a page is allowed: the browser navigates, and the other site cannot read the response.
   const isNavigation = headers['sec-fetch-mode'] === 'navigate' && headers['sec-fetch-dest'] === 'document'
   const isSafe = method === 'GET' || method === 'HEAD'
   if (site !== undefined && site !== 'same-origin' && site !== 'none' && !(isNavigation && isSafe)) {
@@ -90,20 +89,20 @@ function refuseOtherSites({ headers, method, body }: ServiceRequest): void {
   if (site === undefined && origin !== undefined && hostOf(origin) !== headers['host']) {
     throw new HttpError(403, `Cross-site requests from ${origin} are not allowed`)
   }
-  // Browsers send other types from other sites without asking.
+  // Browsers send other content types cross-site without a preflight request.
   if (!isSafe && body.length > 0 && !/^application\/json\b/i.test(headers['content-type'] ?? '')) {
     throw new HttpError(415, 'Send JSON, with the header content-type: application/json')
   }
 }
 
-/** A password alone must not lead to a listener that wants a certificate, too. */
+/** A password alone must not give access to a listener that also requires a certificate. */
 function refuseWithoutCertificate({ cluster: { lacksCertificate, bootstrap } }: AccessRules): void {
   if (lacksCertificate !== true) return
   const place = `https://${bootstrap.split(',')[0]}`
   throw new HttpError(403, `The brokers require a client certificate: open ${place} in a browser that has one`)
 }
 
-/** A proxy on this machine makes each caller look as one on this machine. Many proxies say for whom they ask, or that they are one. */
+/** A local proxy makes every caller appear local. Many proxies add a header that identifies the original client or the proxy. */
 function refuseForwarded(headers: ServiceRequest['headers'], service: string): void {
   const forwarded = (headers['forwarded'] ?? '').matchAll(/\bfor="?([^",;]+)/gi).map(([, caller]) => caller)
   const callers = [headers['x-forwarded-for'], headers['x-real-ip'], ...forwarded].join(',').split(',')
@@ -118,8 +117,8 @@ function refuseForwarded(headers: ServiceRequest['headers'], service: string): v
 }
 
 /**
- * Other proxies put the address of the broker into the Host header, and say nothing. But a browser tells where it has the page from. Other
- * callers behind such a proxy do not, so this only shows the operator at the first look that the proxy needs the token.
+ * Other proxies put the broker's address into the Host header, and add no header. But a browser reports the origin of its page. Other
+ * callers behind such a proxy do not, so this check only shows the operator early that the proxy needs the token.
  */
 function refuseHiddenProxy({ headers, url }: ServiceRequest, service: string): void {
   const site = headers['sec-fetch-site']
@@ -152,7 +151,7 @@ function tokenOf(header: string | undefined): string | null {
   return /^Bearer +(\S+)$/i.exec(header ?? '')?.[1] ?? null
 }
 
-/** The time does not tell how much of the text is right. */
+/** Compares in constant time, so that timing does not reveal how much of the text matches. */
 function isSame(given: string, wanted: string): boolean {
   const digest = (text: string): Buffer => createHash('sha256').update(text).digest()
   return timingSafeEqual(digest(given), digest(wanted))

@@ -1,4 +1,4 @@
-/** Errors of a service with their HTTP status, and which status an error of the client library gets. */
+/** Errors of a service with their HTTP status, and the mapping from client library errors to statuses. */
 import { HandshakeError } from '@ottla/base/network'
 import {
   AuthenticationError,
@@ -17,10 +17,10 @@ import { EncodeError, ProtocolError } from '@ottla/protocol'
 export class HttpError extends Error {
   override readonly name = 'HttpError'
   readonly status: number
-  /** Kafka's name of the error, if a broker gave one, or a name that only the service has. */
+  /** Kafka's error name if a broker returned one, or a name specific to the service. */
   readonly code: string | null
 
-  /** Of a status of 405: the methods that there are. */
+  /** For status 405: the allowed methods. */
   readonly allow: readonly string[]
 
   constructor(
@@ -51,10 +51,10 @@ const STATUS: Readonly<Record<string, number>> = {
   REQUEST_TIMED_OUT: 504,
 }
 
-/** Of errors that no broker has answered. All others are bugs of the service. */
+/** The statuses of errors that did not come from a broker. Any other such error is a bug in the service. */
 const STATUS_OF_KIND: readonly (readonly [kind: new (...args: never[]) => Error, status: number])[] = [
   [RangeError, 400],
-  // A number of the caller is too large for Kafka's protocol.
+  // A number from the caller is too large for Kafka's protocol.
   [EncodeError, 400],
   [AuthenticationError, 401],
   [RecordTooLargeError, 413],
@@ -82,7 +82,7 @@ export function httpErrorOf(error: unknown): HttpError {
   return new HttpError(status, cause.message, { cause })
 }
 
-/** Another user or password would not help. */
+/** Other credentials would not help. */
 export function isAboutCertificates(error: Error): boolean {
   return error instanceof AuthenticationError && error.cause instanceof HandshakeError
 }
@@ -93,7 +93,7 @@ function statusOf(name: string): number {
   return STATUS[name] ?? 502
 }
 
-/** Throws if the outcome of a change has an error. */
+/** Throws if the result of a change contains an error. */
 export function orThrow(outcome: { readonly error: Error | null } | undefined): void {
   if (outcome !== undefined && outcome.error !== null) throw outcome.error
 }

@@ -39,7 +39,7 @@ test('no route runs before the brokers have accepted the password, even if it us
   assert.equal((await service.ask('/', as('alice:right'))).text, 'hello alice')
 })
 
-test('a service has the guard and the security headers without a line of its own', async () => {
+test('every service gets the guard and the security headers automatically', async () => {
   await using service = await open(hello)
   const { headers } = await service.ask('/')
   assert.match(headers['content-security-policy']!, /^default-src 'none'/)
@@ -58,7 +58,7 @@ test('what a route throws becomes a JSON error, and only a bug is logged', async
   const answers = await Array.fromAsync(['/taken', '/bug?secret', '/other'], (url) => service.ask(url))
   assert.deepEqual(
     answers.map(({ status, text }) => `${status} ${JSON.parse(text).message}`),
-    ['409 Taken', '500 planted', '404 There is no /other'],
+    ['409 Taken', '500 planted', '404 Not found: /other'],
   )
   assert.equal((await service.ask('/taken', { method: 'TRACE' })).status, 405)
   assert.deepEqual(
@@ -67,15 +67,15 @@ test('what a route throws becomes a JSON error, and only a bug is logged', async
   )
 })
 
-test('a setting that is neither true nor false fails the start', async () => {
+test('a boolean setting that is neither true nor false fails startup', async () => {
   await assert.rejects(
     open(({ settings }) => void settings.boolean('switch')),
-    /Cannot use sample\.switch=perhaps: expected true or false/,
+    /Invalid sample\.switch=perhaps: expected true or false/,
   )
 })
 
 for (const [kind, respond] of Object.entries({ streamed: streamSSE, buffered: stream })) {
-  test(`a ${kind} body is cancelled when the caller disconnects, although its source is silent`, async () => {
+  test(`a ${kind} body is cancelled when the caller disconnects, although its source is idle`, async () => {
     const written = deferred<{ readonly aborted: boolean }>()
     await using service = await open(({ routes }) => {
       routes.get('/', (c) =>

@@ -1,6 +1,6 @@
 /**
- * Runs one service: checks each request (guard.ts), authenticates its caller, and passes it to the service's routes. It owns no socket
- * and no thread. The host gives it whole requests, and bounds their size.
+ * Runs one service: checks each request (guard.ts), authenticates its caller, and passes it to the service's routes. It owns no socket and
+ * no thread. The host passes it complete requests, and bounds their size.
  */
 import { getOrInsert } from '@ottla/base'
 import type { HttpAnswer } from '@ottla/base/http'
@@ -17,10 +17,10 @@ import type { ServiceConfig, ServiceRequest } from './service-config.ts'
 import { ServiceMetrics } from './service-metrics.ts'
 import { ServiceSettings } from './service-settings.ts'
 
-/** What the host gives to a service. */
+/** What the host provides to a service. */
 export type RuntimePorts = Pick<ServiceContext, 'logger' | 'traffic'>
 
-/** A URL needs one. Routes see the real name in the Host header. */
+/** A placeholder, because a URL needs an origin. Routes see the real name in the Host header. */
 const ORIGIN = 'http://service'
 
 export class ServiceRuntime implements AsyncDisposable {
@@ -29,7 +29,7 @@ export class ServiceRuntime implements AsyncDisposable {
   /** Routes match the path as it was sent, and only their parameters are decoded. So the guard and the router see the same path. */
   readonly #routes = new Hono<{ Bindings: Caller }>({ getPath: ({ url }) => new URL(url).pathname })
   readonly #metrics: ServiceMetrics
-  /** By the listener at which the callers connect; an empty name for other addresses. */
+  /** By the name of the listener to which the callers connect; the empty name is for other addresses. */
   readonly #clients = new Map<string, CallerClients>()
 
   /** Rejects with what the service throws. */
@@ -48,13 +48,15 @@ export class ServiceRuntime implements AsyncDisposable {
       throw new HttpError(404, `Not found: ${req.path}`)
     })
     this.#routes.onError((error) => {
-      // From hono's own middleware. All other errors are for `answer`.
+      // Thrown by hono's own middleware. `answer` handles all other errors.
       if (error instanceof HTTPException) return error.getResponse()
       throw error
     })
   }
 
-  /** Never rejects. `gone` must abort when the caller has disconnected or has the whole answer: its client is in use until then. */
+  /**
+   * Never rejects. `gone` must abort when the caller has disconnected or has received the whole response: its client is in use until then.
+   */
   async answer(request: ServiceRequest, gone: AbortSignal): Promise<HttpAnswer> {
     try {
       return await this.#route(request, gone)
@@ -85,7 +87,7 @@ export class ServiceRuntime implements AsyncDisposable {
       opened ??= clients.of(user, signal)
       return opened
     }
-    // Only the brokers can check a password, and no route may run before that, whether or not it uses the client.
+    // Only the brokers can verify a password, and no route may run before that, whether or not it uses the client.
     if (user.login !== null) await client()
     if (request.isLoginOnly === true) return { status: 204, contentType: 'text/plain', body: '' }
     const name = user.login?.user ?? user.caller?.principal?.replace('User:', '') ?? null
@@ -104,12 +106,12 @@ export class ServiceRuntime implements AsyncDisposable {
 }
 
 function fetchRequestOf({ method, url, headers, body }: ServiceRequest, signal: AbortSignal): Request {
-  // The Fetch API has no such request.
+  // The Fetch API cannot represent such a request.
   if (method === 'TRACE') throw new HttpError(405, 'TRACE is not supported')
-  // Some proxies send the whole URL. A path may begin with two slashes, and names no host then.
+  // Some proxies send an absolute URL. A path that begins with two slashes does not name a host.
   const parsed = URL.parse(url.startsWith('/') ? ORIGIN + url : url, ORIGIN)
   if (parsed === null) throw new HttpError(400, 'The request URL is malformed')
-  // The HTTP server leaves out the body for HEAD, and needs it for the header content-length.
+  // The HTTP server omits the body for HEAD, but needs it for the content-length header.
   const init = { method: method === 'HEAD' ? 'GET' : method, headers, body: body.length === 0 ? null : body, signal }
   return new Request(`${ORIGIN}${parsed.pathname}${parsed.search}`, init)
 }
@@ -127,7 +129,9 @@ async function answerOf(response: Response, gone: AbortSignal): Promise<HttpAnsw
   return withHeaders({ status: response.status, contentType, headers, body })
 }
 
-/** Cancels the body as soon as `gone` aborts. The stream's own iterator would wait for a pending read, which a silent source never ends. */
+/**
+ * Cancels the body as soon as `gone` aborts. The stream's own iterator would wait for a pending read, which an idle source never completes.
+ */
 function partsOf(body: ReadableStream<Uint8Array>, gone: AbortSignal): AsyncIterable<Uint8Array> {
   const reader = body.getReader()
   const cancel = (): void => void reader.cancel().catch(() => {})
@@ -142,7 +146,7 @@ function partsOf(body: ReadableStream<Uint8Array>, gone: AbortSignal): AsyncIter
   return { [Symbol.asyncIterator]: () => ({ next }) }
 }
 
-/** Not `Buffer.concat`: a small result would be part of a pool, all of which is copied to the host. */
+/** Not `Buffer.concat`: a small result would be a view of a pooled buffer, all of which would be copied to the host. */
 function joined(parts: readonly Uint8Array[]): Uint8Array {
   const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0))
   let offset = 0

@@ -4,11 +4,11 @@ import type { ClientOptions } from '@ottla/client'
 
 export interface ServiceConfig {
   readonly name: string
-  /** By their names without the prefix. `token` is for the guard. */
+  /** The settings, by name without the prefix. `token` is for the guard. */
   readonly settings: Readonly<Record<string, string>>
-  /** For callers at an address that is no listener for Kafka clients. */
+  /** For callers at an address other than a Kafka client listener. */
   readonly cluster: ClusterAddress
-  /** For callers at a listener for Kafka clients, by its name. Their clients connect to the same listener, as the same users. */
+  /** For callers on a Kafka client listener, by listener name. Their clients connect to the same listener, as the same users. */
   readonly listeners?: Readonly<Record<string, ClusterAddress>>
 }
 
@@ -16,24 +16,24 @@ export interface ClusterAddress {
   /** HOST:PORT, separated by commas. */
   readonly bootstrap: string
   readonly clientOptions?: Pick<ClientOptions, 'clientId' | 'connectTimeoutMs' | 'requestTimeoutMs'>
-  /** What the listener accepts, the preferred one first. Empty: it has no logins, or only others. */
+  /** The mechanisms that the listener accepts, the preferred one first. Empty if it has no SASL, or no password-based mechanism. */
   readonly mechanisms: readonly SaslMechanism[]
-  /** Users who have a password for PLAIN. Another mechanism would refuse it, and the log would have a wrong login. */
+  /** Users who have a PLAIN password. Another mechanism would reject it, and the broker would log a failed authentication. */
   readonly plainUsers?: readonly string[]
-  /** The listener has logins, and none of them is by a name and a password. */
+  /** The listener requires SASL, but has no password-based mechanism. */
   readonly lacksPasswords?: boolean
-  /** Null: the listener has no TLS. */
+  /** Null if the listener has no TLS. */
   readonly tls: ClientTls | null
   /**
-   * For a listener that wants a certificate of each client, and only for callers who have shown one too. On a listener without logins it
-   * has the rights of a broker, so the brokers learn who the caller is.
+   * Used for a listener that requires client certificates, and only for callers who have presented one too. On a listener without SASL it
+   * has the permissions of a broker, so the caller's identity is forwarded to the brokers.
    */
   readonly identity?: TlsIdentity | null
-  /** The listener wants a certificate of each client, and callers at this address have shown none. */
+  /** The listener requires client certificates, and callers at this address have presented none. */
   readonly lacksCertificate?: boolean
   /**
-   * Advertised addresses of the brokers in this process, with the addresses where they really listen. The advertised address
-   * may lead here only from outside, as with a container's mapped port.
+   * Maps the advertised addresses of the brokers in this process to their listen addresses. An advertised address may be reachable only
+   * from outside, as with a container's mapped port.
    */
   readonly shortcuts: readonly { readonly advertised: string; readonly host: string; readonly port: number }[]
 }
@@ -47,20 +47,20 @@ export interface ServiceRequest {
   readonly headers: Readonly<Record<string, string>>
   readonly isLocal: boolean
   readonly body: Uint8Array<ArrayBuffer>
-  /** Answer only whether the brokers accept the credentials: the body has not been read yet. */
+  /** Only check whether the brokers accept the credentials: the body has not been read yet. */
   readonly isLoginOnly?: boolean
-  /** The listener for Kafka clients at which the request has arrived, if any. */
+  /** The Kafka client listener on which the request arrived, if any. */
   readonly listener?: string
-  /** Missing: the brokers see the address of this machine. */
+  /** If absent, the brokers see the address of this machine. */
   readonly caller?: ForwardedCaller
 }
 
 /** A caller on whose behalf a client connects, so that the brokers see the caller's address and certificate. */
 export interface ForwardedCaller {
   readonly address: string
-  /** From its certificate, for example `User:CN=ann`. Null: it authenticates with SASL, or not at all. */
+  /** The principal of the caller's certificate, for example `User:CN=ann`. Null if the caller authenticates with SASL, or not at all. */
   readonly principal: string | null
-  /** Both, signed by the broker that hosts the service. */
+  /** The address and the principal, signed by the broker that hosts the service. */
   readonly signed: Uint8Array
 }
 

@@ -1,4 +1,4 @@
-/** The metrics of one service. `/metrics` has them as `ottla_SERVICE_NAME` while its thread runs. */
+/** The metrics of one service. `/metrics` exposes them as `ottla_SERVICE_NAME` while its thread runs. */
 import { Counter } from '@ottla/base'
 import { family } from '@ottla/base/metrics'
 

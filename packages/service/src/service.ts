@@ -1,6 +1,7 @@
 /**
- * What a service is, and what it gets. A service is an HTTP API on top of a Kafka client, such as the console. It runs in a thread of
- * `ottla start`, or alone with `ottla serve`, and cannot tell which. packages/server/README.md shows how to add one.
+ * The interface of a service, and what the host provides to it. A service is an HTTP API on top of a Kafka client, such as the console. It
+ * runs in a thread of `ottla start`, or standalone with `ottla serve`, and cannot tell which. packages/server/README.md shows how to add
+ * one.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Client } from '@ottla/client'
@@ -28,11 +29,11 @@ export interface ServiceContext {
   readonly settings: ServiceSettings
   readonly logger: Logger
   readonly metrics: Pick<ServiceMetrics, 'counter' | 'gauge'>
-  /** Asks the brokers of this `ottla start`, which sum up their partitions. Null if the service runs alone. */
+  /** Queries the brokers of this `ottla start`, which sum over their partitions. Null if the service runs standalone. */
   readonly traffic: () => Promise<Traffic | null>
 }
 
-/** Who has sent a request. */
+/** The sender of a request. */
 export interface Caller {
   /**
    * A client with the caller's identity, so the brokers apply the caller's ACLs and quotas. All requests of a caller share it: do not

@@ -1,9 +1,9 @@
-/** A response that is sent in parts. The next part is computed when the caller has read the previous one. */
+/** A streamed response. The next chunk is computed when the caller has read the previous one. */
 
 /** Marks a response as a stream, as hono's `streamSSE` and `streamText` do. The runtime buffers every other body, and sends its length. */
 const CHUNKED = { 'transfer-encoding': 'chunked' }
 
-/** Waits for the first part, so that an error before it gets a status of its own. `parts` is ended when the caller disconnects. */
+/** Waits for the first chunk, so that an earlier error gets its own HTTP status. `parts` is closed when the caller disconnects. */
 export async function streamResponse(parts: AsyncIterable<string>, contentType: string): Promise<Response> {
   const iterator = parts[Symbol.asyncIterator]()
   const encoder = new TextEncoder()

@@ -3,9 +3,9 @@
 export interface BalancedBroker {
   readonly id: number
   readonly rack: string | null
-  /** Where clients reach it: brokers without a rack that have the same host are taken for one machine. Left out: unknown. */
+  /** The advertised host: brokers without a rack that have the same host are treated as one machine. Absent if unknown. */
   readonly host?: string
-  /** How many bytes may be copied to the broker, without the reserve. Undefined if the broker does not report it: no limit. */
+  /** How many bytes may be copied to the broker, excluding the reserve. Undefined, meaning no limit, if the broker does not report it. */
   readonly roomBytes?: number
 }
 
@@ -14,15 +14,15 @@ export interface BalancedPartition {
   readonly partition: number
   /** Broker ids, the preferred leader first. If the partition is being reassigned, the replicas that it will have. */
   readonly replicas: readonly number[]
-  /** −1: no leader. */
+  /** −1 if the partition has no leader. */
   readonly leader: number
   /** The size of one replica. */
   readonly bytes: number
   /** The partition is being reassigned already. The plan does not change it. */
   readonly isMoving: boolean
   /**
-   * The in-sync replicas, for internal topics only. Internal topics get more replicas by themselves when brokers join. So one
-   * replica may stay on a drained broker if no other broker can take it.
+   * The ISR, for internal topics only. Internal topics gain replicas automatically when brokers join, so one replica may stay on a drained
+   * broker if no other broker can take it.
    */
   readonly inSync?: readonly number[]
 }

@@ -1,10 +1,10 @@
 /**
- * Owns the execution of a plan: starts a bounded number of moves, starts the next ones as the cluster finishes them, and
- * finally elects the preferred leaders. If a topic is deleted or gets another replication factor before its move starts, the
- * move is skipped and the next plan decides. While brokers or the controller are away, it asks again (retries.ts).
+ * Owns the execution of a plan: starts a bounded number of moves, starts the next ones as the cluster finishes them, and finally elects the
+ * preferred leaders. If a topic is deleted or its replication factor changes before its move starts, the move is skipped and the next plan
+ * decides. While brokers or the controller are unavailable, requests are retried (retries.ts).
  *
- * The cluster continues moves that have started even if this command ends, and their throttle stays. A new run waits for
- * these moves and then removes the throttle.
+ * The cluster continues moves that have started even if this command exits, and their throttle remains. A new run waits for these moves and
+ * then removes the throttle.
  */
 import { pause } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -23,14 +23,14 @@ import { isPassing, OUTAGE_MS_MAX, retryDuringOutage } from './retries.ts'
 import { keyOf, presentBrokers, type Snapshot } from './snapshot.ts'
 import { type Copy, Throttle } from './throttle.ts'
 
-/** Partitions that move at the same time. More would only share the same disks and the same network. */
+/** The number of partitions that move concurrently. More would only share the same disks and the same network. */
 const MOVES_IN_FLIGHT_MAX = 20
 const CHECK_INTERVAL_MS = 500
-/** The broker that tells the replicas may know of the end of a move later than the one that lists the moves in progress. */
+/** The broker that reports the replicas may learn of the end of a move later than the one that lists the moves in progress. */
 const STRAY_MS_MAX = 5_000
-/** While all moves wait for missing brokers or for a leader, checks become rarer. */
+/** While all moves are waiting for missing brokers or for a leader, polling backs off. */
 const STUCK_INTERVAL_MS_MAX = 30_000
-/** In this time a broker can restart. After it the user is told what the moves wait for, and after OUTAGE_MS_MAX the run fails. */
+/** Long enough for a broker restart. After it the command reports what the moves are waiting for, and after OUTAGE_MS_MAX the run fails. */
 const STUCK_TOLD_MS = 60_000
 /** How long the end of a run waits for missing brokers, to remove their throttle. */
 const GONE_MS_MAX = 60_000
@@ -44,21 +44,21 @@ export interface MoveProgress {
 
 export interface ExecutionOptions {
   readonly signal: AbortSignal
-  /** Null: no throttle. */
+  /** Null for no throttle. */
   readonly bytesPerSecond: number | null
-  /** A plan of the user may change the number of replicas, and leaves the leaders of other partitions alone. */
+  /** A user-supplied plan may change the replication factor, and does not affect the leaders of other partitions. */
   readonly isOfUser: boolean
   readonly onProgress: (progress: MoveProgress) => void
   readonly onLeftoverThrottle: () => void
-  /** The run goes on after this error, but waits until it has passed. */
+  /** Called for a retriable error; the run continues once it has cleared. */
   readonly onTrouble: (error: Error) => void
-  /** These brokers are away, and have their throttle still in their settings when they come back. */
+  /** These brokers are offline, and will still have their throttle configured when they return. */
   readonly onThrottleLeft: (brokers: readonly number[]) => void
 }
 
 interface RunningMove extends Copy {
   readonly bytes: number
-  /** The brokers that will have the partition. The move ends when all of them are in sync, also those that had it before. */
+  /** The target replicas. The move ends when all of them are in the ISR, including the existing ones. */
   readonly to: readonly number[]
 }
 
@@ -110,15 +110,15 @@ export class Execution {
     return { movesDone: this.#movesDone, moves: this.#moves, bytesDone: this.#bytesDone, bytes: this.#bytes }
   }
 
-  /** Whether the throttle is still there. */
+  /** Whether the throttle is still set. */
   get isThrottled(): boolean {
     return this.#throttle.isOn
   }
 
   /**
-   * Resolves with the errors of moves that the cluster refused. Rejects when it is aborted, when the cluster cannot be reached,
-   * or when all remaining moves wait for missing brokers or for a leader. If moves are still running then, the throttle stays:
-   * without it up to MOVES_IN_FLIGHT_MAX moves would fill the network.
+   * Resolves with the errors of moves that the cluster rejected. Rejects when it is aborted, when the cluster is unreachable, or when all
+   * remaining moves are waiting for missing brokers or for a leader. If moves are still running then, the throttle remains: without it up
+   * to MOVES_IN_FLIGHT_MAX moves would saturate the network.
    */
   async run(): Promise<readonly Error[]> {
     try {
@@ -136,7 +136,7 @@ export class Execution {
     return await retryDuringOutage(this.#client, ask, this.#options)
   }
 
-  /** Without brokers that joined after the plan: it does not use them, and this client may not know their addresses. */
+  /** Excludes brokers that joined after the plan was made: the plan does not use them, and this client may not know their addresses. */
   async #plannedBrokers(): Promise<number[]> {
     const present = await presentBrokers(this.#client, { signal: this.#options.signal })
     return this.#brokers.filter((id) => present.has(id))
@@ -199,7 +199,7 @@ export class Execution {
     if (!wasTold && this.#stuckMs >= STUCK_TOLD_MS) this.#options.onTrouble(stuck)
   }
 
-  /** Of the moves that are not in progress any more, those that have reached their target. Throws if others were cancelled. */
+  /** Returns the moves that are no longer in progress and have reached their target. Throws if others were cancelled. */
   async #arrived(gone: ReadonlyMap<string, RunningMove>, pauseMs: number): Promise<[string, RunningMove][]> {
     const names = [...new Set(Array.from(gone.values(), ({ topic }) => topic))]
     const topics = await describeTopics(this.#client, names, { signal: this.#options.signal })
@@ -229,7 +229,7 @@ export class Execution {
     return new Set(rows.filter(({ leader }) => leader < 0).map(keyOf))
   }
 
-  /** What all moves wait for; null if one of them can continue. */
+  /** Returns what all moves are waiting for; null if one of them can make progress. */
   #stuckBy(present: ReadonlySet<number>, leaderless: ReadonlySet<string>): CommandError | null {
     const moves = [...this.#running.values()]
     const canBegin = this.#waiting.length > 0 && moves.length < MOVES_IN_FLIGHT_MAX
@@ -260,7 +260,7 @@ export class Execution {
     await this.#retry(() => this.#start(moves))
   }
 
-  /** Removes from `moves` those that the cluster has answered. Starting a move twice does no harm. */
+  /** Removes from `moves` those for which the cluster has returned a result. Starting a move is idempotent. */
   async #start(moves: Map<string, RunningMove>): Promise<void> {
     const wanted = [...moves.values()].map(({ topic, partition, to: replicas }) => ({ topic, partition, replicas }))
     const rules = { allowReplicationFactorChange: this.#options.isOfUser }
@@ -309,7 +309,7 @@ export class Execution {
     return bytes
   }
 
-  /** A preferred leader that is not in sync yet is no error: the cluster elects it later by itself. */
+  /** A preferred leader that is not in the ISR yet is not an error: the cluster elects it automatically later. */
   async #electPreferred(): Promise<void> {
     const outcomes = await electLeaders(this.#client, 'preferred', { signal: this.#options.signal })
     const errors = outcomes.flatMap(({ error }) => (error === null || HARMLESS.has(error.error) ? [] : [error]))
@@ -328,8 +328,8 @@ function addedBy({ from, to }: Move): number[] {
 }
 
 /**
- * The missing brokers for which a move waits: those that will have the partition, and, if no broker that has it is running,
- * also all of these.
+ * Returns the missing brokers for which a move is waiting: its target replicas and, if none of its current replicas is running, all of
+ * those too.
  */
 function missingFor({ from, to }: RunningMove, present: ReadonlySet<number>): number[] {
   const isGone = (id: number): boolean => !present.has(id)

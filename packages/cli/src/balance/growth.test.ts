@@ -1,4 +1,4 @@
-/** Bytes and leaders after a plan, when a cluster grows; sizes are mixed as they are in clusters that are in use. */
+/** Checks the balance of bytes and leaders after a cluster grows, with partition sizes mixed as in production clusters. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
@@ -7,7 +7,7 @@ import type { BalancedPartition, ClusterState } from './cluster-state.ts'
 import { type BrokerLoad, planBalance } from './plan.ts'
 
 const RUNS = 200
-/** One replica each leaves nothing but moves, and the largest must be small beside what a broker holds. */
+/** With replication factor 1 only moves can balance, and the largest partition must be small relative to a broker's total. */
 const PARTITIONS_PER_BROKER = { one: 96, several: 48 }
 
 type Sizes = (random: Random, index: number) => number
@@ -40,7 +40,7 @@ const growths: fc.Arbitrary<Growth> = fc
   })
   .map(({ more, factor, from, racks, sizes, seed }) => {
     const to = from + more
-    // Racks of as many brokers each: elsewhere a replica in each rack leaves nothing to be even.
+    // Racks of equal size: otherwise one replica per rack makes an even balance impossible.
     return { from, to, factor: Math.min(factor, from), sizes, seed, racks: to % racks === 0 ? racks : 1 }
   })
 
@@ -87,7 +87,7 @@ test('after new brokers join, bytes and leaders are balanced with few copies, an
       assert.deepEqual(planBalance(carriedOut(state, plan)).moves, [])
       const sum = (values: readonly { readonly bytes: number }[]) => values.reduce((all, { bytes }) => all + bytes, 0)
       const added = sum(plan.after.filter(({ broker }) => broker > growth.from))
-      // Beyond what the new ones get: what makes the old ones even, and what is exchanged for leaders.
+      // In addition to what the new brokers receive: moves that balance the old brokers, and exchanges for leaders.
       assert.ok(sum(plan.moves) <= added + sum(plan.after) / 2, `${sum(plan.moves)} copied for ${added}`)
     }),
     { numRuns: RUNS },

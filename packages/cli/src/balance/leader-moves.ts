@@ -11,7 +11,7 @@ import type { BalancedBroker } from './cluster-state.ts'
 import { type Placement, TOLERANCE } from './placement.ts'
 import { boundsOfLeaders } from './preferred-leaders.ts'
 
-/** How many replicas are tried as exchange, and how many a broker may get in one step. */
+/** How many replicas are tried for an exchange, and how many a broker may receive in one step. */
 const EXCHANGES_MAX = 256
 const GOT_MAX = 512
 
@@ -40,7 +40,7 @@ class LeaderMoves {
   readonly #most: number
   readonly #least: number
   readonly #meanWeight: number
-  /** Pairs of brokers without a possible move, with the versions of both. They are tried again only after a change. */
+  /** Pairs of brokers without a possible move, with the versions of both. They are retried only after a change. */
   readonly #inVain = new Map<string, string>()
 
   constructor(placement: Placement, brokers: readonly BalancedBroker[]) {
@@ -111,7 +111,7 @@ class LeaderMoves {
     })
   }
 
-  /** `led` has the partitions that `to` could get and lead, the smallest first. */
+  /** `led` contains the partitions that `to` could receive and lead, the smallest first. */
   #exchange(led: readonly number[], pair: Pair): boolean {
     const { from, to, gainMax } = pair
     if (led.length === 0) return false
@@ -153,14 +153,14 @@ class LeaderMoves {
       Math.min(giver, taker) > this.#meanWeight + slack || Math.max(giver, taker) < this.#meanWeight - slack
     const middle = isApart ? (giver + taker) / 2 : this.#meanWeight
     const [low, high] = [middle - slack, middle + slack]
-    // A broker that is out of balance already must not get further away.
+    // A broker that is already out of balance must not get worse.
     return {
       least: Math.max(Math.min(low, taker) - taker, giver - Math.max(high, giver)),
       most: Math.min(Math.max(high, taker) - taker, giver - Math.min(low, giver)),
     }
   }
 
-  /** The fewest partitions whose total weight is in the range: neighbours by weight, but the last may be heavier. */
+  /** Returns the fewest partitions whose total weight is in the range: adjacent by weight, except that the last may be heavier. */
   #fitting(led: readonly number[], range: Range, counts: { countMin: number; countMax: number }): number[] {
     const sums = [0]
     for (const index of led) sums.push(sums.at(-1)! + this.#placement.weightOf(index))

@@ -1,14 +1,14 @@
 /**
- * Owns the planned place of each replica while a plan is made, and the steps that move replicas. plan.ts decides the order of
- * the steps. Deterministic: equal clusters get equal plans.
+ * Owns the planned location of each replica during planning, and the steps that move replicas. plan.ts decides the order of the steps.
+ * Deterministic: equal clusters get equal plans.
  *
- * The weight of a partition is its size in bytes plus a small constant. Without the constant, empty partitions would never move
- * to a new broker.
+ * The weight of a partition is its size in bytes plus a small constant. Without the constant, empty partitions would never move to a new
+ * broker.
  */
 import { firstIndex } from '@ottla/base'
 import type { BalancedBroker, BalancedPartition } from './cluster-state.ts'
 
-/** Brokers are balanced if none is further than this from the mean. Half of the promised 10 %, because load continues. */
+/** Brokers are balanced if none deviates from the mean by more than this. It is half of the promised 10 %, because writes continue. */
 export const TOLERANCE = 0.05
 /** The constant part of a partition's weight, as a share of the mean size. */
 const EMPTY_WEIGHT = 0.01
@@ -29,7 +29,7 @@ interface Placed {
 
 interface Holder {
   readonly id: number
-  /** Without racks, each machine counts as one. */
+  /** Without racks, each machine is treated as a rack. */
   readonly rack: string
   weight: number
   /** The total weight of replicas that may still be copied to the disks of this broker. */
@@ -44,13 +44,15 @@ interface Holder {
 export class Placement {
   readonly #holders: ReadonlyMap<number, Holder>
   readonly #partitions: readonly Placed[]
-  /** Pairs of brokers without a useful move, with the versions of both: in one call of `evenBytes` they are tried again after a change. */
+  /**
+   * Pairs of brokers without a useful move, with the versions of both: within one call of `evenBytes` they are retried only after a change.
+   */
   readonly #inVain = new Map<string, string>()
   #changes = 0
 
   constructor(brokers: readonly BalancedBroker[], partitions: readonly BalancedPartition[]) {
     const totalBytes = partitions.reduce((sum, { bytes }) => sum + bytes, 0)
-    // A whole number, so that sums do not depend on the order of additions.
+    // An integer, so that sums do not depend on the order of additions.
     const extra = Math.max(1, Math.round((EMPTY_WEIGHT * totalBytes) / Math.max(1, partitions.length)))
     this.#holders = new Map(brokers.map((broker) => [broker.id, holderOf(broker)]))
     this.#partitions = partitions.map(({ topic, bytes, isMoving, replicas, leader }) => {
@@ -92,7 +94,7 @@ export class Placement {
     return this.#holders.get(id)!.room
   }
 
-  /** Increases with every replica that the broker gets or loses. */
+  /** Increases with every replica that the broker gains or loses. */
   versionOf(id: number): number {
     return this.#holders.get(id)!.version
   }
@@ -161,9 +163,9 @@ export class Placement {
 
   /** Moves replicas from brokers above the mean to brokers below it, until all are balanced or no move helps. */
   evenBytes(): void {
-    // A replica on a third broker may have stood in the way of a move, and is elsewhere now.
+    // A replica on a third broker may have blocked a move, and has moved since.
     this.#inVain.clear()
-    // Each move lowers the sum of the squared loads, so this ends. The bound is for rounding errors in large sums.
+    // Each move lowers the sum of the squared loads, so this terminates. The bound guards against rounding errors in large sums.
     for (let steps = this.#partitions.length * 4; steps > 0; steps--) if (!this.#evenOne()) return
   }
 

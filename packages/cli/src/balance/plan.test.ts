@@ -38,7 +38,7 @@ function spread(values: readonly number[]): { mean: number; most: number; least:
   return { mean, most: Math.max(...values), least: Math.min(...values) }
 }
 
-/** Within a tenth, or as near as a whole one allows. */
+/** Within 10 %, or as close as whole partitions allow. */
 function assertEven(values: readonly number[], grain: number): void {
   const { mean, most, least } = spread(values)
   const slack = Math.max(mean / 10, grain)
@@ -57,7 +57,7 @@ const clusters = fc
       }),
       { maxLength: 40 },
     ),
-    /** Brokers with higher ids than those that are there are away. */
+    /** Brokers with higher ids than the listed ones are offline. */
     away: fc.nat(2),
   })
   .map(({ racks, partitions, away }) => {
@@ -106,7 +106,7 @@ test('no broker gets further from the mean, and the moves lead to the announced 
       const [was, is] = [plan.before, plan.after].map((rows) => spread(here(rows).map(({ bytes }) => bytes)))
       // Two brokers may change by the tolerance, for the balance of leaders.
       const slack = 30 + 2 * TOLERANCE * was!.mean
-      // Racks come first, and may cost some evenness.
+      // Rack awareness takes precedence, and may cost some balance.
       if (new Set(state.brokers.map(({ rack }) => rack)).size === 1)
         assert.ok(is!.most - is!.least <= was!.most - was!.least + slack)
       assert.deepEqual(planBalance(after(state, plan)).before, plan.after)
@@ -115,7 +115,7 @@ test('no broker gets further from the mean, and the moves lead to the announced 
   )
 })
 
-test('a drained broker has no replicas, and draining is refused if no other broker can take them', () => {
+test('a drained broker has no replicas, and draining fails if no other broker can take them', () => {
   fc.assert(
     fc.property(clusters, (state) => {
       try {
@@ -137,7 +137,7 @@ test('a drained broker has no replicas, and draining is refused if no other brok
   )
 })
 
-test('a move is found that a replica on a third broker stood in the way of', () => {
+test('finds a move that a replica on a third broker had blocked', () => {
   const racks = ['a', 'c', 'c', 'a', null, null, 'a']
   const held = [
     [7, 34],
@@ -254,7 +254,7 @@ test('no replica moves if the move would wait for a missing broker', () => {
   )
 })
 
-test('no broker gets more than it has room for, and draining is refused before the first move', () => {
+test('no broker receives more than its free space, and an impossible drain fails before the first move', () => {
   const partitions = Array.from({ length: 60 }, (_, i) => ({
     replicas: [
       [1, 2],
@@ -274,7 +274,7 @@ test('no broker gets more than it has room for, and draining is refused before t
   )
 })
 
-test('for any cluster no broker gets more bytes than it has room for', () => {
+test('for any cluster no broker receives more bytes than its free space', () => {
   const rooms = fc.array(fc.nat(2000), { minLength: 7, maxLength: 7 })
   fc.assert(
     fc.property(clusters, rooms, (state, roomBytes) => {

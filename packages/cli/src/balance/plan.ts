@@ -1,20 +1,20 @@
 /**
- * Decides which replicas should move so that bytes, leaders and racks are balanced over the brokers, while few bytes are
- * copied. Pure: takes the state of a cluster and returns a list of moves. execution.ts carries them out.
+ * Decides which replicas should move so that bytes, leaders and racks are balanced over the brokers, while copying few bytes. Pure: takes
+ * the state of a cluster and returns a list of moves. execution.ts executes them.
  *
- * The steps, each of which keeps the result of the steps before:
+ * The steps, each of which preserves the result of the earlier ones:
  * 1. Move all replicas off the drained broker, except those in `BalancePlan.kept` and `BalancePlan.leaderless`.
- * 2. Put each partition into as many racks as possible.
+ * 2. Spread each partition over as many racks as possible.
  * 3. Balance the bytes.
- * 4. Balance the leaders: by the order of replicas, and if that is not enough, by moving small replicas.
+ * 4. Balance the leaders: by reordering replicas, and if that is not enough, by moving small replicas.
  *
- * These stay unchanged:
- * - the number of replicas, and the place of a replica in the order when it moves;
- * - replicas on missing brokers, which may come back, and all other replicas of such a partition, because a move ends only
- *   when all replicas are in sync;
+ * These remain unchanged:
+ * - the replication factor, and the position of a moved replica in the replica list;
+ * - replicas on missing brokers, which may return, and all other replicas of such a partition, because a move ends only when all replicas
+ *   are in sync;
  * - partitions without a leader, because nothing can be copied from them.
  *
- * No broker gets more bytes than its disks have room for. A balanced cluster gets an empty plan.
+ * No broker receives more bytes than fit on its disks. A balanced cluster gets an empty plan.
  */
 import { assert } from '@ottla/base'
 import { bytesText } from '../output.ts'
@@ -37,7 +37,7 @@ export interface BrokerLoad {
   readonly rack: string | null
   readonly bytes: number
   readonly replicas: number
-  /** Before the moves the current leaders, after them the preferred leaders. */
+  /** The current leaders before the moves, and the preferred leaders after them. */
   readonly leaders: number
 }
 
@@ -115,7 +115,7 @@ function moveOf({ topic, partition, replicas, bytes }: BalancedPartition, to: re
   return [{ topic, partition, from: replicas, to, bytes: bytes * added }]
 }
 
-/** `placement` null: the current state. Includes missing brokers if they have replicas. */
+/** A null `placement` means the current state. Includes missing brokers if they have replicas. */
 function loads({ brokers, partitions }: ClusterState, placement: Placement | null): BrokerLoad[] {
   const rows = new Map(brokers.map(({ id, rack }) => [id, { broker: id, rack, bytes: 0, replicas: 0, leaders: 0 }]))
   const rowOf = (broker: number) => {

@@ -60,7 +60,7 @@ class PreferredLeaders {
     return false
   }
 
-  /** Breadth first, so that as few partitions as possible change. */
+  /** Breadth-first search, so that as few partitions as possible change. */
   #passAlong(from: number, isEnd: (id: number) => boolean): boolean {
     const reached = new Map<number, number>([[from, from]])
     const queue = [from]

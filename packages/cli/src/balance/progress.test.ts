@@ -12,7 +12,7 @@ test('the progress line has moves, bytes, the rate and the remaining time', () =
   assert.equal(progressText(done, 0), '2 of 2 moves, 0 B of 0 B, 0 B/s')
 })
 
-test('of what a run waits for, one error is told in a minute', () => {
+test('reports at most one retried error per minute', () => {
   const time = new FakeTime()
   const said: string[] = []
   const streams = fakeStreams({ writeError: (text) => void said.push(text) })

@@ -1,4 +1,4 @@
-/** Owns the progress display of an execution: one line that changes on a terminal, otherwise a new line every 10 seconds. */
+/** Owns the progress display of an execution: one updating line on a terminal, otherwise a new line every 10 seconds. */
 import type { Stdio } from '@ottla/base/terminal'
 import type { Clock } from '@ottla/base/time'
 import { errorText } from '../exit-codes.ts'
@@ -23,12 +23,12 @@ export class BalanceProgress {
     this.#startMs = clock.monotonicMs()
   }
 
-  /** A round of moves begins: the rate is counted from now on. */
+  /** Called when a round of moves begins: the rate is measured from now on. */
   begin(): void {
     this.#startMs = this.#clock.monotonicMs()
   }
 
-  /** The command waits until this has passed. Tells one error in a minute. */
+  /** Reports an error that the command is retrying, at most once per minute. */
   trouble(error: Error): void {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - this.#troubleMs < TROUBLE_INTERVAL_MS) return
@@ -49,7 +49,7 @@ export class BalanceProgress {
     }
   }
 
-  /** Removes the line that changes. */
+  /** Clears the progress line. */
   clear(): void {
     if (this.#isShown) this.#streams.writeError('\r\x1b[2K')
     this.#isShown = false

@@ -1,16 +1,16 @@
 /**
- * Retries requests while brokers or the controller are unavailable: moves take days, and nobody watches the command at night. Only
- * for requests that may be carried out twice, because the answer may have been lost.
+ * Retries requests while brokers or the controller are unavailable: moves take days, and the command runs unattended. Only for idempotent
+ * requests, because the response may have been lost.
  */
 import { type Client, isRetriable, retryRequest } from '@ottla/client'
 
-/** For how long a command waits for a cluster that does not answer, or for brokers that are missing. */
+/** How long a command waits for an unresponsive cluster, or for missing brokers. */
 export const OUTAGE_MS_MAX = 3_600_000
 const BACKOFF = { firstMs: 500, maxMs: 10_000 }
 
 export interface OutageOptions {
   readonly signal: AbortSignal
-  /** Called with each error after which the cluster is asked again. */
+  /** Called with each error that is retried. */
   readonly onTrouble: (error: Error) => void
 }
 
@@ -24,7 +24,7 @@ export async function retryDuringOutage<T>(client: Client, ask: () => Promise<T>
   return await retryRequest(client, ask, { backoffOf: () => BACKOFF, timeoutMs: OUTAGE_MS_MAX, canRetry, signal })
 }
 
-/** Whether the error, or one of its causes, may pass by itself. */
+/** Whether the error, or one of its causes, is retriable. */
 export function isPassing(error: unknown): boolean {
   return error instanceof Error && (isRetriable(error) || isPassing(error.cause))
 }

@@ -1,4 +1,4 @@
-/** Runs the moves of a plan with a progress display. If it ends early, it tells the user what is left and how to continue. */
+/** Runs the moves of a plan with a progress display. If it ends early, it reports what is left and how to continue. */
 import type { Client } from '@ottla/client'
 import type { CommandContext } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
@@ -9,15 +9,15 @@ import type { Snapshot } from './snapshot.ts'
 
 export interface RunOptions {
   readonly client: Client
-  /** Null: no throttle. */
+  /** Null for no throttle. */
   readonly bytesPerSecond: number | null
   readonly isOfUser?: boolean
   readonly progress: BalanceProgress
-  /** The command that does the rest. */
+  /** The command that resumes the work. */
   readonly again: string
 }
 
-/** Returns how many moves are done, without those that were skipped because their topic had changed. */
+/** Returns the number of completed moves, excluding those that were skipped because their topic had changed. */
 export async function runMoves(
   { streams, signal }: CommandContext,
   work: { readonly snapshot: Snapshot; readonly plan: Pick<BalancePlan, 'moves'> },
@@ -59,7 +59,7 @@ function leftText(brokers: readonly number[]): string {
   )
 }
 
-/** Tells the user how to continue when a round has ended early; null if all moves are done. */
+/** Returns instructions for continuing after a round has ended early; null if all moves are done. */
 function restText(
   { progress: { movesDone, moves }, runningMoves, isThrottled }: Execution,
   { again, bytesPerSecond }: { readonly again: string; readonly bytesPerSecond: number | null },

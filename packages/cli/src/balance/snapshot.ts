@@ -21,7 +21,7 @@ export function keyOf({ topic, partition }: { readonly topic: string; readonly p
 }
 
 export async function readCluster(client: Client, options: { readonly signal: AbortSignal }): Promise<Snapshot> {
-  // The client can ask a broker that has just joined only after it knows its address.
+  // The client can query a broker that has just joined only once it knows its address.
   await client.metadata.refresh(options)
   const { brokers } = await describeCluster(client, options)
   const topics = await listTopics(client, options)
@@ -31,7 +31,7 @@ export async function readCluster(client: Client, options: { readonly signal: Ab
   if (directories instanceof Error) {
     const present = await presentBrokers(client, options)
     if (nodeIds.every((id) => present.has(id))) throw directories
-    // A broker died during the requests, and the cluster knows it by now: read the new state.
+    // A broker died during the requests, and the cluster has noticed by now: read the new state.
     return await readCluster(client, options)
   }
   const bytes = sizesOf(directories)
@@ -54,10 +54,10 @@ export async function readCluster(client: Client, options: { readonly signal: Ab
   return { state: { brokers: known, partitions }, running }
 }
 
-/** The share of each disk that stays free for records that arrive while replicas are copied. */
+/** The fraction of each disk that is reserved for records that arrive while replicas are copied. */
 const RESERVE_SHARE = 0.1
 
-/** Of a broker whose log directories are all cordoned: it takes not even an empty replica. */
+/** The capacity of a broker whose log directories are all cordoned: it accepts no replica, not even an empty one. */
 const NO_ROOM = -1
 
 /**

@@ -41,7 +41,7 @@ export class Throttle {
   async setRates(brokers: readonly number[], bytesPerSecond: number): Promise<void> {
     for (const id of brokers) {
       const resource = { type: 'broker', name: String(id) } as const
-      // After a lost answer this is called again, and the broker may have the new rate already.
+      // After a lost response this is retried, and the broker may already have the new rate.
       if (!this.#rates.has(id)) {
         const before = await this.#own(resource, RATES)
         this.#rates.set(

@@ -1,6 +1,6 @@
 /**
- * Creates topics with records from an object store: checks all of them, and then copies and creates one after the other. Each step can be
- * repeated, so a command that was interrupted continues when it is run again.
+ * Creates topics with records from an object store: validates all of them, and then copies and creates them one at a time. Each step is
+ * idempotent, so an interrupted command resumes when it is run again.
  */
 import { printable } from '@ottla/base'
 import {
@@ -52,7 +52,7 @@ interface Plan {
   readonly attachment: Attachment
   readonly topic: Attachment['topic']
   readonly origin: string
-  /** From an earlier run. */
+  /** Left by an earlier run. */
   readonly staged: StagedTopic | null
   /** The earlier run has created the topic. */
   readonly isDone: boolean
@@ -65,7 +65,7 @@ const POLL_MS = 250
 const LEASE_POLLS_MAX = 20
 /** It includes a leader's wait for the lease on the object store. */
 const SERVING_TIMEOUT_MS = 120_000
-/** Valid, so that a cluster which cannot attach topics says so before anything is copied. */
+/** A valid request, so that a cluster that cannot attach topics reports this before anything is copied. */
 const TRIAL = formatAttachment({ topicId: 'AAAAAAAAAAAAAAAAAAAAAg', leaderEpoch: 1 })
 
 export async function attachAll(attachments: readonly Attachment[], options: AttachmentOptions): Promise<void> {
@@ -206,14 +206,14 @@ function bytesOf(segments: RecoveredPartition['segments']): number {
   return segments.reduce((sum, { sizes }) => sum + sizes.log, 0)
 }
 
-/** Success is what the brokers serve, not what was copied. */
+/** Success is judged by what the brokers serve, not by what was copied. */
 async function awaitLeaders(
   { topic, copied }: { readonly topic: string; readonly copied: readonly Copied[] },
   { context: { signal }, client }: AttachmentOptions,
 ): Promise<void> {
   const filled = copied.filter(({ endOffset }) => endOffset > 0)
   const queries = filled.map(({ partition }) => ({ topic, partition, at: 'end' }) as const)
-  // A leader reports its end only after it has read its manifest.
+  // A leader reports its end offset only after it has read its manifest.
   const ends = await listOffsets(client, queries, { timeoutMs: SERVING_TIMEOUT_MS, signal }).catch((error) => {
     if (isRetriable(error)) return []
     throw error

@@ -93,7 +93,7 @@ export function offsetsText({
   return endOffset === null ? `offsets from ${startOffset}` : `offsets ${startOffset} to ${endOffset - 1}`
 }
 
-/** What the partition lacks; null if nothing. */
+/** Describes what is missing from the partition; null if nothing is. */
 export function lossText({ lost, corrupt, folder }: RecoveredPartition): string | null {
   const parts = [
     ...lost.map((range) => `no object has ${offsetsText(range)}`),

@@ -36,7 +36,7 @@ export interface RightsOptions extends ResourceOptions {
 type Resource = Pick<Acl, 'resourceType' | 'resourceName' | 'patternType'>
 type Right = Pick<Acl, 'operation' | 'permission'>
 
-/** The operations that brokers ask for, by resource. Others would have no effect. */
+/** The operations that brokers check, by resource type. ACLs for other operations would have no effect. */
 const OPERATIONS: { readonly [type in Acl['resourceType']]?: readonly Acl['operation'][] } = {
   topic: ['all', 'read', 'write', 'create', 'delete', 'alter', 'describe', 'describeConfigs', 'alterConfigs'],
   group: ['all', 'read', 'delete', 'describe', 'describeConfigs', 'alterConfigs'],
@@ -54,7 +54,7 @@ export async function list(
 ): Promise<void> {
   const resources = resourcesOf(options)
   const ofPrincipal = principal === undefined ? {} : { principal: principalOf(principal) }
-  // With a name, also the patterns that apply to it.
+  // With a name, also lists the patterns that match it.
   const patternType = options.prefix === true ? 'prefixed' : 'match'
   const queries: AclQuery[] = resources.map((resource) => ({ ...resource, ...ofPrincipal, patternType }))
   await using client = await context.openClient(options.bootstrap)
@@ -102,7 +102,7 @@ export async function remove(
   await retryChange(
     client,
     async () => {
-      // If the answer is lost, only this look tells what was there.
+      // If the response is lost, only this listing shows which ACLs existed.
       for (const query of queries) keep(await listAcls(client, query, { signal }))
       if (options.dryRun !== true) keep(await deleteAcls(client, queries, { signal }))
     },
@@ -168,9 +168,8 @@ function wordOf(resourceType: Acl['resourceType']): string {
 }
 
 /**
- * Refuses entries of access control lists that can apply to nothing, with the form that is probably meant. An entry that denies
- * nothing would be noticed too late. Entries that may apply, but probably not as meant, get a note.
- * Throws UsageError. Returns a note for the user, or null.
+ * Rejects ACLs that can match nothing, and suggests the form that was probably intended: an ineffective deny would be noticed too late.
+ * ACLs that may match, but probably not as intended, get a note. Throws UsageError. Returns a note for the user, or null.
  */
 export function checkedAcl({ principal, host, ...resource }: Acl): string | null {
   checkPrincipal(principal)

@@ -23,7 +23,7 @@ async function openClient(
   throw new NotFoundError(`Broker ${missing} is not in the cluster: ottla cluster lists the brokers`)
 }
 
-/** In Kafka's protocol the settings for all brokers have the empty name. */
+/** In Kafka's protocol the cluster-wide broker settings have an empty resource name. */
 function resourceOf(broker: number | undefined): ConfigResource {
   return { type: 'broker', name: broker === undefined ? '' : String(broker) }
 }

@@ -30,7 +30,7 @@ export interface AttachOptions extends CreationOptions, SelectionOptions {
   readonly partitions?: number
 }
 
-/** These name brokers or links of the old cluster. */
+/** These settings refer to brokers or links of the old cluster. */
 const NOT_ATTACHED = /^(leader|follower)\.replication\.throttled\.replicas$|^mirror\./
 const TIERED = { 'remote.storage.enable': 'true' }
 /** Where the old retention is not known, the default of the new cluster must not delete the records. */

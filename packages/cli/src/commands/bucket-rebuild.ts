@@ -48,7 +48,7 @@ export async function rebuild(context: CommandContext, store: string, options: R
   throwFirst(errors)
 }
 
-/** Null if its manifest is right. */
+/** Returns null if the partition's manifest is correct. */
 async function rebuildPartition(access: BucketAccess, place: SelectedPartition, { skipLost, dryRun }: RebuildOptions) {
   const recovered = await recoverPartition(access, await readPartition(access, place))
   const loss = lossText(recovered)

@@ -22,7 +22,7 @@ export interface BalanceOptions extends BrokerOptions {
   readonly json?: boolean
 }
 
-/** Ends the command if new records make the brokers uneven as fast as it balances them. */
+/** Bounds the command if new records unbalance the brokers as fast as it balances them. */
 const ROUNDS_MAX = 5
 
 interface Work {

@@ -8,7 +8,7 @@ import { retryChange } from '../retry-change.ts'
 import { parseTopicPartitions, resolvePartitions } from '../topic-partitions.ts'
 
 const LEVEL_MAX = 32_767
-/** Errors that say that a partition has the leader that was asked for. */
+/** Errors that mean that a partition already has the requested leader. */
 const HARMLESS: ReadonlySet<string> = new Set(['ELECTION_NOT_NEEDED'])
 
 export async function elect(
@@ -23,7 +23,7 @@ export async function elect(
   const outcomes = await retryChange(
     client,
     async (mayBeDone) => {
-      // The brokers do not tell the leaders that they have elected before.
+      // The brokers do not report the leaders that an earlier attempt elected.
       if (mayBeDone)
         context.streams.writeError('A response was lost. More leaders may have been elected than are reported here.\n')
       return await electLeaders(client, election, { signal, ...partitions })
@@ -37,7 +37,7 @@ export async function elect(
   throwFirst(outcomes.map(({ error }) => (error !== null && HARMLESS.has(error.error) ? null : error)))
 }
 
-/** `replicas`: what each replica had, if the leader may lack acknowledged records. */
+/** `replicas` describes the log of each replica, if the leader may lack acknowledged records. */
 export function electionText(
   elected: readonly { readonly topic: string; readonly partition: number; readonly replicas?: string }[],
 ): string {

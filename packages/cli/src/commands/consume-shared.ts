@@ -1,11 +1,11 @@
-/** Owns `ottla consume --share`: writes the records that a share group gives this member, and accepts each that is written. */
+/** Owns `ottla consume --share`: writes the records that a share group delivers to this member, and accepts each once it is written. */
 import { ShareConsumer } from '@ottla/client/consumer'
 import { UsageError } from '../arguments.ts'
 import { ByteSink } from '../byte-sink.ts'
 import type { CommandContext } from '../context.ts'
 import { type ConsumeOptions, untilInterrupted, writeOut, writerOf } from './consume.ts'
 
-/** What the group decides. `from` has a default, so that nobody can tell whether it was given. */
+/** The options that the group determines. `from` has a default, so it is not possible to detect here whether it was given. */
 const OF_THE_GROUP = {
   group: '--group',
   partitions: '--partitions',
@@ -33,7 +33,7 @@ export async function consumeShared(
   await using client = await context.openClient(options.bootstrap)
   await untilInterrupted(context, async () => {
     const { signal } = context
-    // Records beyond the count would wait for the end of this command.
+    // Records acquired beyond the count would stay locked until this command exits.
     await using consumer = ShareConsumer.join(client, { group, topics, recordsMax: Math.min(countMax, 100) })
     const sink = new ByteSink()
     let count = 0

@@ -84,8 +84,8 @@ async function readPartitions(
 }
 
 /**
- * JSON is what `produce --json` reads. There a record of an aborted transaction would become valid. So JSON tells such records,
- * unless the user asks for an isolation level. With --follow, records of an open transaction are written when it has ended.
+ * `produce --json` reads this JSON, and would turn a record of an aborted transaction into a valid one. So the JSON marks such records,
+ * unless the user specifies an isolation level. With --follow, records of an open transaction are written when it has ended.
  */
 async function* batchesOf(
   context: CommandContext,
@@ -139,7 +139,7 @@ async function readAsMember(
     const unknown = known.filter(({ error }) => error?.error === 'UNKNOWN_TOPIC_OR_PARTITION')
     for (const { name } of unknown)
       context.streams.writeError(`Topic "${name}" does not exist. The group waits until it is created.\n`)
-    // As a member, it leaves out records of aborted transactions if it writes JSON.
+    // A group member skips records of aborted transactions if it writes JSON.
     const isolation = options.isolation ?? (options.json === true ? 'read_committed' : 'read_uncommitted')
     const reading = { group, topics, from, protocol, isolation, ...rackOf(options) } as const
     await using consumer = await GroupConsumer.join(client, { ...reading, ...autoCommit }, { signal })
@@ -160,7 +160,7 @@ export async function untilInterrupted(context: CommandContext, act: () => Promi
   }
 }
 
-/** A program gets the bytes as they are, and a terminal obeys none of them. */
+/** A pipe receives the raw bytes; on a terminal, control characters are escaped. */
 export function writerOf(options: ConsumeOptions, { streams }: CommandContext): RecordWriter {
   if (options.json === true && options.format !== undefined)
     throw new UsageError('Specify --json or --format, not both')
@@ -244,8 +244,8 @@ interface WaitOptions {
 }
 
 /**
- * Reads committed records on and on. Records wait behind the first open transaction of their partition, so this tells the user
- * what the command waits for.
+ * Reads committed records indefinitely. Records after the first open transaction of their partition are blocked, so this reports what the
+ * command is waiting for.
  */
 async function* committedBatches(
   consumer: AssignedConsumer,
@@ -259,7 +259,7 @@ async function* committedBatches(
     for (;;) {
       reader.isWaiting = true
       const { done, value } = await batches.next()
-      // While the output is slow, nothing is fetched, and the state of the partitions is old.
+      // While the output is slow, nothing is fetched, and the state of the partitions is stale.
       reader.isWaiting = false
       if (done === true) return
       yield value
@@ -271,7 +271,7 @@ async function* committedBatches(
   }
 }
 
-/** Tells the partitions that have waited since the look before. Resolves when the signal aborts. */
+/** Reports the partitions that have been blocked since the previous check. Resolves when the signal aborts. */
 async function watch(
   consumer: AssignedConsumer,
   reader: { readonly isWaiting: boolean },
@@ -293,7 +293,7 @@ async function watch(
   }
 }
 
-/** The partitions in which records wait behind an open transaction, with the offset of its first record. */
+/** Returns the partitions that are blocked by an open transaction, with the offset of its first record. */
 function blockedPlaces({ positions }: AssignedConsumer): string {
   return positions
     .filter(({ offset, lastStableOffset: stable, highWatermark }) => {

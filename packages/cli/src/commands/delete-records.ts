@@ -1,6 +1,6 @@
 /**
- * Owns `ottla topic delete-records`: finds the offset before which records are deleted in each partition, and deletes them. The
- * offsets are fixed before the first deletion, so a repeated request deletes no more.
+ * Owns `ottla topic delete-records`: finds the offset before which records are deleted in each partition, and deletes them. The offsets are
+ * fixed before the first deletion, so a retried request deletes no more.
  */
 import { formatIsoTime } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -27,14 +27,14 @@ interface Place {
 }
 
 interface Deletion extends Place {
-  /** The first offset of the partition before the deletion, and the offset behind its last record. */
+  /** The start offset of the partition before the deletion, and its end offset. */
   readonly began: number
   readonly ends: number
-  /** The first offset afterwards. */
+  /** The start offset after the deletion. */
   readonly begins: number
 }
 
-/** The clocks of this machine and of the one that has made the time may differ. */
+/** Allows for clock skew between this machine and the one that produced the timestamp. */
 const CLOCK_DIFFERENCE_MS_MAX = 60_000
 
 export async function deleteBefore(
@@ -58,7 +58,7 @@ export async function deleteBefore(
   throwFirst([...done.errors, ...errors])
 }
 
-/** Throws if the position cannot be meant. Partitions that cannot be asked are left out, and have errors. */
+/** Throws if the position is implausible. Partitions that cannot be queried are omitted, and reported as errors. */
 async function planOf(
   { clock, signal }: CommandContext,
   client: Client,
@@ -103,7 +103,7 @@ function refuseBeyondEnd(deletions: readonly Deletion[]): void {
   throw new CommandError(`Nothing was deleted, because the offset is beyond the end: ${places}`)
 }
 
-/** Returns what was deleted. After a failure the partitions themselves tell it. */
+/** Returns what was deleted. After a failure this is read from the partitions' offsets. */
 async function carryOut(
   { signal }: CommandContext,
   client: Client,

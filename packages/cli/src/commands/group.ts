@@ -22,7 +22,7 @@ const STATES = [
   ...['Empty', 'PreparingRebalance', 'CompletingRebalance', 'Assigning', 'Reconciling', 'Stable', 'NotReady', 'Dead'],
 ]
 const TYPES = ['classic', 'consumer', 'share', 'streams']
-/** The leaders of the partitions are asked for the records of a share group. The description does not wait longer for one. */
+/** The timeout for querying a partition leader about the records of a share group. */
 const RECORDS_MS_MAX = 5_000
 
 export async function list(
@@ -147,7 +147,7 @@ async function recordsInFlight(client: Client, groupId: string, signal: AbortSig
   return new Map(records.map(({ topic, partition, ...counts }) => [partitionKey({ topic, partition }), counts]))
 }
 
-/** Several members of a share group may have a partition. Null if they differ. */
+/** Several members of a share group may be assigned one partition. Null if their values differ. */
 function common(members: readonly GroupMember[], field: 'memberId' | 'clientId' | 'host'): string | null {
   const values = new Set(members.map((member) => member[field]))
   return values.size === 1 ? [...values][0]! : null

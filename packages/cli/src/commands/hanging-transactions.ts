@@ -1,6 +1,6 @@
 /**
- * Owns `ottla transaction find-hanging` and `abort`. A transaction hangs if it is open in a partition and its coordinator does
- * not know it: nothing will end it, and readers of committed records wait at its first record.
+ * Owns `ottla transaction find-hanging` and `abort`. A transaction is hanging if it is open in a partition but unknown to its coordinator:
+ * nothing will end it, and read_committed consumers are blocked at its first record.
  */
 import { formatIsoTime } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -24,7 +24,7 @@ import { retryChange } from '../retry-change.ts'
 import { parseTopicPartitions } from '../topic-partitions.ts'
 
 const MS_IN_MINUTE = 60_000
-/** Partitions of one request, as a broker reads the state of all of them before it answers another request. */
+/** The number of partitions per request, because a broker reads the state of all of them before it handles another request. */
 const REQUEST_PARTITIONS_MAX = 500
 const COORDINATORS_TOPIC = '__transaction_state'
 
@@ -92,7 +92,7 @@ export async function abort(
   else if (isExecuted) await print(context, 'The transaction is aborted.\n')
 }
 
-/** Throws if the partition does not tell. */
+/** Throws if the partition cannot be described. */
 async function isOpen(client: Client, transaction: OpenTransaction, signal: AbortSignal): Promise<boolean> {
   const { open, errors } = await openTransactions(client, [transaction], { signal })
   throwFirst(errors)
@@ -152,11 +152,11 @@ async function partitionsToSearch(
 
 interface Search {
   readonly signal: AbortSignal
-  /** The broker to ask. Default: the leader of each partition. */
+  /** The broker to query. Default: the leader of each partition. */
   readonly nodeId?: number
 }
 
-/** Also the errors of partitions that could not be searched. */
+/** Also returns the errors of partitions that could not be searched. */
 async function openTransactions(
   client: Client,
   partitions: readonly GroupPartition[],
@@ -183,7 +183,7 @@ async function withoutCoordinator(
   const expected = await expectedEnds(client, new Set(open.map(({ producerId }) => producerId)), search.signal)
   const hanging = open.filter((row) => !expected.has(`${row.producerId} ${partitionKey(row)}`))
   if (hanging.length === 0) return []
-  // A coordinator forgets the partitions of a transaction that ended after the first look at them.
+  // A coordinator forgets the partitions of a transaction that ended after they were first described.
   const { open: stillOpen, errors } = await openTransactions(client, hanging, search)
   throwFirst(errors)
   const keyOf = (row: OpenTransaction): string => `${row.transactionStartOffset} ${partitionKey(row)}`
@@ -209,7 +209,7 @@ async function expectedEnds(
   )
 }
 
-/** Without one of the coordinators, its transactions would seem to hang. */
+/** If a coordinator were missing, its transactions would appear to be hanging. */
 async function requireCoordinators(client: Client, signal: AbortSignal): Promise<void> {
   const [topic] = await describeTopics(client, [COORDINATORS_TOPIC], { signal })
   const missing = topic?.partitions.find(({ leader }) => leader < 0)

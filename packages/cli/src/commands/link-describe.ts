@@ -1,4 +1,4 @@
-/** Owns `ottla link describe` and `ottla link verify`: how far a link has copied, and how this cluster differs from its source. */
+/** Owns `ottla link describe` and `ottla link verify`: the mirroring progress of a link, and how this cluster differs from its source. */
 import { printable } from '@ottla/base'
 import {
   describeMirrors,
@@ -70,7 +70,7 @@ function mirrorTable(mirrors: readonly MirrorDescription[], { partitions }: Desc
   return table(['TOPIC', 'PARTITIONS', 'STATE', 'BEHIND', 'FOR', 'PROBLEM'], rows)
 }
 
-/** The worst state, how many records are missing, for how long, and the first problem. */
+/** Returns the worst state, the lag in records and in time, and the first problem. */
 function stateOf(mirrors: readonly MirrorDescription[]): (string | number | null)[] {
   const areKnown = mirrors.every(({ sourceOffset }) => sourceOffset >= 0)
   const records = mirrors.reduce((sum, one) => sum + Math.max(0, one.sourceOffset - one.endOffset), 0)

@@ -14,10 +14,10 @@ export interface AcceptOptions {
   readonly accept?: readonly string[]
 }
 
-/** For commands that go on whatever the source responds. */
+/** For commands that continue whatever the source responds. */
 export const BRIEF_TIMEOUT_MS = 3000
 
-/** A comparison that fails is a difference, too. */
+/** A failed comparison is also treated as a difference. */
 export async function compare(client: Client, link: string, options: VerifyOptions): Promise<LinkComparison> {
   try {
     return await verifyLink(client, link, options)
@@ -29,7 +29,7 @@ export async function compare(client: Client, link: string, options: VerifyOptio
   }
 }
 
-/** Those that are no notes, and that `--accept` does not name. `topic:T` includes the records and settings of T. */
+/** Returns the differences that are not notes, and that `--accept` does not name. `topic:T` includes the records and settings of T. */
 export function unaccepted(differences: readonly LinkDifference[], { accept = [] }: AcceptOptions): LinkDifference[] {
   return differences.filter(({ name, status }) => {
     const names = [name, name.replace(/^(records|settings):/, 'topic:')]

@@ -1,6 +1,6 @@
 /**
- * Owns `ottla link promote`. It compares this cluster with the source before it ends the copies, and again afterwards, and succeeds only
- * if each difference was accepted by name.
+ * Owns `ottla link promote`. It compares this cluster with the source before it stops mirroring, and again afterwards, and succeeds only if
+ * each difference was accepted by name.
  */
 
 import type { Client } from '@ottla/client'
@@ -43,7 +43,7 @@ export async function promote(context: CommandContext, link: string, options: Pr
   const accepted = await untilEqual(promotion)
   await print(context, differencesText(accepted))
   const topics = await mirrorsToPromote(promotion)
-  // Such a copy would never reach the end of the source.
+  // Such a mirror would never catch up with the source.
   const stuck = new Set(
     accepted.filter(({ status }) => status === 'different' || status === 'unknown').map(({ name }) => name),
   )
@@ -138,8 +138,8 @@ async function mirrorsToPromote(promotion: Promotion): Promise<readonly string[]
 }
 
 /**
- * The link of each topic, or null if it is no mirror. By their settings: `describeMirrors` omits a topic whose partitions have no leader
- * at the moment.
+ * Returns the link of each topic, or null if it is not a mirror. Uses the topics' settings, because `describeMirrors` omits a topic whose
+ * partitions currently have no leader.
  */
 async function linksOf({ context, client }: Promotion, names: readonly string[]): Promise<Map<string, string | null>> {
   const topics = names.map((name) => ({ type: 'topic', name }) as const)
@@ -148,7 +148,7 @@ async function linksOf({ context, client }: Promotion, names: readonly string[])
   return new Map(described.map(({ resource, entries }) => [resource.name, entries[0]?.value ?? null]))
 }
 
-/** Progress is a new minimum of the work that is left. A source that is still written to soon gives none. */
+/** Progress means a new minimum of the remaining work. A source that is still being written to soon shows none. */
 class Progress {
   readonly #clock: Client['ports']['clock']
   #least = Number.POSITIVE_INFINITY

@@ -40,17 +40,17 @@ interface JsonOptions extends BrokerOptions {
 type Alteration = Parameters<typeof incrementalAlterConfigs>[1][number]
 type Values = Readonly<Record<string, string>>
 
-/** The settings of a login that the link takes from the file as they are. */
+/** The SASL settings that the link takes from the file unchanged. */
 const LOGIN = ['security.protocol', 'sasl.mechanism', 'sasl.jaas.config', 'ssl.endpoint.identification.algorithm']
 const IS_NAME = /\.(protocol|mechanism)$/
-/** All settings of a link for its connection. */
+/** All connection settings of a link. */
 const IS_LOGIN = /^(security|sasl|ssl)\./
 
 export async function create(context: CommandContext, name: string, options: CreateOptions): Promise<void> {
   const { from, topics, groups, fromConfig } = options
   const rights = { ...(options.acls && { acls: 'true' }), ...(options.quotas && { quotas: 'true' }) }
   const login = fromConfig === undefined ? {} : await loginOf(context, fromConfig)
-  // Finds a wrong address, login or pattern now, and not in the log of a broker.
+  // Reports an invalid address, credentials or pattern now, rather than in a broker's log.
   await using source = await context.openClient(
     from,
     fromConfig === undefined ? {} : await fileSettings(context, fromConfig),
@@ -142,11 +142,11 @@ export async function alterLink(context: CommandContext, name: string, options: 
   await print(context, `Changed link ${name}.\n`)
 }
 
-/** With the certificates themselves, because each broker needs them. */
+/** Includes the certificates themselves, because each broker needs them. */
 async function loginOf(context: CommandContext, path: string): Promise<Values> {
   const { tls } = await fileSettings(context, path)
   const given = await clientProperties(context, path)
-  // Kafka's clients take the protocol in any case.
+  // Kafka's clients accept the protocol case-insensitively.
   const settingOf = (key: string) => (IS_NAME.test(key) ? given.get(key)?.toUpperCase() : given.get(key))
   const plain = LOGIN.map((key) => [key, settingOf(key)]).filter(([, value]) => value !== undefined)
   return {
@@ -204,7 +204,7 @@ export async function remove(context: CommandContext, name: string, options: Bro
   await using client = await context.openClient(options.bootstrap)
   const entries = await settingsOf(client, name, context)
   if (entries.length === 0) throw new UsageError(`There is no link "${name}": see "ottla link list"`)
-  // The last chance to notice topics that were never copied.
+  // The last chance to notice topics that were never mirrored.
   const { differences } = await compare(client, name, { timeoutMs: BRIEF_TIMEOUT_MS, signal: context.signal })
   const changes = entries.map((entry): ConfigChange => ({ name: entry.name, operation: 'delete', value: null }))
   await change(context, client, { resource: { type: 'link', name }, changes })

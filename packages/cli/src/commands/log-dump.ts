@@ -30,7 +30,7 @@ export async function dump(
     for await (const line of dumpFile(file, dumpOptions(context, options))) {
       context.signal.throwIfAborted()
       if (line.kind === 'problem') problems++
-      // A terminal would obey some characters that JSON has as they are.
+      // A terminal would interpret some control characters that JSON does not escape.
       sink.text(printable(options.json === true ? jsonLine(file, line) : textLine(line), { lines: true }))
       if (sink.isFull) await print(context, sink.take())
     }

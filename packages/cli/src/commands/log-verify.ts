@@ -9,10 +9,10 @@ export interface VerifyCommandOptions {
   readonly json?: boolean
 }
 
-/** More findings of one path are only counted: a whole disk may be damaged. */
+/** Further findings for one path are only counted, because a whole disk may be damaged. */
 const WAITING_FINDINGS_MAX = 100_000
 
-/** Fails if something is damaged. Files that the broker rebuilds, and notes, are no failure. */
+/** Fails if something is damaged. Files that the broker rebuilds, and notes, are not failures. */
 export async function verify(
   context: CommandContext,
   paths: readonly string[],

@@ -69,7 +69,7 @@ export async function produce(context: CommandContext, topic: string, options: P
   if (!quiet && streams.errorIsTerminal) streams.writeError(`${countOf(delivery.stored, 'record')} ${verb} ${topic}\n`)
 }
 
-/** Says that a topic is new, because its name may be a typing error. Throws NotFoundError if it has no such partition. */
+/** Notes that a topic is new, because its name may be a typo. Throws NotFoundError if it has no such partition. */
 async function checkTopic(
   { signal, streams }: CommandContext,
   client: Client,
@@ -82,7 +82,7 @@ async function checkTopic(
     await resolvePartitions(client, [{ topic, partitions: [partition] }], signal)
 }
 
-/** Yields the records of each chunk. At a wrong line it first yields the records before it, then throws. */
+/** Yields the records of each chunk. On an invalid line it first yields the preceding records, then throws. */
 async function* recordsOf(
   chunks: AsyncIterable<readonly Buffer[]>,
   parse: LineParser,
@@ -126,7 +126,7 @@ function told({ signal, streams }: CommandContext, error: unknown): unknown {
   return error
 }
 
-/** Counts the results of all sends, and keeps promises only for those that are still open. */
+/** Counts the results of all sends, and retains promises only for those in flight. */
 class Tally {
   stored = 0
   error: unknown = null
@@ -160,7 +160,7 @@ class Tally {
   }
 }
 
-/** Counts the records that are not stored because their transaction was aborted, or had not ended when they were read. */
+/** Counts the records that are skipped because their transaction was aborted, or was still open when they were read. */
 class LeftOutRecords {
   readonly #counts = { aborted: 0, open: 0 }
   /** For each partition: the first offset of an open transaction. */
@@ -173,7 +173,7 @@ class LeftOutRecords {
     this.#open.set(place, Math.min(offset, this.#open.get(place) ?? offset))
   }
 
-  /** In short only what may be missing: nobody needs a record of an aborted transaction. */
+  /** The short form reports only what may be missing; records of aborted transactions are not needed. */
   text({ isShort }: { readonly isShort: boolean }): string {
     const { aborted, open } = this.#counts
     const told = aborted === 0 || isShort ? '' : `Skipped ${countOf(aborted, 'record')} of aborted transactions.\n`

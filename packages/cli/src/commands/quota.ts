@@ -67,7 +67,7 @@ export async function set(context: CommandContext, options: LimitOptions): Promi
   if (Object.keys(values).length === 0) {
     throw new UsageError('Specify a quota: --produce, --fetch, --cpu, --partitions or --connections')
   }
-  // A quota that an earlier command has set for nobody can be removed.
+  // A quota that an earlier command set for an invalid entity can still be removed.
   if (Object.values(values).some((value) => value !== null)) refuseNobody(options)
   const isOfAddress = (name: string): boolean => name === 'connection_creation_rate'
   if (Object.keys(values).some((name) => isOfAddress(name) !== (entity.ip !== undefined))) {
@@ -79,7 +79,7 @@ export async function set(context: CommandContext, options: LimitOptions): Promi
     await retryChange(client, async () => await alterQuotas(client, [{ entity, values }], { signal }), { signal }),
   )
   const found = await listQuotas(client, entity, { signal: context.signal })
-  // The answer also has entities with more names than these.
+  // The response also contains entities with more components than these.
   await show(
     context,
     found.filter((quotas) => Object.keys(quotas.entity).length === Object.keys(entity).length),
@@ -87,7 +87,7 @@ export async function set(context: CommandContext, options: LimitOptions): Promi
   )
 }
 
-/** Words for the default of a type, and the form of access control lists, would be taken for names that nobody has. */
+/** Words for the default entity, and the ACL form of a principal, would be treated as literal names that match no client. */
 function refuseNobody({ user, clientId, address }: EntityOptions): void {
   const isDefault = (name: string | undefined): boolean => name === '<default>' || name === '*'
   if (isDefault(user))

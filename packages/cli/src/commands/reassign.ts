@@ -1,4 +1,4 @@
-/** Owns `ottla cluster reassign`, which carries out a plan, and `moves`, which shows and cancels reassignments. */
+/** Owns `ottla cluster reassign`, which executes a plan, and `moves`, which lists and cancels reassignments. */
 
 import type { Client } from '@ottla/client'
 import {
@@ -46,7 +46,7 @@ export function checkThrottle({ execute = false, throttle }: ReassignOptions): v
 
 export interface CarryOutOptions extends ReassignOptions {
   readonly client: Client
-  /** The command that does the rest, if this one is interrupted. */
+  /** The command that resumes the work if this one is interrupted. */
   readonly again: string
 }
 
@@ -73,7 +73,7 @@ export async function carryOut(
   throwFirst(outcomes.map(({ error }) => error))
 }
 
-/** Throws if the cluster cannot carry out the whole plan, so that it does not carry out a part. */
+/** Throws if the cluster cannot execute the whole plan, so that no partial plan is executed. */
 async function checkedSteps(
   context: CommandContext,
   client: Client,
@@ -177,7 +177,7 @@ async function cancelAll(
 ): Promise<void> {
   const taken = running.map(({ topic, partition }) => ({ topic, partition, replicas: null }))
   const outcomes = await alter(client, taken, outage)
-  // A move that has ended meanwhile, or whose cancellation was not answered, is not in progress.
+  // A move that has ended meanwhile, or whose cancellation got no response, is not in progress.
   const errors = outcomes.map(({ error }) => (error?.error === 'NO_REASSIGNMENT_IN_PROGRESS' ? null : error))
   const cancelled = outcomes.filter(({ error }) => error === null).length
   const ended = errors.filter((error) => error === null).length - cancelled
@@ -186,7 +186,7 @@ async function cancelAll(
   throwFirst(errors)
 }
 
-/** Also that of an earlier run. Returns whether there was one. */
+/** Also removes the throttle of an earlier run. Returns whether there was one. */
 async function removeThrottle(context: CommandContext, client: Client): Promise<boolean> {
   const remove = async (): Promise<boolean> => {
     const names = (await listTopics(client, context)).map(({ name }) => name)
@@ -200,7 +200,7 @@ function outageOptionsOf({ signal, streams, clock }: CommandContext): OutageOpti
   return { signal, onTrouble: (error) => progress.trouble(error) }
 }
 
-/** Asks again if the answer was lost: the same request does nothing the second time. */
+/** Retries if the response was lost: the request is idempotent. */
 async function alter(
   client: Client,
   wanted: readonly Reassignment[],
@@ -219,5 +219,5 @@ async function alter(
   )
 }
 
-/** The protocol counts this error as passing, because a new topic takes a moment to reach all brokers. */
+/** The protocol treats this error as retriable, because a new topic takes a moment to reach all brokers. */
 const GONE = 'UNKNOWN_TOPIC_OR_PARTITION'

@@ -1,6 +1,6 @@
 /**
- * Owns `ottla group reset-offsets`: computes new committed offsets for a group, shows them as a table, and sets them with
- * --execute. It refuses a group with members, because their next commit would overwrite the new offsets.
+ * Owns `ottla group reset-offsets`: computes new committed offsets for a group, shows them as a table, and sets them with --execute. It
+ * rejects a group with active members, because their next commit would overwrite the new offsets.
  */
 import { decodeText } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -37,7 +37,7 @@ export interface ResetOptions extends BrokerOptions {
 type Target =
   | { readonly kind: 'offset' | 'before-end' | 'shift'; readonly count: number }
   | { readonly kind: 'look-up'; readonly at: OffsetSpec }
-  /** By the time of the next record, or of the last one if the group has read all. */
+  /** By the timestamp of the next record, or of the last one if the group has consumed everything. */
   | { readonly kind: 'copy'; readonly timeMs: number; readonly hasReadIt: boolean }
 
 interface Reset extends GroupPartition {
@@ -60,7 +60,7 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
   if (places.length === 0)
     throw new NotFoundError(`Group "${groupId}" has no committed offsets: specify topics with --topic`)
   const { plan, beyond } = await planOf(client, places, { current, signal })
-  // Perhaps its name is a typing error, and the group that was meant keeps its offsets.
+  // The name may be a typo, in which case the intended group keeps its offsets.
   if (isNew) context.streams.writeError(`Group "${groupId}" does not exist. Setting its offsets creates it.\n`)
   if (target?.kind === 'look-up' && typeof target.at === 'object' && target.at.timestampMs > nowMs)
     context.streams.writeError(`${options.to} is in the future: the group skips every record that is older.\n`)
@@ -147,14 +147,14 @@ interface PlannedOffset extends GroupPartition {
   readonly lag: number
 }
 
-/** An offset that was meant as a time, or for another topic, would skip all records without a word. */
+/** An offset that was meant as a timestamp, or for another topic, would silently skip all records. */
 function beyondText(beyond: readonly PlannedOffset[], target: Target | null): string {
   const ends = beyond.map(({ topic, partition, end }) => `${topic}:${partition} at ${end}`).join(', ')
   const advice = target?.kind === 'offset' ? 'For a timestamp, use an ISO time or @milliseconds.\n' : ''
   return `The group skips all records of partitions that end before the requested offset: ${ends}\n${advice}`
 }
 
-/** `beyond`: those of the plan whose wanted offset is behind the last record. */
+/** `beyond` contains the rows of the plan whose requested offset is beyond the end offset. */
 async function planOf(
   client: Client,
   places: readonly Reset[],
@@ -184,7 +184,7 @@ interface State {
   readonly end: number
 }
 
-/** Before they are brought into the bounds of the log. */
+/** The requested offsets, before they are clamped to the bounds of the log. */
 async function wantedOffsets(client: Client, states: readonly State[], signal: AbortSignal): Promise<number[]> {
   const toFind = states.flatMap(({ place: { topic, partition, target } }) => {
     if (target.kind === 'copy') return [{ topic, partition, at: { timestampMs: target.timeMs } }]
@@ -206,9 +206,9 @@ async function wantedOffsets(client: Client, states: readonly State[], signal: A
       throw new CommandError(`The group has no committed offset for "${topic}-${partition}" to shift: use --to`)
     }
     const { offset, timestampMs } = found.shift()!
-    // Other records of the same time may follow, and are read again rather than skipped.
+    // Other records with the same timestamp may follow, and are replayed rather than skipped.
     const isLast = target.kind === 'copy' && target.hasReadIt && offset === end - 1 && timestampMs === target.timeMs
-    // If no record is as new as the given time, the group continues at the end.
+    // If no record is at or after the given time, the group resumes at the end.
     return offset < 0 || isLast ? end : offset
   })
 }

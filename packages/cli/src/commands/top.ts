@@ -14,7 +14,7 @@ interface TopOptions extends BrokerOptions {
   readonly json?: boolean
 }
 
-/** Between the two counts that make a rate. */
+/** The interval between the two counts from which a rate is computed. */
 const RATE_MS = 1_000
 
 export async function top(context: CommandContext, page: List, options: TopOptions): Promise<void> {
@@ -39,7 +39,7 @@ export async function top(context: CommandContext, page: List, options: TopOptio
   await print(context, text)
 }
 
-/** A list for the page of one list. */
+/** Returns an array for a page that shows a single list. */
 function figuresOf(reading: Reading): unknown {
   if (reading.page === 'topics') return reading.topics
   if (reading.page === 'groups') return reading.groups
@@ -48,7 +48,7 @@ function figuresOf(reading: Reading): unknown {
   return figures
 }
 
-/** A page of `ottla top` for a file or another program: all rows and columns, as wide as they are, without colours. */
+/** Renders a page of `ottla top` for a file or a pipe: all rows and columns, untruncated, without colours. */
 function plainText({ sentences, sections }: Page): string {
   const said = sentences.map(({ text }) => `${printable(text)}\n`).join('')
   return [...(said === '' ? [] : [said]), ...sections.map(tableText)].join('\n')

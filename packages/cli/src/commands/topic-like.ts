@@ -1,6 +1,6 @@
 /**
- * Owns `ottla topic create --like`: new topics with the partitions and the settings that topics of the same names have on
- * another cluster. Their records can then be copied, and are kept as long as there.
+ * Owns `ottla topic create --like`: creates topics with the partition counts and settings of the topics with the same names on another
+ * cluster. Their records can then be copied, and have the same retention.
  */
 
 import type { Client } from '@ottla/client'
@@ -9,19 +9,19 @@ import { fileSettings } from '../client-settings.ts'
 import type { CommandContext } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 
-/** These name brokers of the other cluster, or make a topic the mirror of another one. */
+/** These settings refer to brokers of the other cluster, or make a topic the mirror of another one. */
 const OF_THAT_CLUSTER = /^(leader|follower)\.replication\.throttled\.replicas$|^mirror\./
-/** The new cluster has a value that suits its number of replicas, unless the topic has one of its own. */
+/** The new cluster's default suits its replication factor, so these are copied only if the topic overrides them. */
 const MIN_IN_SYNC = 'min.insync.replicas'
 
 export interface LikeOptions {
   /** The brokers of the other cluster. */
   readonly like: string
-  /** A file with the client settings for them. Left out: neither TLS nor a login. */
+  /** A file with the client settings for them. If absent, neither TLS nor SASL is used. */
   readonly likeConfig?: string | undefined
 }
 
-/** Adds the partitions and the settings that the topics do not name themselves. */
+/** Fills in the partition counts and the settings that the topics do not specify themselves. */
 export async function likeThere(
   context: CommandContext,
   client: Client,
@@ -42,7 +42,7 @@ export async function likeThere(
     const { entries } = configs.find(({ resource }) => resource.name === topic.name)!
     const size = topic.partitions ?? partitions.length
     const here = planned.find(({ name }) => name === topic.name)?.configs
-    // The topic cannot be created: the attempt tells why.
+    // The topic cannot be created; the actual attempt reports why.
     if (here === undefined) return { ...topic, partitions: size }
     const { wanted, unknown } = differing(entries, here)
     if (unknown.length > 0) {
@@ -55,8 +55,8 @@ export async function likeThere(
 }
 
 /**
- * The settings that a new topic needs to be like the other one. Defaults are among them, because those of the two clusters may
- * differ: with a shorter retention the copied records would be deleted.
+ * Returns the settings that a new topic needs to match the other one. They include defaults, because those of the two clusters may differ:
+ * with a shorter retention the copied records would be deleted.
  */
 function differing(
   there: readonly ConfigEntry[],

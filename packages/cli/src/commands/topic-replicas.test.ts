@@ -28,7 +28,7 @@ function planned(
   return wanted.map(({ replicas }) => replicas)
 }
 
-test('more replicas go to the brokers that have the fewest bytes, and the old ones stay in front', () => {
+test('new replicas go to the brokers with the fewest bytes, and existing replicas stay first', () => {
   const brokers = [1, 2, 3, 4].map((id) => broker(id))
   assert.deepEqual(planned(brokers, [[1], [1], [2]], { count: 2 }), [
     [1, 3],
@@ -38,7 +38,7 @@ test('more replicas go to the brokers that have the fewest bytes, and the old on
   assert.deepEqual(planned(brokers, [[2, 1]], { count: 3 }), [[2, 1, 3]])
 })
 
-test('more replicas go to other hosts and racks where there are some', () => {
+test('new replicas go to other hosts and racks if there are any', () => {
   const onHosts = ['a', 'a', 'b', 'b'].map((host, i) => broker(i + 1, { host }))
   assert.deepEqual(planned(onHosts, [[1]], { count: 2 }), [[1, 3]])
   const inRacks = ['a', 'a', 'b'].map((rack, i) => broker(i + 1, { rack }))
@@ -46,14 +46,14 @@ test('more replicas go to other hosts and racks where there are some', () => {
   assert.deepEqual(planned(inRacks, [[1]], { count: 3 }), [[1, 3, 2]])
 })
 
-test('fewer replicas keep the preferred leader, other hosts, and running brokers', () => {
+test('reducing the replication factor keeps the preferred leader, distinct hosts and running brokers', () => {
   const brokers = ['a', 'a', 'b'].map((host, i) => broker(i + 1, { host }))
   assert.deepEqual(planned(brokers, [[1, 2, 3]], { count: 2 }), [[1, 3]])
   assert.deepEqual(planned(brokers, [[1, 2, 3]], { count: 1 }), [[1]])
   assert.deepEqual(planned(brokers.slice(1), [[1, 2, 3]], { count: 2 }), [[2, 3]], 'broker 1 is stopped')
 })
 
-test('a broker without room for the replicas gets none, and too few brokers are refused', () => {
+test('a broker without free space gets no replica, and too few brokers are an error', () => {
   const brokers = [broker(1), broker(2, { roomBytes: 150 }), broker(3)]
   assert.deepEqual(planned(brokers, [[1], [1]], { count: 2 }), [
     [1, 2],

@@ -30,11 +30,10 @@ export async function alterReplicas(
 }
 
 /**
- * Chooses the brokers of a topic whose partitions get another number of replicas. Pure.
+ * Chooses the brokers for a topic whose replication factor changes. Pure.
  *
- * Replicas that exist stay as far as possible, in their order, so that leaders stay and little is copied. New ones go to the
- * machine and the rack that have none yet, and there to the broker with the fewest bytes.
- * Throws TooFewBrokersError.
+ * Existing replicas are retained as far as possible, in their order, so that leaders do not change and little is copied. New ones go to a
+ * machine and a rack that have no replica yet, and there to the broker with the fewest bytes. Throws TooFewBrokersError.
  */
 export function planReplicaCount(
   { brokers, partitions }: ClusterState,
@@ -66,7 +65,7 @@ export function planReplicaCount(
 
 interface Candidate {
   readonly broker: BalancedBroker
-  /** The bytes of its replicas, and one for each, so that empty partitions are spread too. */
+  /** The size of the broker's replicas, plus one byte for each, so that empty partitions are spread too. */
   weight: number
   roomBytes: number
 }
@@ -93,13 +92,15 @@ function chosen({ topic, partition, replicas: existing, bytes }: BalancedPartiti
   throw new TooFewBrokersError(`Cannot give "${topic}-${partition}" ${count} replicas: ${reason}`)
 }
 
-/** Adds candidates until there are `count`: each time the first of those that share the least with the ones before. */
+/**
+ * Adds candidates until there are `count`, each time the first of those that share the fewest failure domains with the ones already chosen.
+ */
 function take(before: readonly number[], candidates: readonly number[], { running, count }: Choice): number[] {
   const taken = [...before]
   const left = new Set(candidates)
   const sharedBy = (id: number): number => {
     const broker = running.get(id)?.broker
-    // A replica on a stopped broker is the first to go.
+    // A replica on a stopped broker is removed first.
     if (broker === undefined) return Number.POSITIVE_INFINITY
     const beside = taken.flatMap((other) => running.get(other)?.broker ?? [])
     const onHost = beside.filter(({ host }) => host !== undefined && host === broker.host).length

@@ -25,14 +25,14 @@ import { replicationOf } from './topic-list.ts'
 
 const TIERED_TITLES = ['ON DISK FROM', 'COPIED TO', 'ON DISK', 'IN STORE', 'TO COPY']
 
-/** As many as a new topic gets without a number, if there are as many machines. */
+/** The default replication factor of a new topic, if there are that many machines. */
 const COPIES = 3
 
 export interface CreateOptions extends BrokerOptions {
   readonly partitions?: number
   readonly replicationFactor?: number
   readonly set?: readonly string[]
-  /** The brokers of a cluster whose topics of the same names are taken as the model. */
+  /** The brokers of a cluster whose topics with the same names serve as templates. */
   readonly like?: string
   readonly likeConfig?: string
   readonly ifNotExists?: boolean
@@ -59,7 +59,7 @@ export async function create(context: CommandContext, names: readonly string[], 
     },
     { signal },
   )
-  // After a lost answer the client takes every topic of the wanted size for a new one.
+  // After a lost response the client treats every topic of the requested size as newly created.
   const isOld = ({ name, topicId }: CreatedTopic): boolean => existed.get(name)?.topicId === topicId
   const created = answered.map((outcome) =>
     outcome.error === null && isOld(outcome) ? { ...outcome, error: new TopicExistsError(outcome.name) } : outcome,
@@ -109,7 +109,7 @@ async function modelled(
   return await (await import('./topic-like.ts')).likeThere(context, client, { topics, like, likeConfig })
 }
 
-/** Brokers on one host fail together, so more copies would help little there. */
+/** Brokers on one host fail together, so more replicas would help little there. */
 function tellSingleCopies(
   { streams }: CommandContext,
   client: Client,
@@ -126,7 +126,7 @@ function tellSingleCopies(
 }
 
 class TopicExistsError extends CommandError {
-  /** As in the error of a broker, so that the exit code is the same. */
+  /** Named like a broker's error, so that the exit code is the same. */
   readonly error = 'TOPIC_ALREADY_EXISTS'
 
   constructor(name: string) {
@@ -135,7 +135,7 @@ class TopicExistsError extends CommandError {
 }
 
 class NoTopicError extends CommandError {
-  /** As in the error of a broker, so that the exit code is the same. */
+  /** Named like a broker's error, so that the exit code is the same. */
   readonly error = 'UNKNOWN_TOPIC_OR_PARTITION'
 
   constructor(name: string) {
@@ -143,7 +143,7 @@ class NoTopicError extends CommandError {
   }
 }
 
-/** Null if the topic has the wanted size. */
+/** Returns null if the topic has the requested size. */
 function difference({ name, partitions }: TopicDescription, wanted: CreateOptions): string | null {
   const replicas = replicationOf(partitions)
   const isWanted =
@@ -237,7 +237,7 @@ export async function remove(
     client,
     async (mayBeDone) => {
       const now = mayBeDone ? await existing(client, names, signal) : existed
-      // A new topic of the same name must stay.
+      // A recreated topic with the same name must not be deleted.
       const isLeft = (name: string): boolean => now.get(name)?.topicId === existed.get(name)?.topicId
       const left = names.filter(isLeft)
       const gone = names.filter((name) => !isLeft(name)).map((name): Outcome => ({ name, error: null }))
@@ -248,7 +248,7 @@ export async function remove(
     },
     { signal },
   )
-  // After a lost answer the client takes every topic that does not exist for a deleted one.
+  // After a lost response the client treats every topic that does not exist as deleted.
   const outcomes = answered.map(({ name, error }) => {
     return { name, error: error === null && !existed.has(name) ? new NoTopicError(name) : error }
   })
@@ -287,7 +287,7 @@ async function detailsOf(client: Client, topic: TopicDescription, signal: AbortS
   const isTiered = settings['remote.storage.enable'] === 'true'
   const { found, errors } = await boundsOf(client, { name, partitions: led, isTiered }, signal)
   const leaders = [...new Set(led.map(({ leader }) => leader))]
-  // Whoever may not see the disks of brokers gets the rest.
+  // A user who is not authorized to describe the log directories still gets the rest.
   const tiers = isTiered
     ? await describeRemoteLogs(client, { topic: name, nodeIds: leaders, signal }).catch(() => [])
     : []

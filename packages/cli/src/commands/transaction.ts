@@ -20,7 +20,7 @@ export interface ListOptions extends BrokerOptions {
 export async function list(context: CommandContext, options: ListOptions): Promise<void> {
   const { state, match, olderThan } = options
   const isByAge = olderThan !== undefined
-  // Brokers also count the time since the start of a transaction that has ended.
+  // Brokers report the time since the start even for a transaction that has ended.
   const states = state?.map((text) => parseKnown(text, STATES, 'transaction state')) ?? (isByAge ? OPEN_STATES : [])
   const filter = {
     states,

@@ -1,4 +1,4 @@
-/** Owns `ottla user list`, `set` and `remove`: what users log in with by SCRAM. */
+/** Owns `ottla user list`, `set` and `remove`: the SCRAM credentials of users. */
 import { deleteUserCredential, listUserCredentials, setUserCredential, type UserCredential } from '@ottla/client/admin'
 import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
@@ -11,7 +11,7 @@ export interface MechanismOptions extends BrokerOptions {
   readonly mechanism: UserCredential['mechanism']
 }
 
-/** A password is shorter. More would be another file by mistake. */
+/** Longer input is probably the wrong file rather than a password. */
 const PASSWORD_BYTES_MAX = 4096
 
 export async function list(context: CommandContext, options: BrokerOptions & { json?: boolean }): Promise<void> {
@@ -49,7 +49,7 @@ export async function remove(context: CommandContext, user: string, options: Mec
   await print(context, `User ${user} can no longer authenticate with ${options.mechanism}\n`)
 }
 
-/** An editor or a shell of Windows may have saved the file. */
+/** A Windows editor or shell may have saved the file. */
 async function firstLine({ streams, signal }: CommandContext): Promise<string> {
   const lines = inputLines(streams.input(), { encoding: undefined, isText: true })
   for await (const [line] of untilAborted(lines, signal)) if (line !== undefined) return line.toString('utf8')

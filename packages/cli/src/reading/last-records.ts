@@ -1,6 +1,6 @@
 /**
- * Finds where the last N records of partitions begin. Offsets do not tell: compaction removes records, and transactions take
- * offsets for their markers. So the records are counted, in windows that go back from the end and grow.
+ * Finds where the last N records of partitions begin. Offset arithmetic is not enough: compaction removes records, and transaction markers
+ * take offsets. So the records are counted, in growing windows backwards from the end.
  */
 
 import type { Client } from '@ottla/client'
@@ -15,7 +15,7 @@ interface Place {
 export interface LastRecords extends Place {
   /** How many records are wanted. */
   readonly count: number
-  /** The offset behind the last of them. */
+  /** The offset after the last of them. */
   readonly end: number
 }
 
@@ -31,7 +31,7 @@ interface Window extends LastRecords {
   found: number
 }
 
-/** Returns an offset for each place: from there on it has `count` records, or all that are left. */
+/** Returns for each partition the offset from which it has `count` records, or all that remain. */
 export async function startsOfLast(
   client: Client,
   places: readonly LastRecords[],
@@ -47,7 +47,7 @@ export async function startsOfLast(
     if (open.length === 0) break
     for (const window of open) {
       window.to = window.from
-      // The first window has `count` offsets. Each further one reaches as far again as all before it.
+      // The first window has `count` offsets. Each further window doubles the total range.
       window.from = Math.max(window.beginning, window.to - Math.max(window.count, window.end - window.to))
     }
     const byPlace = new Map(open.map((window) => [keyOf(window), window]))
@@ -60,7 +60,7 @@ export async function startsOfLast(
   return windows.map(({ from }) => from)
 }
 
-/** Moves the beginning of each window behind the records that are too many. All of them are in the last window. */
+/** Advances the start of each window past the surplus records. All of them are in the last window. */
 async function skipSurplus(windows: readonly Window[], read: ReadBatches): Promise<void> {
   const tooLong = new Map(windows.filter(({ found, count }) => found > count).map((window) => [keyOf(window), window]))
   if (tooLong.size === 0) return
@@ -77,7 +77,7 @@ async function skipSurplus(windows: readonly Window[], read: ReadBatches): Promi
   }
 }
 
-/** A batch that is in the window as a whole is not decoded. */
+/** A batch that lies entirely within the window is not decoded. */
 function countIn(batch: FetchedBatch, { from, to }: Window): number {
   const { baseOffset, lastOffset, recordCount } = batch.header
   return baseOffset >= from && lastOffset < to ? recordCount : batch.records().length

@@ -1,20 +1,20 @@
-/** Looks up offsets of partitions for commands that show what they can while a broker is missing. */
+/** Looks up partition offsets for commands that show partial results while a broker is unavailable. */
 
 import { forEachAtOnce } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { listOffsets, type OffsetAnswer, type OffsetQuery } from '@ottla/client/admin'
 import { CommandError } from '../exit-codes.ts'
 
-/** How long a partition may be without a leader, or its leader silent, in ms. An election takes less. */
+/** How long a partition may be without a leader, or its leader unresponsive, in ms. An election takes less. */
 const WAIT_MS_MAX = 10_000
 
 export interface PartitionOffsets {
   readonly answers: readonly OffsetAnswer[]
-  /** Of the partitions that have no answer. */
+  /** The errors of the partitions that have no result. */
   readonly errors: readonly Error[]
 }
 
-/** The topics must be known to the client. A partition that cannot be asked takes no answer from the others. */
+/** The topics must be known to the client. A partition that cannot be queried does not affect the results of the others. */
 export async function offsetsWherePossible(
   client: Client,
   queries: readonly OffsetQuery[],
@@ -22,7 +22,7 @@ export async function offsetsWherePossible(
 ): Promise<PartitionOffsets> {
   const isLed = ({ topic, partition }: OffsetQuery): boolean => client.metadata.leader(topic, partition) !== undefined
   const leaderless = queries.filter((query) => !isLed(query))
-  // This waits for elections. The partitions that have a leader then are asked below.
+  // This waits for elections. The partitions that then have a leader are queried below.
   if (leaderless.length > 0) await listOffsets(client, leaderless, { timeoutMs: WAIT_MS_MAX, signal }).catch(() => {})
   signal.throwIfAborted()
   const byLeader = Map.groupBy(queries.filter(isLed), ({ topic, partition }) => {

@@ -10,7 +10,7 @@ import { type ReadBatches, startsOfLast } from './last-records.ts'
 export interface Selection {
   readonly selected: readonly TopicPartitions[]
   readonly from: Position
-  /** Null: reading does not end. */
+  /** Null to read indefinitely. */
   readonly until: Position | null
 }
 
@@ -18,7 +18,7 @@ export interface ReadRange {
   readonly topic: string
   readonly partition: number
   readonly from: number
-  /** Infinity: reading does not end. */
+  /** Infinity to read indefinitely. */
   readonly until: number
 }
 
@@ -68,11 +68,11 @@ async function offsetsAt(
     const wanted = places.map((place, index) => ({ ...place, count: position.count, end: ends[index]! }))
     return await startsOfLast(client, wanted, { read, signal })
   }
-  // If all records are older than the time, its place is the end.
+  // If all records are older than the timestamp, the position is the end offset.
   return (await ask({ timestampMs: position.timeMs })).map((offset, index) => (offset < 0 ? ends[index]! : offset))
 }
 
-/** An offset behind the end of every partition was probably meant as a time, or for another topic. */
+/** An offset beyond the end of every partition was probably meant as a timestamp, or for another topic. */
 function refuseBeyondEnd(offset: number, ends: readonly number[]): void {
   const last = Math.max(...ends)
   if (ends.length === 0 || offset <= last) return

@@ -1,7 +1,4 @@
-/**
- * Finds times that tell how far a group has read, so that the place can be found in a copy of the topic where records have other
- * offsets.
- */
+/** Finds timestamps that identify a group's position, so that it can be translated to a copy of the topic with different offsets. */
 
 import type { Client } from '@ottla/client'
 import { listOffsets } from '@ottla/client/admin'
@@ -16,13 +13,13 @@ interface CommittedOffset {
 
 /** In ms since 1970. Both are null if the partition has no records, or had none yet when the group committed. */
 export interface ReadTimes {
-  /** The timestamp of the first record that the group has not read; null if it has read all. */
+  /** The timestamp of the first record that the group has not consumed; null if it has consumed everything. */
   readonly nextMs: number | null
-  /** If it has read all: the timestamp of the last record. */
+  /** If the group has consumed everything: the timestamp of the last record. */
   readonly lastMs: number | null
 }
 
-/** Records of aborted and open transactions are left out, as a copy does not have them. */
+/** Records of aborted and open transactions are skipped, because a copy does not contain them. */
 export async function readTimesOf(
   client: Client,
   committed: readonly CommittedOffset[],

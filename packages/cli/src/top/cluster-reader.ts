@@ -1,6 +1,6 @@
 /**
- * Reads what `ottla top` shows. One request to each broker gives the sizes of all topics, so their order is that of their traffic.
- * Records are counted, and groups are asked for their lag, for the rows on the screen and some others in turn.
+ * Reads what `ottla top` shows. One request to each broker returns the sizes of all topics, so they can be sorted by traffic. Record counts
+ * and group lag are fetched for the visible rows, and for some others in rotation.
  */
 import { type Clock, pause } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -12,12 +12,12 @@ import type { GroupSummary } from '@ottla/insight/views'
 import { EXIT_DENIED, exitCodeOf } from '../exit-codes.ts'
 import type { ClusterFigures, ClusterReader, Place, Reading, Shown, TopicFigures } from './readings.ts'
 
-/** Groups that are not on the screen, and are asked all the same: one of them may be the next that is behind. */
+/** The number of off-screen groups that are queried anyway, because any of them may start to lag. */
 const GROUPS_AHEAD = 20
 /** The busiest topics are counted before they come into view. */
 const TOPICS_AHEAD = 20
 const GROUPS_MS_MAX = 1_000
-/** Up to here all records of the cluster are counted for the overview. */
+/** Up to this many partitions, all records of the cluster are counted for the overview. */
 const COUNTED_PARTITIONS_MAX = 1_000
 const RANKS = { ahead: 5, stopped: 4, stuck: 3, behind: 2, 'catching-up': 1, fine: 0 } as const
 
@@ -61,7 +61,7 @@ export class BrokersReader implements ClusterReader {
     }
   }
 
-  /** `shown` is null if no topics are wanted. */
+  /** `shown` is null if no topics are needed. */
   async #cluster(shown: Shown | 'all' | null): Promise<ClusterFigures> {
     const state = await readCluster({ client: this.#client, memory: this.#memory })
     const { controllerId, brokers, problems } = state
@@ -91,7 +91,7 @@ export class BrokersReader implements ClusterReader {
     return { ...figures, recordsIn: this.#memory.growth.of(`records ${figures.name}`, end.total, end.parts) }
   }
 
-  /** The sum of the end offsets of each topic. Those that cannot be counted are missing. */
+  /** Returns the sum of the end offsets of each topic. Omits topics that cannot be counted. */
   async #ends(topics: readonly TopicDescription[]): Promise<ReadonlyMap<string, Sum>> {
     const { metadata } = this.#client
     await metadata.findAll(
@@ -104,7 +104,7 @@ export class BrokersReader implements ClusterReader {
         .map(({ partition }) => ({ topic, partition, at: 'end' as const })),
     )
     const options = { timeoutMs: ANSWER_MS_MAX, signal: this.#signal }
-    // A topic may have been deleted since. The next reading leaves it out.
+    // A topic may have been deleted since. The next refresh omits it.
     const found = await listOffsets(this.#client, queries, options).catch(() => [])
     return sums(found.map(({ topic, offset }) => [topic, offset]))
   }
@@ -130,7 +130,7 @@ export class BrokersReader implements ClusterReader {
     const { groups } = this.#memory
     await groups.list(this.#client, { signal: this.#signal })
     if (shown === 'all') return await groups.ask(access, { first: [], count: Number.POSITIVE_INFINITY })
-    // The first look at a group may take long, as it reads the commits of the last hour. Meanwhile the list is there without its lag.
+    // The first query for a group may be slow, because it reads the commits of the last hour. Meanwhile the list is shown without lag.
     this.#groupsRead ??= groups
       .ask(access, { first: shown.groups, count: shown.groups.length + GROUPS_AHEAD })
       .catch(() => {})
@@ -162,7 +162,7 @@ function byTraffic(a: TopicFigures, b: TopicFigures): number {
   return byBytes || byRecords || (b.bytes ?? 0) - (a.bytes ?? 0) || (a.name < b.name ? -1 : 1)
 }
 
-/** Of the partitions of a topic. */
+/** The offsets of the partitions of a topic. */
 interface Sum {
   readonly total: number
   /** How many partitions were counted. */
@@ -178,7 +178,7 @@ function sums(values: readonly (readonly [topic: string, value: number])[]): Rea
   return byTopic
 }
 
-/** The bytes of the leaders. Null if this user may not see the log directories. */
+/** The size of the leader replicas. Null if this user is not authorized to describe the log directories. */
 function sizesOf({
   topics,
   directories,

@@ -1,4 +1,4 @@
-/** Puts a page into the lines of a screen. Pure. */
+/** Lays out a page as the lines of a screen. Pure. */
 
 import { printable } from '@ottla/base'
 import { widthOf } from '../text-width.ts'
@@ -7,7 +7,7 @@ import { fit, painted, type Span, wrapped } from './styled-text.ts'
 
 const GAP = '  '
 const NAME_WIDTH_MIN = 12
-/** A name of another length does not move the other columns at once. */
+/** Widths change in steps, so that a name of a different length does not immediately shift the other columns. */
 const NAME_WIDTH_STEP = 20
 
 export interface Area {
@@ -18,29 +18,29 @@ export interface Area {
 export interface Layout {
   readonly sentences: readonly Span[]
   readonly sections: readonly PlacedSection[]
-  /** The rows that the arrows can reach. */
+  /** The rows that the arrow keys can reach. */
   readonly reachable: readonly Row[]
-  /** Of the chosen row, in `reachable`. −1 if there is none. */
+  /** The index of the selected row in `reachable`, or −1 if there is none. */
   readonly chosen: number
 }
 
 interface PlacedSection extends Section {
   readonly visible: readonly Row[]
-  /** How many rows have room. */
+  /** How many rows fit. */
   readonly height: number
 }
 
 export interface Choice {
-  /** Null: the first row, whichever it is. */
+  /** Null selects whichever row is first. */
   readonly key: string | null
-  /** Where it was, in case it is gone. */
+  /** The row's last index, in case it disappears. */
   readonly index: number
 }
 
-/** Above its rows a table has an empty line and its titles. */
+/** A table has an empty line and its headers above its rows. */
 const TITLE_LINES = 2
 
-/** A page with one table can be scrolled. Of several tables each shows its first rows. */
+/** A page with one table can be scrolled. With several tables, each shows its first rows. */
 export function layoutOf(page: Page, { area, choice }: { area: Area; choice: Choice }): Layout {
   const { sections } = page
   const titles = sections.length * TITLE_LINES
@@ -55,7 +55,7 @@ export function layoutOf(page: Page, { area, choice }: { area: Area; choice: Cho
   const chosen = Math.min(found < 0 ? choice.index : found, reachable.length - 1)
   const placed = sections.map((section, i) => {
     const height = heights[i]!
-    // The chosen row stays in the middle, so that its neighbours can be seen.
+    // The selected row stays in the middle, so that the adjacent rows are visible.
     const start = isScrolled ? clamp(chosen - Math.floor(height / 2), 0, section.rows.length - height) : 0
     return { ...section, height, visible: section.rows.slice(start, start + height) }
   })
@@ -69,7 +69,7 @@ function sentencesIn({ sentences }: Page, { columns, rows }: Area): Span[] {
   return [...lines.slice(0, rows - 1), more]
 }
 
-/** Each gets an equal share, and what others do not need. */
+/** Each table gets an equal share, plus what the others do not need. */
 function heightsOf(sections: readonly Section[], rows: number): number[] {
   const needed = sections.map((section) => Math.max(1, section.rows.length))
   const heights = sections.map(() => 0)
@@ -101,7 +101,7 @@ interface Shown {
   readonly cells: readonly Span[]
 }
 
-/** The lines of a table on a terminal: titles, and the rows that have room. Pure. */
+/** Renders a table for a terminal: the headers, and the rows that fit. Pure. */
 function tableLines(
   { columns, rows, visible, empty }: Section & { readonly visible: readonly Row[] },
   { width, chosen }: { readonly width: number; readonly chosen: Row | null },
@@ -135,7 +135,7 @@ function spanOf(cell: string | Span): Span {
   return typeof cell === 'string' ? { text: cell, style: 'plain' } : cell
 }
 
-/** One column takes what the others leave. On a narrow screen the last ones are cut. */
+/** One column takes the remaining width. On a narrow screen the last columns are truncated. */
 function widthsOf(shown: readonly Shown[], width: number): number[] {
   const wanted = shown.map((one) =>
     one.column.isTight === true ? Math.min(one.column.width, widest(one)) : one.column.width,
@@ -144,7 +144,7 @@ function widthsOf(shown: readonly Shown[], width: number): number[] {
   const rest = Math.max(NAME_WIDTH_MIN, room - wanted.reduce((sum, own) => sum + own, 0))
   let left = room
   return shown.map((one, i) => {
-    // On a wide screen the figures stay near the name that they belong to.
+    // On a wide screen the numbers stay close to the name that they belong to.
     const near = NAME_WIDTH_STEP * Math.ceil((widest(one) + 1) / NAME_WIDTH_STEP)
     const filled = i === shown.length - 1 ? rest : Math.min(rest, Math.max(near, 2 * NAME_WIDTH_STEP))
     const own = Math.max(0, Math.min(wanted[i] === 0 ? filled : wanted[i]!, left))

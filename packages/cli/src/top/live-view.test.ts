@@ -6,9 +6,9 @@ import type { Content, GroupSummary, RecordRow } from '@ottla/insight/views'
 import { showLive } from './live-view.ts'
 import { type ClusterReader, LISTS, type Place, type Reading, type Shown, type TopicFigures } from './readings.ts'
 
-/** What a terminal must not get from the names and records of users. */
+/** Control codes in user-supplied names and records that must not reach the terminal. */
 const CODES = '\x1b[2J\x1b]0;owned\x07\r\n\u009b31m\u202e'
-/** The codes that the program itself writes. */
+/** The codes that `ottla top` itself writes. */
 const ESCAPE = '\x1b'
 const OWN_CODES = new RegExp(`${ESCAPE}\\[(?:\\?2026[hl]|\\d+;1H|2K|2J|[\\d;]*m)`, 'g')
 /** The number of a line, and what is written there. */
@@ -27,7 +27,7 @@ function groupOf(name: string): GroupSummary {
   return { name, state: 'Stable', protocol: 'classic', members: 1, lag: 7, lagSeconds: 90, verdict: 'behind' }
 }
 
-/** A cluster with these topics and groups. It answers at once, except while it is away. */
+/** A cluster with these topics and groups. It responds immediately, except while it is unavailable. */
 class FakeCluster implements ClusterReader {
   readonly asked: { readonly place: Place; readonly shown: Shown | 'all' }[] = []
   topics: readonly string[]
@@ -132,7 +132,7 @@ async function open(cluster: FakeCluster, size: TerminalSize = { columns: 80, ro
   return { time, terminal, interrupt, ended, press }
 }
 
-test('q, Ctrl-C and a signal end the view, and the terminal is given back', async () => {
+test('q, Ctrl-C and a signal end the view and restore the terminal', async () => {
   for (const end of ['q', 'ctrl-c', null]) {
     const { terminal, interrupt, ended, press, time } = await open(new FakeCluster(['orders']))
     assert.match(terminal.text, /orders/)
@@ -145,7 +145,7 @@ test('q, Ctrl-C and a signal end the view, and the terminal is given back', asyn
   }
 })
 
-test('terminal codes of users are shown and never obeyed, on every page and at every size', async () => {
+test('escapes terminal codes in user data, on every page and at every size', async () => {
   const name = `a${CODES}`
   for (const size of [
     { columns: 80, rows: 24 },
@@ -178,7 +178,7 @@ test('the whole screen of 80×24 is used: problems first, then topics, groups an
   assert.equal(terminal.lines.length, 24)
 })
 
-test('many problems leave room for the topics and groups, and the page of the brokers has all', async () => {
+test('many problems leave space for the topics and groups, and the brokers page lists all of them', async () => {
   const cluster = new FakeCluster(['orders'], ['billing'])
   cluster.problems = 9
   const { terminal, press } = await open(cluster)
@@ -187,7 +187,7 @@ test('many problems leave room for the topics and groups, and the page of the br
   assert.equal(terminal.text.match(/PROBLEM/g)?.length, 9)
 })
 
-test('Enter opens, Escape goes back, and a filter shows what has its text', async () => {
+test('Enter opens, Escape goes back, and a filter shows the matching rows', async () => {
   const { terminal, press } = await open(new FakeCluster(['orders', 'payments', 'payouts'], ['billing']))
   await press('2', '/', 'p', 'a', 'y', 'o', 'enter')
   assert.doesNotMatch(terminal.text, /orders|payments/)
@@ -203,7 +203,7 @@ test('Enter opens, Escape goes back, and a filter shows what has its text', asyn
   assert.match(terminal.text, /Group billing[\s\S]*orders/)
 })
 
-test('costly figures are asked for the rows on the screen only, and for others as soon as they come into view', async () => {
+test('fetches expensive statistics only for visible rows, and for others as soon as they come into view', async () => {
   const topics = Array.from({ length: 10_000 }, (_, i) => `topic-${i}`)
   const cluster = new FakeCluster(topics)
   const { press, time } = await open(cluster)
@@ -219,7 +219,7 @@ test('costly figures are asked for the rows on the screen only, and for others a
   assert.deepEqual([shownOf().at(-1), shownOf().length], ['topic-9999', 20])
 })
 
-test('the chosen row stays chosen when others overtake it', async () => {
+test('the selected row stays selected when the rows are reordered', async () => {
   const cluster = new FakeCluster(['a-topic', 'b-topic', 'c-topic'])
   const { terminal, press, time } = await open(cluster)
   await press('2', 'down')
@@ -229,7 +229,7 @@ test('the chosen row stays chosen when others overtake it', async () => {
   assert.match(terminal.text, /Topic b-topic/)
 })
 
-test('a cluster that goes away is told with the last figures, and the view goes on when it is back', async () => {
+test('reports an unavailable cluster with the last known values, and resumes when it returns', async () => {
   const cluster = new FakeCluster(['orders'])
   const { terminal, time } = await open(cluster)
   cluster.away = new Error('Cannot reach any broker (h:1)')
@@ -243,7 +243,7 @@ test('a cluster that goes away is told with the last figures, and the view goes 
   assert.doesNotMatch(terminal.text, /no response|last known values|Cannot reach/)
 })
 
-test('a refusal is told, and is no silence', async () => {
+test('reports a denied request as an error, not as a missing response', async () => {
   const cluster = new FakeCluster(['orders'])
   const { terminal, time } = await open(cluster)
   cluster.away = Object.assign(new Error('Not allowed to see groups'), { error: 'GROUP_AUTHORIZATION_FAILED' })
@@ -252,7 +252,7 @@ test('a refusal is told, and is no silence', async () => {
   assert.doesNotMatch(terminal.text, /no response|last known values/)
 })
 
-test('another size and the return from Ctrl-Z draw the whole screen, an unchanged one writes nothing', async () => {
+test('redraws the whole screen after a resize and after Ctrl-Z, and writes nothing if it is unchanged', async () => {
   const { terminal, press, time } = await open(new FakeCluster(['orders']))
   await time.run(3_000)
   const { writes } = terminal

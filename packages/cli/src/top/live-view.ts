@@ -1,11 +1,11 @@
-/** Runs `ottla top` on a terminal: reads the cluster again and again, draws, and does what the keys say, until the user ends it. */
+/** Runs `ottla top` on a terminal: polls the cluster, renders, and handles keys, until the user quits. */
 import { Notifier } from '@ottla/base'
 import type { Terminal, TerminalListener } from '@ottla/base/terminal'
 import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
 import { type ClusterReader, isSamePlace, type Place, type Shown } from './readings.ts'
 import { type Moment, Screen } from './screen.ts'
 
-/** Terminals that know these codes show all lines at once. Others ignore them. */
+/** Synchronized output: terminals that support these codes update all lines at once. Others ignore them. */
 const FRAME_BEGIN = '\x1b[?2026h'
 const FRAME_END = '\x1b[?2026l'
 
@@ -22,13 +22,13 @@ export interface LiveViewOptions {
 const READ_EVERY_MS = 2_000
 /** Rates need two readings. */
 const SECOND_READING_MS = 1_000
-/** While the user goes through a long list. */
+/** The delay while the user scrolls through a long list. */
 const SCROLLED_MS = 200
-/** A large cluster is not read all the time. */
+/** A large cluster is not polled continuously. */
 const SHARE_OF_TIME = 4
 const DRAW_EVERY_MS = 1_000
 
-/** Resolves when the user ends it, or when the signal aborts. Rejects only if the terminal cannot be opened. */
+/** Resolves when the user quits, or when the signal aborts. Rejects only if the terminal cannot be opened. */
 export async function showLive(options: LiveViewOptions): Promise<void> {
   const view = new LiveView(options)
   await view.run()
@@ -39,11 +39,11 @@ class LiveView {
   readonly #screen: Screen
   readonly #frame = new Frame()
   readonly #ending = new AbortController()
-  /** Wakes the reader: the user looks at something else. */
+  /** Wakes the reader when the view changes. */
   readonly #turned = new Notifier()
   #terminal: Terminal | null = null
   #tick: Timer | null = null
-  /** What was asked for last. */
+  /** The most recent request. */
   #asked: { readonly place: Place; readonly shown: Shown } | null = null
 
   constructor(options: LiveViewOptions) {
@@ -84,7 +84,7 @@ class LiveView {
     if (this.#isNewsWanted()) this.#turned.notifyAll()
   }
 
-  /** True if the user looks at a place or at rows that were not read. */
+  /** Whether the screen shows a page or rows that have not been read. */
   #isNewsWanted(): boolean {
     const { place, shown } = this.#screen
     if (this.#asked === null || !isSamePlace(place, this.#asked.place)) return true
@@ -104,7 +104,7 @@ class LiveView {
     await this.#pause(place, Math.max(isFirst ? SECOND_READING_MS : READ_EVERY_MS, SHARE_OF_TIME * tookMs))
   }
 
-  /** Ends early if the user goes to another place. */
+  /** Ends early if the user navigates to another page. */
   async #read(place: Place): Promise<void> {
     const { reader, clock } = this.#options
     const leaving = new AbortController()
@@ -130,7 +130,7 @@ class LiveView {
     return null
   }
 
-  /** Ends early if the user wants to see something else. */
+  /** Ends early if the view changes. */
   async #pause(place: Place, ms: number): Promise<void> {
     const { timers } = this.#options
     if (this.#ending.signal.aborted) return
@@ -162,7 +162,7 @@ class LiveView {
     if (text !== '') this.#terminal?.write(text)
   }
 
-  /** Ages of records, and the time without an answer, go on. */
+  /** The ages of records, and the time without a response, keep advancing. */
   #drawLater(): void {
     this.#tick = this.#options.timers.after(DRAW_EVERY_MS, () => {
       this.#draw()
@@ -180,7 +180,7 @@ class LiveView {
 class Frame {
   #lines: readonly string[] | null = null
 
-  /** What to write so that the terminal shows these lines. Empty if it does already. */
+  /** Returns the output that makes the terminal show these lines. Empty if it already does. */
   update(lines: readonly string[]): string {
     const known = this.#lines
     const changed = lines.flatMap((line, i) => (known?.[i] === line ? [] : [`\x1b[${i + 1};1H\x1b[2K${line}`]))
@@ -189,7 +189,7 @@ class Frame {
     return `${FRAME_BEGIN}${known === null ? '\x1b[0m\x1b[2J' : ''}${changed.join('')}${FRAME_END}`
   }
 
-  /** The terminal was cleared, or has another size. */
+  /** Called when the terminal was cleared or resized. */
   forget(): void {
     this.#lines = null
   }

@@ -33,13 +33,13 @@ test('JSON gets a line for each field, and keeps its digits and texts as they we
   ])
 })
 
-test('a text keeps its lines, and a long one goes on in the next line', () => {
+test('preserves the lines of a text, and wraps long ones', () => {
   assert.deepEqual(linesOf({ as: 'text', text: 'a\n\tb {"c"}' }), ['a', '  b {"c"}'])
   assert.deepEqual(linesOf({ as: 'text', text: 'one 二二二二 three' }, 8), ['one', '二二二二', 'three'])
   assert.deepEqual(linesOf({ as: 'text', text: 'abcdefghij' }, 4), ['abcd', 'efgh', 'ij'])
 })
 
-test('all is well only if every group has answered', () => {
+test('reports a healthy cluster only if the state of every group is known', () => {
   const lagging = { name: 'billing', state: 'Stable', protocol: 'classic', members: 1, lag: 0, lagSeconds: 0 } as const
   const told = (groups: readonly GroupSummary[] | null): string => {
     const cluster = { controllerId: 1, brokers: [], problems: [], topics: [] }
@@ -54,14 +54,14 @@ test('all is well only if every group has answered', () => {
   )
 })
 
-test('times are told with one number', () => {
+test('formats durations with a single number', () => {
   assert.deepEqual(
     [59_999, 100_000, 7_200_000, 200_000_000].map((ms) => spanText(ms)),
     ['59 s', '2 min', '2.0 h', '2 days'],
   )
 })
 
-test('a record of an aborted transaction says so, in the list and alone', () => {
+test('marks a record of an aborted transaction, in the list and on its own page', () => {
   const content = { as: 'text', text: 'paid', bytes: 4, cut: false } as const
   const place = { type: 'record', partition: 0, offset: 0, timestampMs: 0 } as const
   const record = { ...place, key: content, value: content, headers: [], transaction: 'aborted' } as const

@@ -1,4 +1,6 @@
-/** Says what a page shows: sentences on top, and tables whose rows lead to other pages. Pure: the screen decides what has room. */
+/**
+ * Defines the content of each page: summary lines on top, and tables whose rows link to other pages. Pure: the screen decides what fits.
+ */
 import { formatIsoTime } from '@ottla/base/time'
 import { isJudged } from '@ottla/insight/groups'
 import type { Group, GroupSummary, Problem, RecordRow, Verdict } from '@ottla/insight/views'
@@ -8,19 +10,19 @@ import { type Span, type Style, wrapped } from './styled-text.ts'
 
 export interface Column {
   readonly title: string
-  /** 0: all that the others leave. */
+  /** 0 takes the remaining width. */
   readonly width: number
   readonly toTheRight?: boolean
-  /** No wider than what stands in it. Only for columns that do not change all the time, because the others move with it. */
+  /** Shrinks the column to its content. Only for columns that rarely change, because the others shift with it. */
   readonly isTight?: boolean
-  /** Shown if the screen has at least so many columns. */
+  /** The column is shown only if the screen is at least this wide. */
   readonly from?: number
 }
 
 export interface Row {
-  /** Tells the rows of a page apart. */
+  /** Identifies the row within its page. */
   readonly key: string
-  /** The text that a filter looks at. */
+  /** The text that a filter matches against. */
   readonly name: string
   /** Called for the rows on the screen only. */
   readonly cells: () => readonly (string | Span)[]
@@ -30,7 +32,7 @@ export interface Row {
 export interface Section {
   readonly columns: readonly Column[]
   readonly rows: readonly Row[]
-  /** Stands there if there are no rows. */
+  /** Shown if there are no rows. */
   readonly empty: string
 }
 
@@ -49,13 +51,13 @@ const VERDICT_STYLES: Readonly<Record<Verdict, Style>> = {
   ahead: 'bad',
 }
 const WIDE = 100
-/** So many lines of the screen for each problem that the overview names. */
+/** The overview lists one problem for every this many screen lines. */
 const PROBLEM_ROWS = 12
 
 interface Situation {
-  /** Wall time, for the age of records. */
+  /** Wall-clock time, for the age of records. */
   readonly nowMs: number
-  /** Lines of the screen. Infinity: there is room for everything. */
+  /** The height of the screen; Infinity if everything fits. */
   readonly rows: number
 }
 
@@ -105,7 +107,7 @@ function overviewPage(cluster: ClusterFigures, groups: readonly GroupSummary[] |
   }
 }
 
-/** The tables need room, too. The page of the brokers has all problems. */
+/** The tables need space too. The brokers page lists all problems. */
 function worstProblems(problems: readonly Problem[], rows: number): Span[] {
   const shown = problems.slice(0, Math.max(1, Math.floor(rows / PROBLEM_ROWS)))
   const others = problems.length - shown.length
@@ -272,7 +274,7 @@ const OFFSET_COLUMNS: readonly Column[] = [
   { title: 'MEMBER', width: 40, isTight: true },
 ]
 
-/** docs/operate/console.md has the same words. */
+/** docs/operate/console.md explains the same verdicts. */
 const VERDICTS: Readonly<Record<Verdict, string>> = {
   fine: 'Fine: the group is keeping up.',
   'catching-up': 'Catching up: the group is behind, but its lag is decreasing.',
@@ -282,7 +284,7 @@ const VERDICTS: Readonly<Record<Verdict, string>> = {
   ahead: 'Ahead: the group has committed offsets beyond the end. Records were lost, or the topic was recreated.',
 }
 
-/** The facts of a record, and its content in lines of this width. */
+/** Renders a record's metadata, and its content wrapped to this width. */
 export function recordPage({ topic, record }: Extract<Place, { page: 'record' }>, columns: number): Page {
   const { partition, offset, timestampMs, key, value, headers, transaction } = record
   const fields = [
@@ -315,7 +317,7 @@ function linesOf(content: RecordRow['value'], columns: number): string[] {
   return lines.flatMap((line) => wrapped(line, columns))
 }
 
-/** A line for each field of a JSON text. Names, texts and digits stay as they were written. */
+/** Renders one line for each field of a JSON text. Names, strings and digits are preserved as written. */
 function indented(json: string): string {
   const parts = /("(?:[^"\\]|\\.)*"?)|\s+|([{[]\s*[}\]])|([{[])|([}\]])|(,)|(:)/g
   let depth = 0
@@ -338,7 +340,7 @@ const TRANSACTIONS = {
   open: 'Its transaction was still open: consumers with read_committed do not receive it yet.',
 } as const
 
-/** A record that does not count must not look like one that does. */
+/** An uncommitted record must not look like a committed one. */
 function markedSpan(span: Span, transaction: RecordRow['transaction']): Span {
   return transaction === undefined ? span : { text: `(${transaction}) ${span.text}`, style: 'dim' }
 }
@@ -364,7 +366,7 @@ function told(value: number | null, text: (value: number) => string): string {
   return value === null ? UNKNOWN : text(Math.round(value))
 }
 
-/** Goes on behind a sentence. Empty until there are rates. */
+/** A suffix for a sentence. Empty until rates are known. */
 function arrivalText(bytes: number | null, records: number | null): string {
   const known = [
     ...(bytes === null ? [] : [bytesText(Math.round(bytes))]),

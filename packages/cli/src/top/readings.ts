@@ -1,15 +1,15 @@
-/** What `ottla top` can show: its places, and what is read from the cluster for each. */
+/** The pages of `ottla top`, and what is read from the cluster for each. */
 import type { TopicDescription } from '@ottla/client/admin'
 import type { BrokerSummary, Group, GroupSummary, Problem, RecordRow } from '@ottla/insight/views'
 
-/** In the order of the console. */
+/** In the same order as in the console. */
 export const LISTS = ['overview', 'topics', 'groups', 'brokers'] as const
 export type List = (typeof LISTS)[number]
 
 export type Place =
   | { readonly page: List }
   | { readonly page: 'topic' | 'group'; readonly name: string }
-  /** A record was read with its topic. */
+  /** A record needs no read of its own: it was read with its topic. */
   | { readonly page: 'record'; readonly topic: string; readonly record: RecordRow }
 
 interface Spot {
@@ -17,7 +17,7 @@ interface Spot {
   readonly name?: string
 }
 
-/** The same for a place and for what was read there. */
+/** Returns the same key for a page and for the data that was read for it. */
 export function placeKey({ page, name = '' }: Spot): string {
   return `${page} ${name}`
 }
@@ -26,13 +26,13 @@ export function isSamePlace(a: Place, b: Place): boolean {
   return placeKey(a) === placeKey(b)
 }
 
-/** Null: not known, or not yet. */
+/** Null means unknown, or not yet known. */
 export interface TopicFigures {
   readonly name: string
   readonly partitions: number
-  /** Of the leaders' replicas. */
+  /** The size of the leader replicas. */
   readonly bytes: number | null
-  /** In a second. */
+  /** Per second. */
   readonly bytesIn: number | null
   readonly recordsIn: number | null
 }
@@ -41,7 +41,7 @@ export interface ClusterFigures {
   readonly controllerId: number | null
   readonly brokers: readonly BrokerSummary[]
   readonly problems: readonly Problem[]
-  /** Those with the most new bytes first. Not read for the page of the brokers. */
+  /** The fastest-growing topics first. Not read for the brokers page. */
   readonly topics: readonly TopicFigures[]
 }
 
@@ -54,21 +54,21 @@ export type Reading =
       readonly name: string
       readonly figures: TopicFigures
       readonly partitions: TopicDescription['partitions']
-      /** Null if this user may not read them. */
+      /** Null if this user is not authorized to read them. */
       readonly records: readonly RecordRow[] | null
     }
   | { readonly page: 'group'; readonly name: string; readonly group: Group }
 
-/** The rows on the screen. Costly figures are read for these only. */
+/** The visible rows. Expensive statistics are read only for these. */
 export interface Shown {
   readonly topics: readonly string[]
   readonly groups: readonly string[]
-  /** How many records have room. */
+  /** How many records fit on the screen. */
   readonly records: number
 }
 
-/** What the reader of the cluster gives to the screen. Tests replace it. */
+/** The interface between the cluster reader and the screen. Tests replace it. */
 export interface ClusterReader {
-  /** Rejects if the cluster does not answer, or if the topic or group does not exist. */
+  /** Rejects if the cluster does not respond, or if the topic or group does not exist. */
   read(place: Place, shown: Shown | 'all'): Promise<Reading>
 }

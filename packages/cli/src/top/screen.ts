@@ -1,6 +1,6 @@
 /**
- * What the user of `ottla top` looks at: the place, the chosen row, the filter. Takes keys and readings of the cluster, and gives the
- * lines of the screen. Reads nothing itself.
+ * The view state of `ottla top`: the page, the selected row and the filter. Takes keys and cluster readings, and returns the lines of the
+ * screen. Does no I/O.
  */
 import type { TerminalSize } from '@ottla/base/terminal'
 import { EXIT_DENIED, EXIT_NOT_FOUND, exitCodeOf } from '../exit-codes.ts'
@@ -14,7 +14,7 @@ export interface Moment {
   readonly monotonicMs: number
 }
 
-/** What a key asks of the program; null for what the screen does itself. */
+/** The action that a key requests from the caller; null if the screen handles the key itself. */
 export type Asked = 'end' | 'suspend' | null
 
 interface Visit {
@@ -23,12 +23,12 @@ interface Visit {
   filter: string
 }
 
-/** For what does not depend on the time. */
+/** A placeholder time for content that does not depend on it. */
 const START: Moment = { wallMs: 0, monotonicMs: 0 }
 const FIRST: Choice = { key: null, index: 0 }
-/** The line of the pages, and the line of the keys. */
+/** The tab line and the key help line. */
 const FRAME_LINES = 2
-/** A cluster that is busy may take so long. */
+/** A busy cluster may take this long to respond. */
 const LATE_MS = 5_000
 const READINGS_MAX = 20
 
@@ -52,26 +52,26 @@ export class Screen {
   size: TerminalSize
   isPaused = false
   readonly #cluster: string
-  /** The last one is shown. Escape goes back to the one before. */
+  /** The navigation stack. The last entry is shown; Escape returns to the previous one. */
   #visits: readonly [Visit, ...Visit[]]
-  /** The last ones of the places that were visited, so that a page shows something at once. */
+  /** The latest readings of visited pages, so that a revisited page renders immediately. */
   readonly #readings = new Map<string, Reading>()
-  /** When the first question was sent that has no answer yet. */
+  /** When the oldest request without a response was sent. */
   #askedMs: number | null = null
   #trouble: string | null = null
-  /** The last question had no answer. A refusal is one. */
+  /** The last request got no response. A rejection counts as a response. */
   #isAway = false
   #isTyping = false
   #isHelp = false
 
-  /** `cluster` names it on the first line. */
+  /** `cluster` is the name shown on the first line. */
   constructor({ cluster, size, place }: { cluster: string; size: TerminalSize; place: Place }) {
     this.#cluster = cluster
     this.size = size
     this.#visits = [visitOf(place)]
   }
 
-  /** What has to be read. A record was read with its topic. */
+  /** The data to read. A record needs none: it was read with its topic. */
   get place(): Place {
     const { place } = this.#visit
     return place.page === 'record' ? { page: 'topic', name: place.topic } : place
@@ -88,7 +88,7 @@ export class Screen {
     return { topics: names('topic'), groups: names('group'), records: this.size.rows }
   }
 
-  /** A question was sent. */
+  /** Called when a request was sent. */
   ask(nowMs: number): void {
     this.#askedMs ??= nowMs
   }
@@ -104,7 +104,7 @@ export class Screen {
     this.#trouble = null
   }
 
-  /** The last figures stay. */
+  /** The last known values are retained. */
   fail(error: unknown): void {
     this.#trouble = error instanceof Error ? error.message : String(error)
     this.#isAway = ![EXIT_DENIED, EXIT_NOT_FOUND].includes(exitCodeOf(error))
@@ -126,7 +126,7 @@ export class Screen {
     if (key === 'enter' || key === 'escape') this.#isTyping = false
     if (key === 'escape') visit.filter = ''
     if (key === 'backspace') visit.filter = [...visit.filter].slice(0, -1).join('')
-    // Names of keys have several letters. A character of a picture may have two parts.
+    // Key names have several letters. An emoji may consist of two UTF-16 units.
     if ([...key].length === 1) visit.filter += key
     visit.choice = FIRST
   }
@@ -173,11 +173,11 @@ export class Screen {
     const step = Object.hasOwn(steps, key) ? steps[key]! : 0
     if (step === 0) return
     const index = Math.max(0, Math.min(chosen + step, reachable.length - 1))
-    // The first row stays the first one, also when another is there.
+    // The selection stays on the first row, even if another item moves there.
     this.#visit.choice = index === 0 ? FIRST : { key: reachable[index]!.key, index }
   }
 
-  /** As many lines as the terminal has. */
+  /** Returns as many lines as the terminal has. */
   lines(now: Moment): string[] {
     const { columns, rows } = this.size
     const layout = this.#isHelp ? null : this.#layout(now)
@@ -213,7 +213,7 @@ export class Screen {
     return { text: `no response for ${spanText(silentMs)}`, style: 'bad' }
   }
 
-  /** Null if the cluster answers. */
+  /** Null if the cluster is responding. */
   #silentMs({ monotonicMs }: Moment): number | null {
     const silentMs = monotonicMs - (this.#askedMs ?? monotonicMs)
     return this.#isAway || silentMs >= LATE_MS ? silentMs : null
@@ -230,7 +230,7 @@ export class Screen {
     return painted([{ text: fit(text, columns), style: 'dim' }])
   }
 
-  /** Null while nothing is known of this place. */
+  /** Null while there is no data for this page. */
   #layout(now: Moment): Layout | null {
     const page = this.#page(now)
     if (page === null) return null
@@ -255,7 +255,7 @@ export class Screen {
     return 'name' in place ? titled(`${place.page === 'topic' ? 'Topic' : 'Group'} ${place.name}`, page) : page
   }
 
-  /** The list that the place belongs to. */
+  /** The list that the page belongs to. */
   get #list(): number {
     const { page } = this.#visits[0].place
     return page === 'group' ? 2 : page === 'topic' || page === 'record' ? 1 : LISTS.indexOf(page)
@@ -274,7 +274,7 @@ function titled(title: string, page: Page): Page {
   return { ...page, sentences: [{ text: title, style: 'strong' }, ...page.sentences] }
 }
 
-/** Nobody knows now whether all is well. */
+/** The current health of the cluster is unknown. */
 function outdated({ sentences, sections }: Page): Page {
   const old: Span = { text: 'The cluster is not responding. Showing the last known values.', style: 'bad' }
   return { sentences: [old, ...sentences.filter(({ style }) => style !== 'good')], sections }

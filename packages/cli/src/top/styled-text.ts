@@ -1,6 +1,4 @@
-/**
- * Owns text on a terminal: its truncation and wrapping, its colours, and that a terminal shows the text of users and never obeys it.
- */
+/** Owns text on a terminal: its truncation, wrapping and colours, and the escaping of control characters in user data. */
 import { printable } from '@ottla/base'
 import { graphemes, padded, widthOf } from '../text-width.ts'
 
@@ -23,7 +21,7 @@ const CODES: Readonly<Record<Style, string>> = {
 
 const CUT = '…'
 
-/** Exactly this wide: the text is cut, or filled with spaces. Control characters are escaped. */
+/** Truncates or pads the text to exactly this width. Control characters are escaped. */
 export function fit(text: string, width: number, { toTheRight = false } = {}): string {
   if (width <= 0) return ''
   return padded(cut(printable(text), width), width, { toTheRight })
@@ -38,7 +36,7 @@ function cut(text: string, width: number): string {
     if (next > width) return `${kept.slice(0, last)}${CUT}`
     kept += grapheme
     used = next
-    // Room for the mark of a cut.
+    // Leave space for the ellipsis.
     if (used < width) last = kept.length
   }
   return kept
@@ -49,7 +47,7 @@ export function painted(spans: readonly Span[]): string {
   return spans.map(({ text, style }) => (style === 'plain' ? text : `${CODES[style]}${text}\x1b[0m`)).join('')
 }
 
-/** Lines of at most this width, parted between words where there are some. */
+/** Wraps the text to this width, at word boundaries where possible. */
 export function wrapped(text: string, width: number): string[] {
   const lines: string[] = []
   let line: string | null = null

@@ -1,4 +1,4 @@
-/** Who may do what: access control lists, users and quotas. They are changed by commands, which the page names. */
+/** The Access page: ACLs, users and quotas. They are changed with commands, which the page shows. */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import type { AclEntry, QuotaEntry, UserEntry } from '../api.ts'
 import { addressOf, useConsole } from './console-context.ts'

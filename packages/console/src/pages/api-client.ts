@@ -1,11 +1,11 @@
-/** Asks the server for JSON. Values of records stay texts: no digit of them goes through a number. */
+/** Fetches JSON from the server. Record values remain strings, so that no digit is lost in a conversion to a number. */
 import type { ApiError, RecordLine, SearchCursor } from '../api.ts'
 import { type ApiRequest, askApi } from './browser.ts'
 import { apiPath } from './console-context.ts'
 
-/** The server has refused a request, or has not answered. The message is for people. */
+/** The server rejected a request, or did not respond. The message is for display. */
 export class HttpError extends Error {
-  /** 0: no answer. */
+  /** 0 if there was no response. */
   readonly status: number
   readonly code: string | null
 
@@ -26,7 +26,7 @@ export async function askJson<T>(path: string, request: ApiRequest = {}): Promis
   return (text.trim() === '' ? null : JSON.parse(text)) as T
 }
 
-/** The lines of an answer as they come. Lines that came together are given together. */
+/** Yields the lines of a response as they arrive. Lines that arrived together are yielded together. */
 export async function* askLines<T>(path: string, request: ApiRequest): AsyncGenerator<T[], void, void> {
   const response = await answered(path, request)
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader()
@@ -51,7 +51,7 @@ async function answered(path: string, request: ApiRequest): Promise<Response> {
   throw new HttpError(message, { status: response.status, code: code ?? null })
 }
 
-/** Searches the records of a topic, or goes on with a search. */
+/** Searches the records of a topic, or resumes a search. */
 export function askRecords(
   topic: string,
   { query, cursor, signal }: { query: string; cursor: string | null; signal?: AbortSignal },

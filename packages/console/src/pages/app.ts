@@ -1,4 +1,4 @@
-/** The frame around every page: menu, search, time zone, theme and language. Decides which page an address shows. */
+/** The frame around every page: menu, search, time zone, theme and language. Routes each URL to its page. */
 import { h, type JSX } from 'preact'
 import { useCallback, useEffect, useMemo, useState } from 'preact/hooks'
 import type { ClusterOverview } from '../api.ts'
@@ -58,7 +58,7 @@ function Frame({ state, preferences, change }: FrameProps): JSX.Element {
     h(
       'main',
       { id: 'content', tabIndex: -1 },
-      // Without a login, or from another machine, the server may refuse everything.
+      // The server may reject every request from an unauthenticated or remote user.
       failure === null
         ? null
         : h(
@@ -127,7 +127,7 @@ function focusContent(event: Event): void {
   document.getElementById('content')?.focus()
 }
 
-/** The address, and how it changes. Links inside the console open without loading the page again. */
+/** Tracks the current URL. Links within the console open without a page reload. */
 function usePlace(): [Place, ConsoleState['go']] {
   const [place, setPlace] = useState(currentPlace)
   const go = useCallback((address: string, { replace = false }: { replace?: boolean } = {}) => {
@@ -138,7 +138,7 @@ function usePlace(): [Place, ConsoleState['go']] {
     setPlace(currentPlace())
     if (url.pathname === from) return
     window.scrollTo(0, 0)
-    // The link that was followed is gone, and the keyboard begins at the new page.
+    // The link that was followed is gone, so the keyboard focus moves to the new page.
     document.getElementById('content')?.focus({ preventScroll: true })
   }, [])
   useEffect(() => {

@@ -1,4 +1,4 @@
-/** The brokers, what is wrong with them, and the settings of each. */
+/** The brokers, their problems, and the settings of each. */
 import { h, type JSX } from 'preact'
 import type { BrokerSummary } from '../api.ts'
 import { addressOf, apiPath, useConsole } from './console-context.ts'
@@ -10,7 +10,7 @@ import { usePageTitle } from './title.ts'
 
 const DISK_SHARE_LOW = 0.15
 
-/** Of a broker that does not answer only the id is known. */
+/** Only the id of an unreachable broker is known. */
 type BrokerRow = Omit<BrokerSummary, 'replicas'> & { readonly replicas: number | null }
 
 const UNKNOWN = { address: '–', rack: null, leaders: 0, replicas: null, logBytes: null, disks: [] }

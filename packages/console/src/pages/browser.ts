@@ -1,10 +1,10 @@
-/** Time, timers, requests and memory of the browser. No other file of the pages has them (scripts/tidy-purity.ts). */
+/** The browser's clock, timers, requests and storage. No other file of the pages uses them directly (scripts/tidy-purity.ts). */
 
 export function nowMs(): number {
   return Date.now()
 }
 
-/** `2026-12-22T14:00:00Z`, which commands take, and people can read. */
+/** `2026-12-22T14:00:00Z`, a format that is readable and that commands accept. */
 export function isoTime(ms: number): string {
   return new Date(ms).toISOString().replace('.000Z', 'Z')
 }
@@ -15,12 +15,12 @@ export function after(ms: number, action: () => void): () => void {
   return () => clearTimeout(id)
 }
 
-/** Of a field of the type datetime-local: without it a year has six digits, and the hour that somebody types next goes into it. */
+/** The maximum of a datetime-local input. Without it the year has six digits, and swallows the hour that the user types next. */
 export const LAST_INPUT_TIME = '9999-12-31T23:59:59'
 
 /**
- * The time that a field of the type datetime-local holds. Null if it is empty or wrong, and before 1970: while somebody types 2026, the
- * year is 0002, 0020 and 0202.
+ * Parses the value of a datetime-local input. Returns null if it is empty, invalid or before 1970: while the user types 2026, the year is
+ * 0002, 0020 and 0202.
  */
 export function timeOfInput(text: string, isUtc: boolean): number | null {
   const ms = Date.parse(isUtc ? `${text}Z` : text)
@@ -33,7 +33,7 @@ export interface ApiRequest {
   readonly signal?: AbortSignal
 }
 
-/** `path` is that of api.ts, without the slash in front. */
+/** `path` is as in api.ts, without the leading slash. */
 export async function askApi(path: string, { method = 'GET', body, signal }: ApiRequest = {}): Promise<Response> {
   const content =
     body === undefined ? {} : { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
@@ -45,8 +45,7 @@ export async function askApi(path: string, { method = 'GET', body, signal }: Api
 }
 
 /**
- * Browsers have a clipboard for programs only at an address with TLS, or on this machine. Elsewhere the page answers its own command to
- * copy.
+ * Browsers offer the Clipboard API only over TLS or on localhost. Elsewhere the page issues a copy command and handles the event itself.
  */
 export async function copyText(text: string): Promise<void> {
   if ('clipboard' in navigator) return await navigator.clipboard.writeText(text)
@@ -62,13 +61,13 @@ export async function copyText(text: string): Promise<void> {
   }
 }
 
-/** `tab`: only until this tab is closed. Others may use the browser after that, and a search may name a customer. */
+/** `tab`: stored only until this tab is closed. Other people may use the browser later, and a search may name a customer. */
 type Kept = 'browser' | 'tab'
 
-/** What this browser remembers of earlier visits. Null if there is nothing, or if it may not remember. */
+/** Reads a value stored during earlier visits. Returns null if there is none, or if storage is disabled. */
 export function remembered(name: string, kept: Kept = 'browser'): string | null {
   try {
-    // Earlier versions have kept more for good.
+    // Earlier versions stored more values permanently.
     if (kept === 'tab') localStorage.removeItem(`ottla.${name}`)
     return storageOf(kept).getItem(`ottla.${name}`)
   } catch {
@@ -81,11 +80,11 @@ export function remember(name: string, value: string | null, kept: Kept = 'brows
     if (value === null) storageOf(kept).removeItem(`ottla.${name}`)
     else storageOf(kept).setItem(`ottla.${name}`, value)
   } catch {
-    // A browser that may not remember works all the same.
+    // The console also works with storage disabled.
   }
 }
 
-/** Empty if there is nothing, or something else. */
+/** Empty if nothing is stored, or the value has another type. */
 export function rememberedList(name: string, kept: Kept = 'browser'): readonly string[] {
   try {
     const list: unknown = JSON.parse(remembered(name, kept) ?? '[]')

@@ -1,6 +1,4 @@
-/**
- * Asks once before something changes, says the command that does the same, and stays open with the reason if the server refuses.
- */
+/** Asks for confirmation before a change, shows the equivalent command, and stays open with the error if the server rejects the change. */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { HttpError } from './api-client.ts'
@@ -9,15 +7,15 @@ import { Code, Dialog, Failure } from './parts.ts'
 
 export interface ChangeDialogProps {
   readonly title: string
-  /** On the button: what it does. */
+  /** The label of the confirmation button. */
   readonly action: string
   readonly command: string
-  /** Sends the change. Resolves with what to tell. */
+  /** Sends the change. Resolves with the notification to show. */
   readonly run: () => Promise<string>
   readonly onClose: () => void
-  /** Records or offsets are lost. */
+  /** The change destroys records or offsets. */
   readonly loses?: boolean
-  /** The button waits for it. */
+  /** The button is disabled until this is true. */
   readonly ready?: boolean
   readonly children?: ComponentChildren
 }
@@ -58,7 +56,7 @@ export function ChangeDialog(props: ChangeDialogProps): JSX.Element {
   )
 }
 
-/** A button for a change. On a console that may change nothing it says so. */
+/** A button for a change. On a read-only console it explains why it is unavailable. */
 export function ChangeButton(props: {
   readonly title: string
   readonly main?: boolean

@@ -1,4 +1,4 @@
-/** "Connect a client": the address, and a program that reads a topic, in the languages that people use most. */
+/** "Connect a client": the bootstrap address, and sample code that consumes a topic, in the most popular languages. */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { useConsole } from './console-context.ts'
@@ -8,7 +8,7 @@ type Snippet = 'shell' | 'java' | 'python' | 'node'
 
 const LOOPBACK = /^(localhost|127\.|\[?::1\]?)/
 
-/** Without a topic the command line also writes to a new one. It writes nothing to a topic that others read. */
+/** Without a topic, the shell sample also produces to a new one. It never produces to a topic that others consume. */
 export function Connect({ bootstrap, topic }: { bootstrap: string; topic: string | null }): JSX.Element {
   const { t } = useConsole()
   const [chosen, setChosen] = useState<Snippet>('shell')

@@ -1,4 +1,4 @@
-/** What every part of the pages needs: texts, formats, the address, and what is known of the cluster. */
+/** The context that every component needs: texts, formats, the URL, and the known state of the cluster. */
 import { createContext } from 'preact'
 import { useContext } from 'preact/hooks'
 import type { ClusterOverview } from '../api.ts'
@@ -6,7 +6,7 @@ import type { Format } from './format.ts'
 import type { Texts } from './texts-en.ts'
 
 export interface Place {
-  /** Decoded parts of the path: `['topics', 'orders']`. */
+  /** The decoded path segments: `['topics', 'orders']`. */
   readonly path: readonly string[]
   readonly query: URLSearchParams
 }
@@ -16,13 +16,13 @@ export interface ConsoleState {
   readonly format: Format
   readonly place: Place
   readonly cluster: ClusterOverview | null
-  /** The last question about the cluster has failed, so `cluster` may be old. */
+  /** The last request for the cluster state failed, so `cluster` may be stale. */
   readonly isOld: boolean
-  /** Opens the page. `replace`: "back" does not come here again. */
+  /** Navigates to the page. `replace` replaces the current history entry. */
   go(address: string, options?: { replace?: boolean }): void
-  /** Shows a short message, and reads it out. */
+  /** Shows a short notification, and announces it to screen readers. */
   say(text: string): void
-  /** The last answer for each path, so that a page that was open shows at once. */
+  /** The last response for each path, so that a revisited page renders immediately. */
   readonly answers: Map<string, unknown>
 }
 
@@ -34,18 +34,18 @@ export function useConsole(): ConsoleState {
   return state
 }
 
-/** The address of a page, relative to the root: `topics/a%2Fb?search=x`. Empty values are left out. */
+/** Returns the URL of a page, relative to the root: `topics/a%2Fb?search=x`. Empty values are omitted. */
 export function addressOf(
   path: readonly string[],
   query: Readonly<Record<string, string | null | undefined>> = {},
 ): string {
   const set = Object.entries(query).filter((entry): entry is [string, string] => entry[1] != null && entry[1] !== '')
   const search = new URLSearchParams(set).toString()
-  // An empty relative address would be the page itself.
+  // An empty relative URL would refer to the current page.
   return `${path.map(encodeURIComponent).join('/') || './'}${search === '' ? '' : `?${search}`}`
 }
 
-/** Parts of a path of the API. */
+/** Builds an API path from its segments. */
 export function apiPath(...parts: readonly (string | number)[]): string {
   return parts.map(encodeURIComponent).join('/')
 }

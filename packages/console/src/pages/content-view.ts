@@ -1,4 +1,6 @@
-/** A key, a value or a header as a tree, as text or as bytes. All of it is text: nothing in a record becomes a part of the page. */
+/**
+ * Renders a key, a value or a header as a tree, as text or as bytes. Everything is inserted as text: record content never becomes markup.
+ */
 
 import { readJson } from '@ottla/insight/json-text'
 import { h, type JSX } from 'preact'
@@ -11,16 +13,16 @@ import { bytesOfBase64, bytesOfHex, hexDump } from './record-export.ts'
 
 type Form = 'tree' | 'text' | 'hex'
 
-/** The browser needs 20 seconds to break a line of a megabyte, and 0.2 for a tenth of it. So a long text comes in blocks. */
+/** The browser needs 20 seconds to wrap a one-megabyte line, and 0.2 for a tenth of it. So a long text is rendered in blocks. */
 const BLOCK_LENGTH_MAX = 100_000
 const HEX_BYTES_SHOWN_MAX = 8_192
 
-/** In a list: one line. Null, an empty text and the text "null" look different. */
+/** The one-line form for lists. Null, an empty string and the string "null" look different. */
 export function ContentLine({ content }: { content: Content }): JSX.Element {
   const { t } = useConsole()
   if (content.as === 'null') return h('em', { class: 'tag' }, 'null')
   if (content.bytes === 0) return h('em', { class: 'tag' }, t.empty)
-  // Most keys of eight bytes are numbers. Others have more digits.
+  // Most eight-byte keys are numbers. Other binary keys, read as a number, are longer than their hex form.
   if (content.number !== undefined && content.number.length < content.text.length)
     return h('span', null, content.number, h('span', { class: 'dim' }, ` = 0x${content.text}`))
   if (content.as === 'hex') return h('span', null, h('em', { class: 'tag' }, 'hex'), content.text)
@@ -30,7 +32,7 @@ export function ContentLine({ content }: { content: Content }): JSX.Element {
 export interface ContentViewProps {
   readonly title: string
   readonly content: Content
-  /** What can be done with the fields of JSON. */
+  /** The actions available on JSON fields. */
   readonly actions?: FieldActions
 }
 
@@ -95,7 +97,7 @@ function kindName({ as, bytes }: Content, empty: string): string {
   return { json: 'JSON', text: '', hex: '', avro: 'Avro', protobuf: 'Protobuf', 'message-pack': 'MessagePack' }[as]
 }
 
-/** Only where the text is that of the bytes, the bytes can be shown from it. */
+/** The bytes can be derived from the text only if it was not decoded from another format. */
 function formsOf({ as, bytes, masked, original }: Content, isTree: boolean): Form[] {
   if (as === 'null' || bytes === 0) return []
   if (as === 'hex') return ['hex']
@@ -120,7 +122,7 @@ function LongText({ text }: { text: string }): JSX.Element {
 function blocksOf(text: string): string[] {
   const blocks: string[] = []
   for (let at = 0; at < text.length; ) {
-    // Not between the two halves of a character.
+    // Do not split a surrogate pair.
     const isHalf = /[\ud800-\udbff]/.test(text[at + BLOCK_LENGTH_MAX - 1] ?? '')
     const end = at + BLOCK_LENGTH_MAX - (isHalf ? 1 : 0)
     blocks.push(text.slice(at, end))

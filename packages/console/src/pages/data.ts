@@ -1,28 +1,28 @@
-/** Loads what a page shows, and loads it again while the page can be seen. */
+/** Loads the data of a page, and polls it while the page is visible. */
 import { useCallback, useEffect, useState } from 'preact/hooks'
 import { askJson, HttpError, noAnswer } from './api-client.ts'
 import { after, nowMs } from './browser.ts'
 import { useConsole } from './console-context.ts'
 
 const ANSWERS_MAX = 200
-/** The browser asks for a password each time, so only a person tries again: a page may stand open when the password has changed. */
+/** Each retry makes the browser prompt for a password, so only the user retries: a page may still be open when the password has changed. */
 const NO_LOGIN = 401
 const GONE: readonly number[] = [NO_LOGIN, 403, 404]
 const FIGURES_EVERY_MS = 5_000
-/** Then the page says that there is no answer, and still waits for it. */
+/** After this time the page reports that there is no response, but keeps waiting. */
 const SILENT_MS = 10_000
-/** A broker that is back does not know the request any more. */
+/** A restarted broker no longer knows the request. */
 const REQUEST_MS_MAX = 60_000
-/** What is loaded once is asked for again if there was no answer. */
+/** A one-time load is retried if there was no response. */
 const AGAIN_MS = 5_000
-/** The server's own bound for one request. */
+/** The server's own timeout for one request. */
 const NAMES_MAX = 100
 
 export interface Loaded<T> {
-  /** The last answer. It stays while later requests fail, unless there is no such thing any more, or the rights for it are gone. */
+  /** The last response. It is retained while later requests fail, unless the resource no longer exists or access is denied. */
   readonly data: T | null
   readonly failure: HttpError | null
-  /** When the last answer came. Null before the first. */
+  /** When the last response arrived. Null before the first. */
   readonly atMs: number | null
   reload(): void
 }
@@ -34,7 +34,7 @@ interface Answer<T> {
   readonly atMs: number | null
 }
 
-/** Null as path loads nothing. `everyMs` 0 loads once. */
+/** A null path loads nothing. With `everyMs` 0 the data is loaded once. */
 export function useData<T>(path: string | null, everyMs = 0): Loaded<T> {
   const { answers } = useConsole()
   const [answer, setAnswer] = useState<Answer<T>>({ path: null, data: null, failure: null, atMs: null })
@@ -87,7 +87,7 @@ interface Patience {
   readonly onSilence: () => void
 }
 
-/** A broker that stands still keeps its connections open, so the browser would wait for ever. */
+/** A stalled broker keeps its connections open, so the browser would wait indefinitely. */
 async function patiently<T>(path: string, { signal, onSilence }: Patience): Promise<T> {
   const late = new AbortController()
   const cancels = [after(SILENT_MS, onSilence), after(REQUEST_MS_MAX, () => late.abort())]
@@ -107,7 +107,7 @@ function keep(answers: Map<string, unknown>, path: string, data: unknown): void 
   if (answers.size > ANSWERS_MAX && oldest !== undefined) answers.delete(oldest)
 }
 
-/** Calls the action after this time, or later when the page can be seen again: a hidden page asks for nothing. */
+/** Calls the action after this time, or later when the page is visible again: a hidden page sends no requests. */
 export function whenVisible(ms: number, action: () => void): () => void {
   const shown = (): void => {
     if (document.hidden) return
@@ -124,7 +124,7 @@ export function whenVisible(ms: number, action: () => void): () => void {
   }
 }
 
-/** Whether the page has been hidden for this time. False as soon as it can be seen. */
+/** Whether the page has been hidden for this time. False as soon as it is visible. */
 export function useAway(ms: number): boolean {
   const [isAway, setAway] = useState(false)
   useEffect(() => {
@@ -144,7 +144,7 @@ export function useAway(ms: number): boolean {
   return isAway
 }
 
-/** Whether something has lasted for this time. */
+/** Whether a condition has held for this time. */
 export function useLate(isActive: boolean, ms: number): boolean {
   const [isLate, setLate] = useState(false)
   useEffect(() => {
@@ -159,8 +159,8 @@ interface Named {
 }
 
 /**
- * The costly columns of a list, for the rows that can be seen, as long as they can be seen. Returns what is known by name, and the
- * function that takes the visible rows.
+ * Polls the expensive columns of a list for the visible rows. Returns the known values by name, and the function that sets the visible
+ * rows.
  */
 export function useFigures<T extends Named>(path: string): [ReadonlyMap<string, T>, (rows: readonly Named[]) => void] {
   const [figures, setFigures] = useState<ReadonlyMap<string, T>>(new Map())

@@ -1,4 +1,4 @@
-/** Deletes the old records of a topic: for a disk that is nearly full. The server computes the plan, which is shown first. */
+/** Deletes the old records of a topic, to free disk space. The server computes the plan, which is previewed first. */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { DeletionPlan } from '../api.ts'

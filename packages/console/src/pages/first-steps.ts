@@ -1,4 +1,4 @@
-/** What a new cluster's Overview shows: three steps that tick themselves off. */
+/** The Overview of a new cluster: three steps that are checked off automatically. */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { TopicFigures, TopicSummary } from '../api.ts'
@@ -12,12 +12,12 @@ import { SendRecordDialog } from './send-record.ts'
 
 const FIGURES_EVERY_MS = 2_000
 
-/** The steps stay until a record was seen, also when the first topic is there. */
+/** The steps remain until a record has been seen, even once the first topic exists. */
 export function isFirstVisit(topics: number): boolean {
   return topics === 0 || remembered('steps') === 'begun'
 }
 
-/** A record was seen, so nobody needs the steps any more. */
+/** A record has been seen, so the steps are no longer needed. */
 export function endFirstSteps(): void {
   if (remembered('steps') !== null) remember('steps', null)
 }

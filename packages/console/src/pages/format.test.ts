@@ -4,13 +4,13 @@ import { Format, ottlaCommand, shellWord } from './format.ts'
 
 const format = new Format({ language: 'en', isUtc: true })
 
-test('times have each part, in the zone of the page', () => {
+test('formats times with all components, in the time zone of the page', () => {
   assert.equal(format.time(1_767_225_600_007), '2026-01-01 00:00:00.007')
   assert.equal(format.zone(0), 'UTC')
   assert.equal(format.time(-1), '–')
 })
 
-test('sizes and spans have the largest unit that fits', () => {
+test('formats sizes and durations with the largest unit that fits', () => {
   assert.equal(format.bytes(0), '0\u00a0B')
   assert.equal(format.bytes(1_536), '1.5\u00a0KiB')
   assert.equal(format.bytes(null), '–')
@@ -19,14 +19,14 @@ test('sizes and spans have the largest unit that fits', () => {
   assert.equal(format.ago(1_000, 301_000), '5 minutes ago')
 })
 
-test('a shell reads an argument as it is', () => {
+test('quotes an argument so that a shell reads it unchanged', () => {
   assert.equal(shellWord('orders'), 'orders')
   assert.equal(shellWord("it's $HOME"), `'it'\\''s $HOME'`)
   const hostile = "a\x1b[201~\n\\'\u202e"
   assert.equal(shellWord(hostile), "$'a\\u001b[201~\\u000a\\\\\\'\\u202e'")
 })
 
-test('a command takes a name that begins as an option for a name', () => {
+test('places a name that begins like an option after --', () => {
   assert.equal(ottlaCommand('topic delete', 'orders'), 'ottla topic delete orders')
   assert.equal(ottlaCommand('topic alter', 'orders', '--set a=b'), 'ottla topic alter orders --set a=b')
   assert.equal(ottlaCommand('topic alter', '--all', '--set a=b'), 'ottla topic alter --set a=b -- --all')

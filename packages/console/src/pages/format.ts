@@ -1,4 +1,4 @@
-/** Writes numbers, sizes and times as people read them, in the language and the time zone of the page. */
+/** Formats numbers, sizes and times for display, in the language and the time zone of the page. */
 
 const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 const SPANS = [
@@ -47,7 +47,7 @@ export class Format {
     return `${this.#short.format(value / 1024 ** unit)}\u00a0${BYTE_UNITS[unit]}`
   }
 
-  /** In a second. */
+  /** Formats a rate per second. */
   rate(value: number | null | undefined): string {
     if (value == null) return NOTHING
     return value > 0 && value < 10 ? this.#short.format(value) : this.count(Math.round(value))
@@ -88,7 +88,7 @@ export class Format {
     return this.time(ms).slice(11, 16)
   }
 
-  /** `UTC` or `UTC+1`: stands wherever a time does. */
+  /** `UTC` or `UTC+1`: shown next to every time. */
   zone(nowMs: number): string {
     if (this.isUtc) return 'UTC'
     const name = this.#zones.formatToParts(nowMs).find(({ type }) => type === 'timeZoneName')?.value ?? ''
@@ -96,10 +96,10 @@ export class Format {
   }
 }
 
-/** A terminal would obey them when somebody pastes the command. Any client may name a group. */
+/** A terminal would interpret these control characters when the command is pasted. Any client can choose a group's name. */
 const CONTROL_CHARACTERS = /[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu
 
-/** An argument of a command as a shell reads it. */
+/** Quotes an argument for a shell. */
 export function shellWord(text: string): string {
   if (/^[\w@%+=:,./-]+$/.test(text)) return text
   const escaped = text
@@ -108,7 +108,7 @@ export function shellWord(text: string): string {
   return text.search(CONTROL_CHARACTERS) < 0 ? `'${text.replaceAll("'", "'\\''")}'` : `$'${escaped}'`
 }
 
-/** `action` is as `topic delete`, and `name` that of a topic or a group. One that begins as an option does stands behind `--`. */
+/** `action` is for example `topic delete`, and `name` is a topic or a group. A name that begins like an option is placed after `--`. */
 export function ottlaCommand(action: string, name: string, options = ''): string {
   const word = shellWord(name)
   const parts = name.startsWith('-') ? [action, options, '--', word] : [action, word, options]

@@ -1,4 +1,4 @@
-/** A consumer group: its lag over time, where each partition stands, and its members. */
+/** A consumer group: its lag over time, its offset in each partition, and its members. */
 import { h, type JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { Group, GroupOffset, LagHistory } from '../api.ts'
@@ -17,7 +17,7 @@ import { usePageTitle } from './title.ts'
 
 const GROUP_EVERY_MS = 3_000
 const HISTORY_EVERY_MS = 10_000
-/** More lines cannot be told apart. */
+/** More lines than this are indistinguishable. */
 const LINES_MAX = 6
 const TABLE_ROWS_MAX = 30
 
@@ -101,7 +101,7 @@ function LagChart({ name }: { name: string }): JSX.Element {
   )
 }
 
-/** A group that is new, or a broker, knows less than an hour. */
+/** A new group, or a new broker, has less than an hour of history. */
 function knownPart(history: LagHistory): LagHistory {
   const first = totalLag(history).findIndex((lag) => lag !== null)
   if (first < 0) return { timesMs: [], partitions: [] }
@@ -109,7 +109,7 @@ function knownPart(history: LagHistory): LagHistory {
   return { timesMs: history.timesMs.slice(first), partitions }
 }
 
-/** The partitions that were furthest behind, the worst first. */
+/** The partitions with the highest lag, in descending order. */
 function worstLines({ partitions }: LagHistory): Line[] {
   const ranked = partitions.map(({ topic, partition, lag }) => ({
     name: `${topic} · ${partition}`,
@@ -119,7 +119,7 @@ function worstLines({ partitions }: LagHistory): Line[] {
   return ranked.toSorted((a, b) => b.highest - a.highest).slice(0, LINES_MAX)
 }
 
-/** The chart for those who cannot see it. */
+/** The chart as a table, for screen readers. */
 function HistoryTable({
   history,
   format,
@@ -238,7 +238,7 @@ function Offsets({ group }: { group: Group }): JSX.Element {
   })
 }
 
-/** Of a share group, whose members share the partitions. */
+/** For a share group, whose members share partitions. */
 function inFlightColumns({ t, format }: Pick<ReturnType<typeof useConsole>, 't' | 'format'>): Column<GroupOffset>[] {
   return (['locked', 'waiting', 'delayed', 'archived'] as const).map((id) => ({
     id,

@@ -1,4 +1,4 @@
-/** A JSON value as a tree. A field leads to the records that have the same, and can become a column of the list. */
+/** A JSON value as a tree. Each field links to the records with the same value, and can become a column of the list. */
 
 import { childrenOf, type JsonNode, sizeText } from '@ottla/insight/json-text'
 import { h, type JSX } from 'preact'
@@ -7,14 +7,14 @@ import { useConsole } from './console-context.ts'
 import { Icon } from './parts.ts'
 
 const CHILDREN_SHOWN_MAX = 100
-/** Deeper and longer parts of a tree are closed at first. */
+/** Deeper and longer subtrees are initially collapsed. */
 const OPEN_DEPTH_MAX = 3
 const OPEN_CHILDREN_MAX = 30
 const OPEN_SIBLINGS_MAX = 10
 
-/** A field is named by its path, as `customer.id`. */
+/** A field is identified by its path, such as `customer.id`. */
 export interface FieldActions {
-  /** The address of a search for `customer.id=17`. */
+  /** The URL of a search for `customer.id=17`. */
   readonly findSame?: (field: string) => string
   readonly addColumn?: (path: string) => void
 }
@@ -31,7 +31,7 @@ interface NodeProps {
   readonly actions: FieldActions
 }
 
-/** Only what is open is in the page, so a value of a megabyte costs no more than what can be seen of it. */
+/** Only expanded nodes are in the DOM, so a one-megabyte value costs no more than its visible part. */
 function Node({ node, path, siblings, actions }: NodeProps): JSX.Element {
   const { t } = useConsole()
   const children = childrenOf(node)

@@ -1,4 +1,4 @@
-/** Values over time as lines. The arrows move through the times; the legend has the values of the chosen one. */
+/** A line chart of values over time. The arrow keys select a time, and the legend shows its values. */
 import { h, type JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { useConsole } from './console-context.ts'
@@ -13,7 +13,7 @@ const MARGIN = { top: 10, right: 12, bottom: 24, left: 56 }
 const TIME_LABEL_WIDTH = 90
 const WIDTH_FIRST = 720
 
-/** A line as small as a word, without axes. */
+/** A sparkline: a word-sized chart without axes. */
 export function Spark({ values }: { values: readonly (number | null)[] }): JSX.Element | null {
   const known = values.filter((value) => value !== null)
   if (known.length < 2) return null
@@ -103,7 +103,7 @@ export function LineChart({ label, timesMs, lines }: LineChartProps): JSX.Elemen
             format.clock(timesMs[index]!),
           ),
         ),
-        // The first line is the worst, so it lies on top.
+        // The first line is the worst, so it is drawn on top.
         lines
           .map(({ name, values }, index) =>
             h('path', { key: name, class: `line line-${index}`, d: pathOf(values, x, y) }),
@@ -150,7 +150,7 @@ function pathOf(
   return path
 }
 
-/** The middle line has a round number, too. */
+/** The middle grid line gets a round number too. */
 export function niceCeiling(value: number): number {
   const power = 10 ** Math.floor(Math.log10(value))
   const step = [1, 1.2, 1.6, 2, 3, 4, 6, 8, 10].find((factor) => factor * power >= value) ?? 10

@@ -2,6 +2,6 @@
 import { h, render } from 'preact'
 import { App } from './app.ts'
 
-// From here on the address of the page changes without loading it, and relative addresses must not change with it.
+// From here on the page's URL changes without reloads, and relative URLs must not change with it.
 document.querySelector('base')!.href = document.baseURI
 render(h(App, {}), document.getElementById('app')!)

@@ -1,4 +1,4 @@
-/** Moves the committed offsets of a group. The server computes the plan, which is shown before anything changes. */
+/** Resets the committed offsets of a group. The server computes the plan, which is previewed before anything changes. */
 import { h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { Group, OffsetMove, OffsetPlan } from '../api.ts'
@@ -12,7 +12,7 @@ import { Choice, Failure, Field, Icon, inputOf } from './parts.ts'
 type Target = 'start' | 'end' | 'time' | 'offset'
 
 interface Draft {
-  /** Empty for all. */
+  /** Empty means all. */
   readonly topic: string
   readonly partition: string
   readonly target: Target
@@ -33,7 +33,7 @@ export function MoveOffsetsDialog({
 }): JSX.Element {
   const { t, format } = useConsole()
   const [draft, setDraft] = useState<Draft>(() => {
-    // People know the hour, and seven parts of a time are much to type.
+    // Prefilled, because users know the hour, and typing all seven parts of a time is tedious.
     const time = `${format.time(nowMs()).slice(0, 13).replace(' ', 'T')}:00`
     return { topic: '', partition: '', target: 'start', time, offset: '' }
   })
@@ -43,7 +43,7 @@ export function MoveOffsetsDialog({
   const topics = [...new Set(group.offsets.map(({ topic }) => topic))]
   const run = async (): Promise<string> => {
     try {
-      // What was shown, and nothing else.
+      // Applies exactly the previewed plan.
       await askJson(apiPath('groups', group.name, 'offsets'), { method: 'POST', body: { plan } })
     } catch (error) {
       renew()
@@ -146,7 +146,7 @@ interface PlanState {
 }
 
 interface ShownPlan extends PlanState {
-  /** Whether this is the plan of the move, and not yet that of the one before it. */
+  /** Whether the plan belongs to the current request rather than the previous one. */
   readonly isCurrent: boolean
   renew(): void
 }
@@ -186,7 +186,7 @@ function Plan({ plan }: { plan: OffsetPlan }): JSX.Element {
   const beyond = plan.filter(({ isBeyond }) => isBeyond === true)
   const skipped = beyond.reduce((sum, { old, new: next }) => sum + Math.max(0, next - (old ?? next)), 0)
   const change = ({ old, new: next, isBeyond = false }: OffsetPlan[number]): string => {
-    // An offset that was beyond the end comes back to it: there is nothing to read again.
+    // An offset beyond the end is reset to the end, so nothing is replayed.
     if (old === null || (isBeyond && next < old)) return ''
     if (old === next) return t.unchanged
     return next < old ? t.readAgain(format.count(old - next)) : t.skips(format.count(next - old))

@@ -17,7 +17,7 @@ interface Draft {
   readonly kept: string
 }
 
-/** `stays`: the page that is open does not change. */
+/** `stays`: remain on the current page afterwards. */
 export function NewTopicDialog({ onClose, stays = false }: { onClose: () => void; stays?: boolean }): JSX.Element {
   const { t, go, format } = useConsole()
   const [draft, setDraft] = useState<Draft>({ name: '', partitions: '', kept: '' })

@@ -1,4 +1,4 @@
-/** The first page: whether all is well, and if not, what to do; the traffic; the groups that are furthest behind. */
+/** The first page: the health of the cluster with remedies for its problems, the traffic, and the groups with the highest lag. */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ClusterOverview, GroupSummary, GroupsBehind, MirrorSummary, Problem, TopicSummary } from '../api.ts'
@@ -18,9 +18,9 @@ import { usePageTitle } from './title.ts'
 const GROUPS_EVERY_MS = 5_000
 const MIRRORS_EVERY_MS = 30_000
 const TOPICS_ASKED_MAX = 100
-/** A step ticks itself off soon. */
+/** Polls faster, so that a completed step is checked off promptly. */
 const TOPICS_EVERY_MS = 2_000
-/** Five minutes of answers. */
+/** Five minutes of samples. */
 const RATES_MAX = 60
 const TREND_VALUES_MIN = 6
 const DISK_SHARE_LOW = 0.15
@@ -30,10 +30,10 @@ export function OverviewPage(): JSX.Element | null {
   const { data: groups, failure } = useData<GroupsBehind>('groups-behind', GROUPS_EVERY_MS)
   const count = cluster?.topics ?? null
   const isFirst = count !== null && isFirstVisit(count)
-  // The names of thousands of topics would be a megabyte for an example.
+  // Fetching thousands of topic names just for an example would cost a megabyte.
   const isAsked = isFirst || (count !== null && count <= TOPICS_ASKED_MAX)
   const topics = useData<readonly TopicSummary[]>(isAsked ? 'topics' : null, isFirst ? TOPICS_EVERY_MS : 0).data
-  // A user without rights for the cluster gets no answer, and sees no copies.
+  // A user without permissions on the cluster gets no result, and sees no mirrors.
   const { data: mirrors } = useData<readonly MirrorSummary[]>('mirrors', MIRRORS_EVERY_MS)
   usePageTitle(t.overview)
   const rates = useRateHistory(cluster)
@@ -41,7 +41,7 @@ export function OverviewPage(): JSX.Element | null {
   return h(
     'div',
     { class: 'page overview' },
-    // The frame says since when there is no answer.
+    // The frame shows since when the broker has not responded.
     isOld ? null : h(Health, { problems: cluster.problems, groups: failure === null ? groups : failure }),
     isFirst ? h(FirstSteps, { topics: topics ?? [] }) : h(Tiles, { cluster, groups, rates }),
     h(
@@ -56,11 +56,11 @@ export function OverviewPage(): JSX.Element | null {
 
 interface HealthProps {
   readonly problems: readonly Problem[]
-  /** Null while the first answer is awaited. */
+  /** Null until the first response. */
   readonly groups: GroupsBehind | HttpError | null
 }
 
-/** All is well if everything was asked, and has answered. */
+/** The cluster is reported healthy only if everything was queried and has responded. */
 function Health({ problems, groups }: HealthProps): JSX.Element {
   const { t } = useConsole()
   if (problems.length === 0) {
@@ -98,7 +98,7 @@ function Health({ problems, groups }: HealthProps): JSX.Element {
   )
 }
 
-/** Null if all groups keep up. */
+/** Null if no group is lagging. */
 function doubtOf(groups: HealthProps['groups'], t: Texts): string | null {
   if (groups === null) return t.groupsAsked
   if (groups instanceof HttpError) return t.groupsSilent

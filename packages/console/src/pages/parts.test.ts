@@ -6,7 +6,7 @@ import { problemText } from './problem-text.ts'
 import { english } from './texts-en.ts'
 import { chinese } from './texts-zh.ts'
 
-test('what the server says in English is said in the language of the page, where it has a code', () => {
+test('translates server messages that have a code into the language of the page', () => {
   const refused = new HttpError('Not authorized to read "a"', { status: 403, code: 'TOPIC_AUTHORIZATION_FAILED' })
   assert.equal(failureText(refused, english), 'Not authorized to read "a" (TOPIC_AUTHORIZATION_FAILED)')
   assert.equal(failureText(refused, chinese), '你没有访问此主题的权限。 (TOPIC_AUTHORIZATION_FAILED)')

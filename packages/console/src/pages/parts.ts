@@ -1,4 +1,4 @@
-/** Small parts that every page uses. */
+/** Small components that every page uses. */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useEffect, useId, useRef, useState } from 'preact/hooks'
 import type { HttpError } from './api-client.ts'
@@ -6,7 +6,7 @@ import { after, copyText } from './browser.ts'
 import { useConsole } from './console-context.ts'
 import type { Texts } from './texts-en.ts'
 
-/** Lines in a square of 16. */
+/** Icon paths in a 16 × 16 box. */
 const ICONS = {
   overview: 'M2.5 8.5 8 3l5.5 5.5M4 7.5V13h8V7.5',
   topics: 'M3 4h10M3 8h10M3 12h10',
@@ -45,12 +45,12 @@ export function Icon({ name, label }: { name: IconName; label?: string }): JSX.E
 
 export interface CopyProps {
   readonly text: string | (() => string)
-  /** What is copied, if it is not what stands beside the button. */
+  /** The text to copy, if it differs from the text next to the button. */
   readonly title?: string
   readonly icon?: IconName
 }
 
-/** Copies a text, and says so on the button. */
+/** Copies a text, and confirms it on the button. */
 export function Copy({ text, title, icon = 'copy' }: CopyProps): JSX.Element {
   const { t, say } = useConsole()
   const [done, setDone] = useState(false)
@@ -68,7 +68,7 @@ export function Copy({ text, title, icon = 'copy' }: CopyProps): JSX.Element {
   )
 }
 
-/** A command or a program to copy. */
+/** A command or code sample to copy. */
 export function Code({ text, label }: { text: string; label?: string }): JSX.Element {
   return h(
     'div',
@@ -85,7 +85,7 @@ export function Failure({ failure, retry }: { failure: HttpError; retry?: () => 
     { class: 'failure', role: 'alert' },
     h(Icon, { name: 'bad' }),
     h('span', null, failureText(failure, t)),
-    // What is wrong with the request is wrong the next time, too.
+    // An invalid request would fail again.
     retry === undefined || failure.status === 400 ? null : h('button', { type: 'button', onClick: retry }, t.tryAgain),
   )
 }
@@ -97,7 +97,7 @@ export function failureText({ message, status, code }: HttpError, t: Pick<Texts,
   return text.includes(code) ? text : `${text} (${code})`
 }
 
-/** What a page shows instead of a list: `null` while the first answer is awaited. */
+/** What a page shows instead of a list: `null` until the first response. */
 export function Waiting({ failure, retry }: { failure: HttpError | null; retry: () => void }): JSX.Element {
   const { t } = useConsole()
   if (failure !== null) return h(Failure, { failure, retry })
@@ -134,7 +134,7 @@ export function Tabs({
   )
 }
 
-/** One of a few values, all visible. */
+/** A choice among a few values, all visible. */
 export function Choice<Value extends string>(props: {
   readonly label: string
   readonly value: Value
@@ -183,7 +183,7 @@ export function Dialog(props: {
   const id = useId()
   const element = useRef<HTMLDialogElement>(null)
   useEffect(() => {
-    // A dialog that opens for the first time has no element outside of it in the order of the keyboard.
+    // A modal dialog excludes all outside elements from the tab order.
     element.current?.showModal()
     element.current?.querySelector<HTMLElement>('form :is(input:not([type="radio"]), select, textarea)')?.focus()
   }, [])
@@ -222,12 +222,12 @@ export function Field({
   )
 }
 
-/** The text in the field that has sent the event. */
+/** The value of the input that fired the event. */
 export function inputOf(event: Event): string {
   return (event.currentTarget as HTMLInputElement | HTMLSelectElement | HTMLTextAreaElement).value
 }
 
-/** A small menu below a button. Escape closes it, and so do its own buttons and whatever happens elsewhere. */
+/** A small menu below a button. It closes on Escape, on a click of one of its buttons, and on any interaction elsewhere. */
 export function Popup({
   title,
   icon,

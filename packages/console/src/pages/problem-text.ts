@@ -1,4 +1,4 @@
-/** What is wrong with the cluster, in the language of the page. */
+/** The problems of the cluster, in the language of the page. */
 import type { ClusterOverview, Problem, ProblemCode } from '../api.ts'
 import type { Texts } from './texts-en.ts'
 
@@ -6,12 +6,12 @@ export function problemText({ message, advice, code, values }: Problem, t: Texts
   return t.problems[code]?.(values) ?? { message, advice }
 }
 
-/** The ids of brokers that the cluster does not list any more. */
+/** The ids of brokers that the cluster no longer lists. */
 export function missingBrokers(cluster: Pick<ClusterOverview, 'problems'>): number[] {
   return brokersOf(cluster, 'brokers-missing')
 }
 
-/** The ids of brokers that the cluster lists, and that do not answer. */
+/** The ids of brokers that the cluster lists, but that do not respond. */
 export function silentBrokers(cluster: Pick<ClusterOverview, 'problems'>): number[] {
   return brokersOf(cluster, 'brokers-silent')
 }

@@ -1,4 +1,4 @@
-/** The bar above the records: where to begin, which partition, what to find; live view and download. On a phone it is a sheet. */
+/** The toolbar above the records: start position, partition, search, live view and download. On a phone it is a sheet. */
 import { h, type JSX } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
 import type { RecordRow } from '../api.ts'
@@ -10,12 +10,12 @@ import { PARTS, type Part, type RecordQuery } from './record-query.ts'
 import { wholeRecords } from './whole-records.ts'
 
 const SAVING_MS_MAX = 60_000
-/** The last searches in a topic are offered again. */
+/** The most recent searches in a topic are offered as suggestions. */
 const SEARCHES_MAX = 8
 
 export interface RecordBarProps {
   readonly topic: string
-  /** How many there are; 0 while it is not known. */
+  /** The number of partitions; 0 while unknown. */
   readonly partitions: number
   readonly query: RecordQuery
   readonly isLive: boolean
@@ -80,7 +80,7 @@ export function RecordBar({ topic, partitions, query, isLive, rows, show }: Reco
           ...(part === 'field' ? { pattern: '[^=]+=.*', title: t.fieldForm } : {}),
         },
         onInput: (event: Event) => setText(inputOf(event)),
-        // The cross in the field empties it: that ends the search as well.
+        // The input's clear button also ends the search.
         onSearch: (event: Event) => {
           if ((event.currentTarget as HTMLInputElement).value === '' && query.text !== '') show({ ...query, text: '' })
         },
@@ -156,14 +156,14 @@ function Start({ query, show }: Pick<RecordBarProps, 'query' | 'show'>): JSX.Ele
   )
 }
 
-/** The properties of a field that shows `given` until the user types. The typed text stays when the page is drawn again. */
+/** The props of an input that shows `given` until the user types. The typed text survives a re-render. */
 function useTyped(given: string): { value: string; onInput: (event: Event) => void } {
   const [value, setValue] = useState(given)
   useLayoutEffect(() => setValue(given), [given])
   return { value, onInput: (event) => setValue(inputOf(event)) }
 }
 
-/** Saves what was found. Records that the list has cut are fetched whole first. */
+/** Saves the search results. Records that are truncated in the list are fetched in full first. */
 function Download({ topic, rows }: { topic: string; rows: readonly RecordRow[] }): JSX.Element {
   const { t, format, say } = useConsole()
   const save = async (form: 'jsonl' | 'csv'): Promise<void> => {
@@ -192,6 +192,6 @@ function saveFile(name: string, text: string): void {
   const url = URL.createObjectURL(new Blob([text]))
   const link = Object.assign(document.createElement('a'), { href: url, download: name })
   link.click()
-  // The browser reads it after this click.
+  // The browser reads the blob after this click.
   after(SAVING_MS_MAX, () => URL.revokeObjectURL(url))
 }

@@ -1,4 +1,4 @@
-/** The record that is open: all of its key, value and headers, a link to it, and sending it again. */
+/** The open record: its full key, value and headers, a link to it, and the resend action. */
 import { h, type JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { RecordRow } from '../api.ts'
@@ -12,13 +12,13 @@ import { placeName, type RecordPlace } from './record-query.ts'
 import { canSendAgain, SendRecordDialog } from './send-record.ts'
 import { isOutdated } from './whole-records.ts'
 
-/** Larger values open on request. */
+/** Larger values are loaded on request. */
 const BYTES_AT_ONCE_MAX = 256 * 1024
 
 export interface RecordDetailProps {
   readonly topic: string
   readonly place: RecordPlace
-  /** The record as the list has it: it may be cut. */
+  /** The record as it is in the list, possibly truncated. */
   readonly row: RecordRow | null
   readonly onClose: () => void
   readonly onSent: () => void
@@ -41,7 +41,7 @@ export function RecordDetail({ topic, place, row, onClose, onSent, addColumn }: 
     if (name !== '') heading.current?.focus({ preventScroll: true })
   }, [name])
   const sendAgain = (): void => {
-    // The dialog needs all of a value that opens on request.
+    // The dialog needs the full value, even if it is otherwise loaded on request.
     setWanted(true)
     setSending(true)
   }
@@ -95,7 +95,7 @@ export function RecordDetail({ topic, place, row, onClose, onSent, addColumn }: 
   )
 }
 
-/** Nothing but the end of its content is missing here. */
+/** Only the end of its content is missing here. */
 function isWholeElsewhere({ key, value, transaction }: RecordRow): boolean {
   return transaction === undefined && key.masked !== true && value.masked !== true
 }

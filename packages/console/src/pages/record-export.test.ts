@@ -19,7 +19,7 @@ const ROW: RecordRow = {
   headers: [{ name: 'trace', value: content('00ff', 'hex') }],
 }
 
-test('a spreadsheet takes no text for a formula', () => {
+test('escapes text that a spreadsheet would evaluate as a formula', () => {
   for (const text of ['=1+2', '+1', '-1', '@a', '\ta', '＝1+2', '＠a']) assert.equal(csvCell(text), `'${text}`)
   assert.equal(csvCell('\ra'), '"\'\ra"')
   assert.equal(csvCell('a=1'), 'a=1')
@@ -32,7 +32,7 @@ test('a spreadsheet takes no text for a formula', () => {
   assert.equal(csvCell('=A1,"b"'), '"\'=A1,""b"""')
 })
 
-test('null, an empty text and the text "null" differ in a table', () => {
+test('null, an empty string and the string "null" differ in CSV', () => {
   const cells = [content(null), content(''), content('null')].map((value) => {
     const [, line] = csvOf([{ ...ROW, value, headers: [] }], () => 'now').split('\r\n')
     return line
@@ -40,7 +40,7 @@ test('null, an empty text and the text "null" differ in a table', () => {
   assert.deepEqual(cells, ['2,4411,now,,,""', '2,4411,now,,"",""', '2,4411,now,,null,""'])
 })
 
-test('JSON lines keep each digit and each byte, in the form that ottla produce reads', () => {
+test('JSON Lines preserve every digit and byte, in the format that ottla produce reads', () => {
   assert.deepEqual(JSON.parse(jsonLine('orders', ROW)), {
     ...{ topic: 'orders', partition: 2, offset: 4_411, timestamp: 0, key: null },
     value: '{"id":9223372036854775807}',
@@ -48,7 +48,7 @@ test('JSON lines keep each digit and each byte, in the form that ottla produce r
   })
 })
 
-test('a value with a schema leaves the page with its own bytes, and a table has what is shown', () => {
+test('a value with a schema is exported with its raw bytes, and CSV contains the displayed text', () => {
   const value: Content = { ...content('{"id":5}', 'avro'), schemaId: 1, original: 'AAAAAAEK' }
   const row = { ...ROW, value, headers: [] }
   assert.deepEqual(JSON.parse(jsonLine('orders', row)).value, { base64: 'AAAAAAEK' })
@@ -61,13 +61,13 @@ test('a value with a schema leaves the page with its own bytes, and a table has 
   assert.equal(canSendAgain({ ...row, key: { ...content('***'), masked: true } }), false)
 })
 
-test('a record of an aborted transaction is in no download, and is not sent again', async () => {
+test('a record of an aborted transaction is neither downloaded nor resent', async () => {
   const aborted = { ...ROW, offset: 4_412, transaction: 'aborted' } as const
   assert.deepEqual(await wholeRecords('orders', [ROW, aborted]), [ROW])
   assert.deepEqual([canSendAgain(ROW), canSendAgain(aborted)], [true, false])
 })
 
-test('a record that is sent again stays in its partition, unless its topic or key is another one', () => {
+test('a resent record stays in its partition, unless its topic or key has changed', () => {
   const row = { ...ROW, key: content('customer-17') }
   const own = (target: string, key: string) => ownPartition(row, { topic: 'orders', target, key: { text: key } })
   assert.equal(own('orders', 'customer-17'), '2')
@@ -81,7 +81,7 @@ test('bytes are shown sixteen in a row', () => {
   assert.match(lines[1]!, /^000010 {2}4f 74 74 6c 61 +Ottla$/)
 })
 
-test('a value that is full of spaces is written at once', { timeout: 5_000 }, () => {
+test('exports a value full of spaces quickly', { timeout: 5_000 }, () => {
   const padded = 'x'.padEnd(1_000_000)
   assert.equal(csvCell(padded), padded)
   assert.equal(csvCell(`${' '.repeat(1_000_000)}=1+1`).slice(-5), "'=1+1")

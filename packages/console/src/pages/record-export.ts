@@ -1,7 +1,7 @@
-/** Writes found records as files: JSON lines, which `ottla produce --json` reads, and CSV. */
+/** Exports search results as files: JSON Lines, which `ottla produce --json` reads, and CSV. */
 import type { Content, RecordRow } from '../api.ts'
 
-/** In the form of `ottla consume --json`. The text of a value stays a text, so each digit stays. */
+/** In the format of `ottla consume --json`. A value remains a string, so every digit is preserved. */
 export function jsonLine(topic: string, row: RecordRow): string {
   const { partition, offset, timestampMs: timestamp } = row
   const headers = row.headers.map(({ name, value }) => ({ key: name, value: jsonContent(value) }))
@@ -11,7 +11,7 @@ export function jsonLine(topic: string, row: RecordRow): string {
 
 export function jsonContent(content: Content): string | null | { readonly base64: string } {
   if (content.as === 'null') return null
-  // What is shown of Avro is not what has to be sent.
+  // For Avro, the displayed text differs from the bytes to send.
   if (content.original !== undefined) return { base64: content.original }
   return content.as === 'hex' ? { base64: base64OfHex(content.text) } : content.text
 }
@@ -30,7 +30,7 @@ export function csvOf(rows: readonly RecordRow[], timeOf: (row: RecordRow) => st
     ]
     return cells.join(',')
   })
-  // Spreadsheets take a file without the mark for the code page of the machine.
+  // Without a byte order mark, spreadsheets assume the machine's code page.
   return `\ufeff${[names.join(','), ...lines].join('\r\n')}\r\n`
 }
 
@@ -39,12 +39,12 @@ function cellOf(content: Content): string {
 }
 
 /**
- * A spreadsheet would run a text that begins like a formula, also in the wide characters of Chinese keyboards. So it gets a leading
- * quote, also within the text behind what separates the cells on machines in much of Europe, and behind spaces and quotation marks, which
- * these take away. An empty text is `""`, null is nothing.
+ * A spreadsheet would evaluate a text that begins like a formula, even in the full-width characters of Chinese keyboards. So such a text
+ * gets a leading quote. So does a formula within the text after the cell separator used in much of Europe, and after the spaces and
+ * quotation marks that those spreadsheets strip. An empty string is `""`; null is an empty cell.
  */
 export function csvCell(text: string): string {
-  // It looks for the sign first: records of a fixed length end with thousands of spaces.
+  // Searches for the formula character first, because fixed-length records can end with thousands of spaces.
   const safe = text.replaceAll(/^(?=[\t\r\n])|(?=[=+\-@＝＋－＠])(?<=(?:^|[;\t\r\n])[\s"']*)/g, "'")
   return safe === '' || /[",\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe
 }

@@ -1,4 +1,4 @@
-/** What a page of records shows, as it stands in the address. The names are those of the API (api.ts). */
+/** The query of a records page, as encoded in the URL. The names are those of the API (api.ts). */
 
 export const PARTS = ['search', 'key', 'value', 'header', 'field', 'exactKey'] as const
 export type Part = (typeof PARTS)[number]
@@ -6,9 +6,9 @@ export type Part = (typeof PARTS)[number]
 export interface RecordQuery {
   /** As in the API: `newest`, `oldest`, `time:MS`, `offset:N`. */
   readonly from: string
-  /** Empty: all. */
+  /** Empty means all. */
   readonly partition: string
-  /** Where the text has to be. */
+  /** The part of the record to search. */
   readonly part: Part
   readonly text: string
 }
@@ -23,7 +23,7 @@ export function recordQueryOf(query: URLSearchParams): RecordQuery {
   }
 }
 
-/** For the address of the page and for the API. What is as usual is left out. */
+/** For the page's URL and for the API. Default values are omitted. */
 export function queryEntries({ from, partition, part, text }: RecordQuery): Record<string, string> {
   return {
     ...(from === 'newest' ? {} : { from }),
@@ -37,7 +37,7 @@ export interface RecordPlace {
   readonly offset: number
 }
 
-/** `2-4411`, as the address names the record that is open. */
+/** `2-4411`, which identifies the open record in the URL. */
 export function placeName({ partition, offset }: RecordPlace): string {
   return `${partition}-${offset}`
 }

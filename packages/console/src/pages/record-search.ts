@@ -1,4 +1,4 @@
-/** Runs the search of a page: takes its lines as they come, stops it, and goes on where it ended. */
+/** Runs the search of a page: consumes its lines as they arrive, stops it, and resumes it. */
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import type { RecordLine, RecordRow, SearchEnd, SearchProgress } from '../api.ts'
 import { askLines, askRecords, HttpError, noAnswer } from './api-client.ts'
@@ -9,14 +9,14 @@ import { placeName } from './record-query.ts'
 
 export interface SearchState {
   readonly rows: readonly RecordRow[]
-  /** The rows are those of the last search, as this one has found nothing yet. */
+  /** The rows are from the previous search, because this one has no results yet. */
   readonly isOld: boolean
   readonly isRunning: boolean
-  /** All parts of the search together. */
+  /** The total over all requests of the search. */
   readonly read: number
   /** From 0 to 1. */
   readonly share: number
-  /** Where the search goes on, if it is stopped now. */
+  /** Where the search resumes if it is stopped now. */
   readonly cursor: string | null
   readonly end: {
     readonly reason: SearchEnd['reason'] | 'stopped'
@@ -36,12 +36,12 @@ const NOTHING: SearchState = {
   ...{ rows: [], isOld: false, isRunning: false },
   ...{ read: 0, share: 0, cursor: null, end: null, failure: null },
 }
-/** After a search has lost its connection. */
+/** The retry delay after a search has lost its connection. */
 const GO_ON_MS = 5_000
 
 interface Asked {
   readonly query: string
-  /** The fields that are columns. A change of them alone begins no new search. */
+  /** The fields that are shown as columns. Changing only these does not start a new search. */
   readonly columnQuery: string
 }
 
@@ -60,7 +60,7 @@ export function useRecordSearch(topic: string, { query, columnQuery }: Asked): R
       }
       const cursor = before.end?.cursor ?? null
       const begin = { ...(cursor === null ? NOTHING : before), isRunning: true, end: null, failure: null }
-      // The records of the last search stay until this one has something to show.
+      // The records of the previous search remain until this one has results.
       change((last) => ({ ...begin, rows: last.rows, isOld: cursor === null && last.rows.length > 0 }))
       let soFar: SearchState = begin
       try {
@@ -70,11 +70,11 @@ export function useRecordSearch(topic: string, { query, columnQuery }: Asked): R
           const next = soFar
           change(() => next)
         }
-        // Only the last line says that it is the last one.
+        // Only the `end` line marks the response as complete.
         if (soFar.end === null) throw noAnswer()
       } catch (error) {
         if (own.signal.aborted) return
-        // It goes on as if somebody had stopped it.
+        // The search resumes as if the user had stopped it.
         const end = soFar.end ?? { reason: 'stopped' as const, cursor: soFar.cursor }
         const failed = { ...soFar, isRunning: false, end, failure: asFailure(error) }
         change(() => failed)
@@ -119,7 +119,7 @@ function withLines(last: SearchState, lines: readonly RecordLine[], before: Sear
   }
 }
 
-/** A search that was stopped goes on from its last progress, so the records that came after it come twice. */
+/** A stopped search resumes from its last progress line, so the records after that line arrive twice. */
 function joined(shown: readonly RecordRow[], rows: readonly RecordRow[], before: SearchState): readonly RecordRow[] {
   if (before.end?.reason !== 'stopped') return [...shown, ...rows]
   const known = new Set(shown.map(placeName))
@@ -127,31 +127,30 @@ function joined(shown: readonly RecordRow[], rows: readonly RecordRow[], before:
 }
 
 export interface LiveView {
-  /** The server shows what arrives from now on. */
+  /** The server has started to stream new records. */
   readonly isOpen: boolean
   /** The newest first. */
   readonly rows: readonly RecordRow[]
-  /** Records that came during the pause. */
+  /** Records that arrived during the pause. */
   readonly waiting: number
   readonly isPaused: boolean
-  /** Records that the server left out, or that were too many for the pause. */
+  /** Records that the server skipped, or that overflowed the buffer during the pause. */
   readonly skipped: number
   readonly failure: HttpError | null
   pause(isPaused: boolean): void
 }
 
 export const LIVE_ROWS_MAX = 1_000
-/** Rows that jump more often cannot be read. */
+/** Rows that move more often are unreadable. */
 const DRAW_EVERY_MS = 250
-/** When the broker was stopped, or the connection has ended. */
+/** The reconnect delay after the broker has stopped or the connection has closed. */
 const OPEN_AGAIN_MS = 2_000
-/** A look at another tab does not end the view. */
+/** A brief switch to another tab does not close the view. */
 const HIDDEN_MS_MAX = 3_000
 
 /**
- * Shows records as they arrive. The list is drawn a few times in a second, however many there are. A view that nobody sees is closed,
- * because a browser opens at most six connections to a server, and other pages need them. It begins again when it is seen, or when its
- * pause ends.
+ * Shows records as they arrive. The list is rendered a few times per second, whatever the record rate. A hidden view is closed, because a
+ * browser opens at most six connections to a server, and other pages need them. It restarts when it becomes visible, or when it is resumed.
  */
 export function useLiveView(topic: string, query: string | null): LiveView {
   const [drawn, setDrawn] = useState({ rows: [] as readonly RecordRow[], waiting: 0, skipped: 0 })
@@ -163,7 +162,7 @@ export function useLiveView(topic: string, query: string | null): LiveView {
   const isClosed = useClosing(isPaused)
   useEffect(() => setPaused(false), [topic, query])
   useEffect(() => {
-    // What was shown stays.
+    // The rows already shown are retained.
     if (isClosed) return
     setDrawn({ rows: [], waiting: 0, skipped: 0 })
     setPaused(false)
@@ -199,7 +198,7 @@ export function useLiveView(topic: string, query: string | null): LiveView {
       else if (rows.length > 0 || skipped > 0) {
         came.current = { rows: [], skipped: 0 }
         setDrawn((last) => ({
-          // Records of several partitions do not come in the order of their time.
+          // Records of several partitions do not arrive in timestamp order.
           rows: [...rows.toReversed().sort((a, b) => b.timestampMs - a.timestampMs), ...last.rows].slice(
             0,
             LIVE_ROWS_MAX,
@@ -216,7 +215,7 @@ export function useLiveView(topic: string, query: string | null): LiveView {
   return { ...drawn, isOpen, isPaused, failure, pause: setPaused }
 }
 
-/** Whether the view is closed, because nobody sees it or has ended its pause since. */
+/** Whether the view was closed while hidden, and has not become visible or been resumed since. */
 function useClosing(isPaused: boolean): boolean {
   const isAway = useAway(HIDDEN_MS_MAX)
   const [isClosed, setClosed] = useState(false)
@@ -230,7 +229,7 @@ function useClosing(isPaused: boolean): boolean {
 interface Followed {
   readonly came: { current: { rows: RecordRow[]; skipped: number } }
   readonly signal: AbortSignal
-  /** Called when the server has begun. */
+  /** Called when the server has started the stream. */
   readonly opened: () => void
 }
 
@@ -253,11 +252,11 @@ async function follow(path: string, { came, signal, opened }: Followed): Promise
       now.skipped += tooMany
     }
   }
-  // A live view has no end.
+  // A live view never ends normally.
   throw noAnswer()
 }
 
-/** Each record once: the first page and the live view may both have it. */
+/** Deduplicates records: the first page and the live view may both contain one. */
 export function newestRows(live: readonly RecordRow[], found: readonly RecordRow[]): readonly RecordRow[] {
   if (live.length === 0) return found
   const known = new Set(live.map(placeName))
@@ -266,6 +265,6 @@ export function newestRows(live: readonly RecordRow[], found: readonly RecordRow
 
 function asFailure(error: unknown): HttpError {
   if (error instanceof HttpError) return error
-  // The browser's word for a connection that has ended in the middle of an answer.
+  // The browser's error for a connection that closed in the middle of a response.
   return new HttpError(error instanceof TypeError ? '' : String(error), { status: 0, code: null })
 }

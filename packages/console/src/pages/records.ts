@@ -1,4 +1,4 @@
-/** The records of a topic: newest first, searched, or as they arrive; and beside them the one that is open. */
+/** The records of a topic (newest first, search results, or live), with the open record beside them. */
 
 import { fieldText, type JsonNode, readJson, UNKNOWN_FIELD } from '@ottla/insight/json-text'
 import { h, type JSX } from 'preact'
@@ -20,7 +20,7 @@ import { originOf, SendAllDialog } from './send-all.ts'
 import { type Column, table } from './table.ts'
 
 const FIELDS_BESIDE_VALUE_MAX = 2
-/** Then people want to know what the search waits for. */
+/** After this time the page shows what the search is waiting for. */
 const LATE_MS = 2_000
 
 interface RecordsTabProps {
@@ -64,7 +64,7 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
     if (rows.some((row) => fields.some((path) => cellText(row, path) === UNKNOWN_FIELD))) again()
   }, [fields])
   useEffect(() => {
-    // The first page is read after the live view has begun, so no record is missing between them.
+    // The first page is read after the live view has started, so no record is missed between them.
     if (live.isOpen) again()
   }, [live.isOpen, again])
   const shownSent = useRef(sent)
@@ -121,7 +121,7 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
   )
 }
 
-/** When the record is closed, the keyboard goes on at its row. */
+/** When the record is closed, the keyboard focus returns to its row. */
 function useFocusBack(opened: string | null): void {
   const last = useRef<string | null>(null)
   useEffect(() => {
@@ -144,9 +144,9 @@ function useCloseByEscape(close: (() => void) | null): void {
 }
 
 interface ColumnContext extends Pick<ReturnType<typeof useConsole>, 't' | 'format'> {
-  /** A record is open beside the list, which has less room. */
+  /** A record is open beside the list, so the list is narrower. */
   readonly isSplit: boolean
-  /** Paths of JSON fields that are columns. */
+  /** Paths of the JSON fields that are shown as columns. */
   readonly fields: readonly string[]
   readonly setFields: (fields: readonly string[]) => void
 }
@@ -165,7 +165,7 @@ function columnsOf({ t, format, isSplit, fields, setFields }: ColumnContext): Co
     ...{ id: 'value', title: t.value, kind: 'code', phone: 'fact' },
     cell: (row) => h(ContentLine, { content: row.value }),
   }
-  // Fields take the room of the whole value.
+  // Field columns replace the value column.
   const hasValue = fields.length <= (isSplit ? 0 : FIELDS_BESIDE_VALUE_MAX)
   return [
     {
@@ -236,7 +236,7 @@ function useFieldColumns(topic: string): [readonly string[], (fields: readonly s
   return [fields, change]
 }
 
-/** What was read and found, Stop, and the reason of the end. */
+/** The status line: records read and found, the Stop button, and why the search ended. */
 interface SearchStatusProps {
   readonly topic: string
   readonly partitions: number
@@ -268,7 +268,7 @@ function SearchStatus({ topic, partitions, search, asked, isFiltered }: SearchSt
     { class: 'progress' },
     h('span', { role: 'status' }, end === null ? '' : `${counts} ${endText(search, t)}`),
     h('button', { type: 'button', class: 'quiet', onClick: search.again }, t.refresh),
-    // What people send again is what they have searched for, or what has failed.
+    // Users resend search results, or records that have failed.
     rows.length < 2 || !(isFiltered || originOf(topic) !== null)
       ? null
       : h(ChangeButton, { title: t.sendTheseAgain, quiet: true, onClick: () => setSending(true) }),

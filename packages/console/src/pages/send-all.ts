@@ -1,4 +1,4 @@
-/** Sends the records of a search to a topic: those of a dead-letter topic back to where they came from. The oldest goes first. */
+/** Resends the records of a search to a topic, oldest first: for example from a dead-letter topic back to its source. */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { NewRecord, RecordRow, SearchEnd, Topic } from '../api.ts'
@@ -13,13 +13,13 @@ import { bytesOfContent, canSendAgain } from './send-record.ts'
 import type { Texts } from './texts-en.ts'
 import { wholeRecords } from './whole-records.ts'
 
-/** More take too long for a page: the command is for them. */
+/** More records would take too long in a page; the command handles those. */
 const RECORDS_MAX = 10_000
 const PAGE_RECORDS = 1_000
-/** Long values are loaded for so many records at a time. */
+/** Long values are loaded for this many records at a time. */
 const LOADED_MAX = 8
 
-/** `orders.dead-letter` has records of `orders` that failed. Null for other topics. */
+/** `orders.dead-letter` contains the failed records of `orders`. Returns null for other topics. */
 export function originOf(topic: string): string | null {
   return /^(.+)[._-](?:dead[._-]?letters?|dlq|dlt|errors?|retry)$/i.exec(topic)?.[1] ?? null
 }
@@ -37,14 +37,14 @@ export function SendAllDialog({ topic, partitions, search, asked, onClose }: Sen
   const { t, format } = useConsole()
   const { rows, end } = search
   const [target, setTarget] = useState(originOf(topic) ?? topic)
-  // The list may have only the newest, and who sends these first changes the order. So somebody has to choose.
+  // The list may contain only the newest records, and sending these first would change the order. So the user must choose.
   const [scope, setScope] = useState<'shown' | 'all' | null>(end?.cursor == null ? 'shown' : null)
   const [skipsSent, setSkipsSent] = useState(true)
   const [progress, setProgress] = useState({ sent: 0, all: 0 })
   const before = sentBefore(topic, target)
   const run = async (): Promise<string> => {
     const found = scope === 'all' ? await allFound({ topic, asked, t }) : inOrder(rows, asked)
-    // An earlier attempt may have ended half-way.
+    // An earlier attempt may have stopped partway.
     const names = new Set(sentBefore(topic, target).names)
     const wanted = found.filter((row) => !skipsSent || !names.has(nameOf(row)))
     const keepsPartition = target === topic || (await partitionsOf(target)) === partitions
@@ -102,7 +102,7 @@ export function SendAllDialog({ topic, partitions, search, asked, onClose }: Sen
   )
 }
 
-/** The server gives records in the order in which they arrived, or the other way round. */
+/** The server returns records in arrival order, or in reverse. */
 function inOrder(rows: readonly RecordRow[], asked: string): readonly RecordRow[] {
   return new URLSearchParams(asked).has('from') ? rows : rows.toReversed()
 }
@@ -139,12 +139,12 @@ function newRecordOf({ partition, key, value, headers }: RecordRow, keepsPartiti
   }
 }
 
-/** With its time, as the topic may be created again. */
+/** Includes the timestamp, because the topic may be recreated. */
 function nameOf({ partition, offset, timestampMs }: RecordRow): string {
   return `${partition}-${offset}-${timestampMs}`
 }
 
-/** What this browser has sent from this topic to that one, so that nobody sends it a second time by mistake. */
+/** The records that this browser has resent from this topic to that one, so that the user does not resend them twice by mistake. */
 function sentBefore(topic: string, target: string): { readonly atMs: number; readonly names: ReadonlySet<string> } {
   const [to, atMs, ...names] = rememberedList(`sent.${topic}`)
   return to === target ? { atMs: Number(atMs), names: new Set(names) } : { atMs: 0, names: new Set() }

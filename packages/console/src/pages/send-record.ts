@@ -1,4 +1,4 @@
-/** Sends a record: a new one, or one that is there again, changed or not, to any topic. */
+/** Sends a record to any topic: a new one, or a copy of an existing one, edited or not. */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Bytes, Content, NewRecord, RecordPlace, RecordRow } from '../api.ts'
@@ -21,7 +21,7 @@ interface Draft {
 
 const NULL: Draft = { form: 'null', text: '' }
 
-/** Only where the page has the very bytes, and not for a record that was taken back with its transaction. */
+/** Only if the page has the exact bytes, and not for a record of an aborted transaction. */
 export function canSendAgain({ key, value, headers, moreHeaders, transaction }: RecordRow): boolean {
   if (transaction !== undefined || moreHeaders !== undefined) return false
   const isExact = ({ as, cut, masked, original }: Content): boolean =>
@@ -39,7 +39,7 @@ interface SendRecordDialogProps {
 export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordDialogProps): JSX.Element {
   const { t, format } = useConsole()
   const [target, setTarget] = useState(topic)
-  // Null until somebody chooses one.
+  // Null until the user chooses one.
   const [chosen, setChosen] = useState<string | null>(null)
   const [key, setKey] = useState<Draft>(record === undefined ? NULL : draftOf(record.key))
   const [value, setValue] = useState<Draft>(record === undefined ? { form: 'text', text: '' } : draftOf(record.value))
@@ -98,8 +98,8 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
 }
 
 /**
- * The partition where the record is, for the same topic and key. Many clients compute the partition in another way than the console, so
- * by the key it could come elsewhere: before older records of its key, or as a tombstone that deletes nothing.
+ * The record's original partition, if the topic and key are unchanged. Many clients use a different partitioner than the console, so
+ * partitioning by key could send it elsewhere: ahead of older records of its key, or as a tombstone that deletes nothing.
  */
 export function ownPartition(
   { partition, key }: RecordRow,
@@ -150,12 +150,12 @@ function DraftField({ title, draft, change, rows, hint }: DraftFieldProps): JSX.
 }
 
 function draftOf({ as, text, original }: Content): Draft {
-  // What is shown of Avro is not what has to be sent.
+  // For Avro, the displayed text differs from the bytes to send.
   if (original !== undefined) return { form: 'hex', text: hexOf(bytesOfBase64(original)) }
   return { form: as === 'null' || as === 'hex' ? as : 'text', text }
 }
 
-/** The very bytes, where `canSendAgain` says so. */
+/** The exact bytes, if `canSendAgain` is true. */
 export function bytesOfContent(content: Content): Bytes {
   return bytesOf(draftOf(content))
 }
@@ -165,7 +165,7 @@ function bytesOf({ form, text }: Draft): Bytes {
   return form === 'hex' ? { base64: base64OfHex(text) } : { text }
 }
 
-/** Takes the lines that `ottla consume --json` writes. */
+/** The command accepts the lines that `ottla consume --json` writes. */
 function commandOf(topic: string, { partition, key, value, headers = [] }: NewRecord): string {
   const plain = (bytes: Bytes): ReturnType<typeof jsonContent> =>
     bytes !== null && 'text' in bytes ? bytes.text : bytes

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { Format } from './format.ts'
 import { plainValue, valueInWords } from './setting-value.ts'
 
-test('times and sizes are taken as people write them, and nothing else is changed', () => {
+test('parses human-readable durations and sizes, and leaves other values unchanged', () => {
   const rows = [
     ['retention.ms', '2h', '7200000'],
     ['retention.ms', '1.5 days', '129600000'],
@@ -18,7 +18,7 @@ test('times and sizes are taken as people write them, and nothing else is change
   for (const [name, text, expected] of rows) assert.equal(plainValue(name, text), expected, `${name}=${text}`)
 })
 
-test('a long number says what it is', () => {
+test('shows a large number in a readable unit', () => {
   const format = new Format({ language: 'en', isUtc: true })
   assert.equal(valueInWords('retention.ms', '604800000', format), '7 days')
   assert.equal(valueInWords('segment.bytes', '1073741824', format), '1\u00a0GiB')

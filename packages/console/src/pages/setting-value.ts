@@ -1,4 +1,7 @@
-/** Settings are numbers of milliseconds and bytes. People write `2h` and `10 GiB`, and want to read what 604800000 is. */
+/**
+ * Converts between settings in milliseconds or bytes and readable forms: users type `2h` and `10 GiB`, and want to see what 604800000
+ * means.
+ */
 import type { Format } from './format.ts'
 
 const SECOND_MS = 1_000
@@ -8,10 +11,10 @@ const TIMES: Readonly<Record<string, number>> = {
   ...{ h: 3_600 * SECOND_MS, d: DAY_MS, w: 7 * DAY_MS },
   ...{ second: SECOND_MS, minute: 60 * SECOND_MS, hour: 3_600 * SECOND_MS, day: DAY_MS, week: 7 * DAY_MS },
 }
-/** As the pages write sizes: in steps of 1024. */
+/** Powers of 1024, as the pages format sizes. */
 const SIZES: Readonly<Record<string, number>> = { b: 1, k: 2 ** 10, m: 2 ** 20, g: 2 ** 30, t: 2 ** 40 }
 
-/** The value as the setting takes it. What is no time or size stays as it is, and the server judges it. */
+/** Returns the value in the setting's unit. Input that is not a duration or size is unchanged, and the server validates it. */
 export function plainValue(name: string, text: string): string {
   const [, number, unit = ''] = /^\s*(\d+(?:\.\d+)?)\s*([a-z]+)\s*$/i.exec(text) ?? []
   if (number === undefined) return text
@@ -24,7 +27,7 @@ export function plainValue(name: string, text: string): string {
   return size === undefined ? text : String(Math.round(Number(number) * size))
 }
 
-/** `7 days` for 604800000. Null where the number says enough. */
+/** `7 days` for 604800000. Null if the number is clear enough. */
 export function valueInWords(
   name: string,
   value: string | null,

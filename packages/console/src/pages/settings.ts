@@ -1,4 +1,4 @@
-/** Settings of a topic or a broker: those that were changed first, with the default, the source and an explanation. */
+/** The settings of a topic or a broker, changed ones first, each with its default, source and documentation. */
 import { h, type JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { Setting } from '../api.ts'
@@ -11,9 +11,9 @@ import { Field, inputOf, Waiting } from './parts.ts'
 import { plainValue, valueInWords } from './setting-value.ts'
 
 interface SettingsListProps {
-  /** Of the API. */
+  /** The API path. */
   readonly path: string
-  /** The command for a change as `--set NAME=VALUE`. */
+  /** Returns the command for a change such as `--set NAME=VALUE`. */
   readonly command: (change: string) => string
 }
 

@@ -1,6 +1,6 @@
 /**
- * A list as a table; on a phone each row is a card. Only the rows that can be seen are in the document, so 10,000 rows cost as much
- * as 50. All rows have the same height, which the style sheet sets.
+ * A virtualized table; on a phone each row is a card. Only the visible rows are in the DOM, so 10,000 rows cost as much as 50. All rows
+ * have the same height, which the style sheet sets.
  */
 import { type ComponentChildren, h, type JSX, type RefObject } from 'preact'
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
@@ -10,16 +10,16 @@ import { Icon } from './parts.ts'
 export interface Column<Row> {
   readonly id: string
   readonly title: string
-  /** Explains the word where it first appears. */
+  /** Explains the term where it first appears. */
   readonly hint?: string
   readonly width?: string
   readonly kind?: 'number' | 'code'
-  /** On a phone: the first line, its end, or below it with the title. Absent: not at all. */
+  /** The cell's position on a phone: the first line, its end, or below it with the title. If absent, the cell is hidden. */
   readonly phone?: 'name' | 'end' | 'fact'
   readonly cell: (row: Row) => ComponentChildren
-  /** Takes the column away: a button in the head. */
+  /** Removes the column; adds a button to its header. */
   readonly remove?: { readonly title: string; readonly run: () => void }
-  /** The column can be sorted by it. */
+  /** The sort key, if the column is sortable. */
   readonly order?: (row: Row) => string | number
 }
 
@@ -28,12 +28,12 @@ export interface TableProps<Row> {
   readonly columns: readonly Column<Row>[]
   readonly rows: readonly Row[]
   readonly rowKey: (row: Row) => string
-  /** Where the row leads. The cell `name` becomes the link. */
+  /** The row's link target. The cell `name` becomes the link. */
   readonly href?: (row: Row) => string
-  /** Names the link, if the cell `name` has the same text in several rows. */
+  /** The link's label, if the cell `name` has the same text in several rows. */
   readonly linkLabel?: (row: Row) => string
   readonly selected?: string | null
-  /** Called with the rows that can be seen, when scrolling pauses. */
+  /** Called with the visible rows when scrolling pauses. */
   readonly onVisible?: (rows: readonly Row[]) => void
   readonly empty?: ComponentChildren
   readonly class?: string
@@ -46,7 +46,10 @@ interface Sorting {
 
 const ROW_HEIGHT_GUESS = 36
 const ROWS_FIRST = 60
-/** Rows above and below those that can be seen. The range moves in steps of this size, so that few scroll events draw anything. */
+/**
+ * The number of extra rows above and below the visible ones. The range moves in steps of this size, so that few scroll events cause a
+ * render.
+ */
 const MARGIN_ROWS = 12
 const SCROLL_PAUSE_MS = 120
 
@@ -151,7 +154,7 @@ function sortedRows<Row>(
   return rows.toSorted((left, right) => sign * compare(order(left), order(right)))
 }
 
-/** The rows to draw, by the position of the table in the window. */
+/** The rows to render, based on the position of the table in the window. */
 function useShownRange(
   body: RefObject<HTMLTableSectionElement | null>,
   count: number,
@@ -179,7 +182,7 @@ function useShownRange(
   return range
 }
 
-/** The arrows go from row to row. */
+/** The arrow keys move between rows. */
 function moveByKey(event: KeyboardEvent): void {
   if (event.key !== 'ArrowDown' && event.key !== 'ArrowUp') return
   const row = (event.target as HTMLElement).closest('tr')

@@ -21,7 +21,7 @@ export interface Preferences {
 
 const FOUND_MAX = 8
 
-/** The first language that the console has. */
+/** The first preferred language that the console supports. */
 export function languageOf(wanted: readonly string[]): Language {
   const known = wanted.map((tag) => tag.slice(0, 2).toLowerCase())
   return known.find((tag): tag is Language => tag in TEXTS) ?? 'en'
@@ -85,7 +85,7 @@ interface Found {
   readonly href: string
 }
 
-/** Goes to a topic or a group by a part of its name. The key `/` comes here from everywhere. */
+/** Navigates to a topic or a group by a part of its name. The `/` key focuses it from anywhere. */
 function Finder(): JSX.Element {
   const { t, go } = useConsole()
   const [text, setText] = useState('')
@@ -154,7 +154,7 @@ function Finder(): JSX.Element {
             id: `found-${index}`,
             role: 'option',
             'aria-selected': index === chosen,
-            // Before the field loses the focus, and with it this list.
+            // Runs before the input loses focus, which would close this list.
             onMouseDown: () => open(one),
           },
           h('span', null, one.title),

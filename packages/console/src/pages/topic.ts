@@ -58,7 +58,7 @@ export function TopicPage({ name }: { name: string }): JSX.Element {
 interface TabProps {
   readonly tab: string
   readonly name: string
-  /** Null while it is awaited. Records and settings need not wait for it. */
+  /** Null while loading. Records and settings need not wait for it. */
   readonly topic: Topic | null
   readonly sent: number
   readonly reload: () => void
@@ -73,7 +73,7 @@ function Tab({ tab, name, topic, sent, reload }: TabProps): JSX.Element {
   return h(SettingsList, { path: apiPath('topics', name, 'settings'), command })
 }
 
-/** One line: what people want to know before they look at records. */
+/** The one-line summary above the records. */
 function Facts({ name, topic }: { name: string; topic: Topic | null }): JSX.Element {
   const { t, format } = useConsole()
   const path = `topic-figures?name=${encodeURIComponent(name)}`
@@ -101,7 +101,7 @@ function Facts({ name, topic }: { name: string; topic: Topic | null }): JSX.Elem
         'dd',
         null,
         format.bytes(figures?.bytes),
-        // The disks hold each copy.
+        // Every replica takes disk space.
         figures?.bytes != null && copies > 1 ? h('span', { class: 'dim' }, ` × ${t.copies(copies)}`) : null,
       ),
     ),
@@ -287,7 +287,7 @@ function GroupsTab({ name }: { name: string }): JSX.Element {
   })
 }
 
-/** Asks for the name, and says who reads the topic. */
+/** Asks the user to type the name, and lists the groups that consume the topic. */
 function DeleteTopicDialog({ name, onClose }: { name: string; onClose: () => void }): JSX.Element {
   const { t, go } = useConsole()
   const [typed, setTyped] = useState('')

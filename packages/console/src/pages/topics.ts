@@ -1,4 +1,4 @@
-/** All topics. The server counts sizes and records only for the rows that can be seen. */
+/** All topics. The server computes sizes and record counts only for the visible rows. */
 import { h, type JSX } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
 import type { TopicFigures, TopicSummary } from '../api.ts'
@@ -12,7 +12,7 @@ import { type Column, table } from './table.ts'
 import { usePageTitle } from './title.ts'
 
 const TOPICS_EVERY_MS = 10_000
-/** The list of a large cluster has a megabyte. */
+/** The list of a large cluster takes a megabyte. */
 const MANY_TOPICS = 1_000
 const MANY_TOPICS_EVERY_MS = 60_000
 
@@ -91,7 +91,7 @@ export function TopicsPage(): JSX.Element {
   )
 }
 
-/** Sorting needs the figures of all rows. Large clusters only have those of the visible ones. */
+/** Sorting needs the statistics of all rows. In large clusters only those of the visible rows are loaded. */
 function byFigure(
   { figures, topics }: Pick<ColumnContext, 'figures' | 'topics'>,
   of: (figures: TopicFigures | undefined) => number | null | undefined,
@@ -101,7 +101,7 @@ function byFigure(
 
 interface ColumnContext extends Pick<ReturnType<typeof useConsole>, 't' | 'format'> {
   readonly figures: ReadonlyMap<string, TopicFigures>
-  /** How many there are. */
+  /** The total number of topics. */
   readonly topics: number
   readonly stars: ReadonlySet<string>
   readonly toggleStar: (name: string) => void
@@ -162,7 +162,7 @@ function TopicName({ topic }: { topic: TopicSummary }): JSX.Element {
   return h('span', null, name)
 }
 
-/** Some offsets of a compacted or transactional topic have no record, so the count is only a bound. */
+/** Some offsets of a compacted or transactional topic have no record, so the count is only an upper bound. */
 export function RecordCount({
   figures,
   isShort = false,
@@ -176,7 +176,7 @@ export function RecordCount({
   return h('span', { title: t.atMostExplained }, isShort ? `≤ ${text}` : t.atMost(text))
 }
 
-/** How long records stay. */
+/** The retention of a topic. */
 export function Kept({ figures }: { figures: TopicFigures | undefined }): JSX.Element {
   const { t, format } = useConsole()
   if (figures === undefined || figures.retentionMs === null) return h('span', null, '–')
@@ -189,7 +189,7 @@ export function Kept({ figures }: { figures: TopicFigures | undefined }): JSX.El
   )
 }
 
-/** Topics that this browser shows first. */
+/** The topics pinned in this browser. */
 function useStars(): [ReadonlySet<string>, (name: string) => void] {
   const [stars, setStars] = useState<ReadonlySet<string>>(() => new Set(rememberedList('stars')))
   const toggle = useCallback((name: string) => {

@@ -1,24 +1,24 @@
 /**
- * Lists have only the beginning of long values, and may be older than the end of a transaction. What leaves the page needs all of the
- * values, and only records that count: one that was taken back with its transaction must not come back as a new record.
+ * Lists truncate long values, and may predate the end of a transaction. A download or resend needs full values, and only committed records:
+ * a record of an aborted transaction must not reappear as a new record.
  */
 import type { RecordRow } from '../api.ts'
 import { askJson } from './api-client.ts'
 import { apiPath } from './console-context.ts'
 
-/** So many requests wait at once. */
+/** The maximum number of requests in flight. */
 const REQUESTS_MAX = 8
 
 export function isCut({ key, value, headers, moreHeaders }: RecordRow): boolean {
   return moreHeaders !== undefined || [key, value, ...headers.map((header) => header.value)].some(({ cut }) => cut)
 }
 
-/** Whether the server has to be asked for the record again. */
+/** Whether the record must be fetched from the server again. */
 export function isOutdated(row: RecordRow): boolean {
   return isCut(row) || row.transaction === 'open'
 }
 
-/** Without the records of transactions that were aborted or are still open. */
+/** Omits the records of aborted and open transactions. */
 export async function wholeRecords(topic: string, rows: readonly RecordRow[]): Promise<RecordRow[]> {
   const whole: RecordRow[] = []
   for (let at = 0; at < rows.length; at += REQUESTS_MAX) {

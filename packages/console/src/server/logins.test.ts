@@ -18,7 +18,7 @@ const SETTINGS = {
 
 const as = (text: string) => ({ headers: { authorization: `Basic ${Buffer.from(text).toString('base64')}` } })
 
-test('each user has the rights that the brokers give, also right after another one', async () => {
+test('each user has their own permissions, even immediately after another user', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
   await using console = new TestConsole(broker.bootstrap, { mechanisms: ['SCRAM-SHA-256', 'PLAIN'] })
   await console.get('/topics', { ...as('admin:one'), body: { name: 'secret' } })
@@ -31,7 +31,7 @@ test('each user has the rights that the brokers give, also right after another o
   assert.deepEqual([guests.user, guests.topics], ['guest', 0])
 })
 
-test('a user who may see a topic and not read it has all the figures that need no reading', async () => {
+test('a user who may describe but not read a topic gets all statistics that need no fetch', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
   await using console = new TestConsole(broker.bootstrap, { mechanisms: ['PLAIN'] })
   const sasl = { mechanism: 'PLAIN', username: 'admin', password: 'one' } as const
@@ -64,7 +64,7 @@ test('a user who may see a topic and not read it has all the figures that need n
   assert.equal((await console.ask('/api/v1/topics/closed/records', as('guest:two'))).text.includes('"x"'), false)
 })
 
-test('the log does not blame the password of a user who has one for another mechanism', async () => {
+test('the log does not report a wrong password for a user who has credentials for another mechanism', async () => {
   const logger = new MemoryLogger()
   const settings = { ...SETTINGS, 'sasl.enabled.mechanisms': 'SCRAM-SHA-256,SCRAM-SHA-512' }
   const addScram = ['SCRAM-SHA-512=[name=admin,password=one]']
@@ -79,7 +79,7 @@ test('the log does not blame the password of a user who has one for another mech
   ])
 })
 
-test('a wrong password is asked for again, and is in no answer', async () => {
+test('a wrong password gets a new challenge, and appears in no response', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
   await using console = new TestConsole(broker.bootstrap, { mechanisms: ['PLAIN'] })
   const { status, headers, text } = await console.ask('/api/v1/cluster', as('admin:wrong-one'))
@@ -87,7 +87,7 @@ test('a wrong password is asked for again, and is in no answer', async () => {
   assert.doesNotMatch(text, /wrong-one/)
 })
 
-test('certificates that do not fit are no reason to ask for a password', async () => {
+test('a certificate mismatch does not prompt for a password', async () => {
   const [own, other] = [selfSigned('broker'), selfSigned('other')]
   const settings = {
     listeners: 'SASL_SSL://127.0.0.1:0',
@@ -105,7 +105,7 @@ test('certificates that do not fit are no reason to ask for a password', async (
   assert.match(JSON.parse(text).message, /peer's certificate is not trusted/)
 })
 
-test('in read-only mode nothing changes, and a plan is still possible', async () => {
+test('read-only mode rejects changes, but allows previews', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   await using console = new TestConsole(broker.bootstrap, { settings: { 'read.only': 'true' } })
   assert.equal((await console.ask('/api/v1/topics', { body: { name: 'a' } })).status, 403)

@@ -1,4 +1,4 @@
-/** Plans where the offsets of a group go, and carries the plan out. */
+/** Plans an offset reset for a group, and applies the plan. */
 
 import type { Client } from '@ottla/client'
 import {
@@ -13,7 +13,7 @@ import { HttpError, orThrow } from '@ottla/service'
 import type { OffsetMove, OffsetPlan } from '../api.ts'
 import { objectOf, textIn, wholeIn } from './api/route.ts'
 
-/** Throws HttpError if the body has another form. */
+/** Throws HttpError if the body is malformed. */
 export function moveOf(body: unknown): OffsetMove {
   const wanted = objectOf(body)
   const to = objectOf(wanted['to'])
@@ -57,7 +57,7 @@ export async function planMove(
   })
 }
 
-/** The plan in the body, if nothing has changed since it was shown; or a new one for the move in the body. */
+/** Returns the plan in the body, if nothing has changed since the preview, or a new plan for the move in the body. */
 export async function plannedChange(client: Client, group: string, body: unknown): Promise<OffsetPlan> {
   const { plan } = objectOf(body)
   if (plan === undefined) return await planMove(client, group, moveOf(body))

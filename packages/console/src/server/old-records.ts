@@ -1,4 +1,4 @@
-/** Plans which records of a topic are deleted because they are old, carries the plan out, and knows how old the oldest record is. */
+/** Plans the deletion of a topic's old records, applies the plan, and finds the timestamp of the oldest record. */
 
 import type { Client } from '@ottla/client'
 import { deleteRecords, describeTopics, listOffsets } from '@ottla/client/admin'
@@ -7,7 +7,7 @@ import { HttpError, orThrow } from '@ottla/service'
 import type { DeletionPlan } from '../api.ts'
 import { objectOf, wholeIn } from './api/route.ts'
 
-/** Deletes nothing. A partition keeps all records from the first one on that is at least as new as the time. */
+/** Deletes nothing. Each partition retains its records from the first one at or after the timestamp. */
 export async function planDeletion(client: Client, topic: string, beforeMs: number): Promise<DeletionPlan> {
   const partitions = await partitionsOf(client, topic)
   const ask = async (at: 'beginning' | 'end' | { readonly timestampMs: number }) =>
@@ -22,7 +22,7 @@ export async function planDeletion(client: Client, topic: string, beforeMs: numb
   })
 }
 
-/** Deletes what the plan says, and nothing that has come since. */
+/** Deletes what the plan specifies, and nothing that has arrived since. */
 export async function carryOutDeletion(client: Client, topic: string, body: unknown): Promise<void> {
   const { plan } = objectOf(body)
   if (!Array.isArray(plan)) throw new HttpError(400, '"plan" must be an array')
@@ -36,7 +36,7 @@ export async function carryOutDeletion(client: Client, topic: string, body: unkn
   for (const outcome of await deleteRecords(client, deletions)) orThrow(outcome)
 }
 
-/** Null if the topic is empty, and if the caller may not read it. */
+/** Returns null if the topic is empty, or if the caller is not authorized to read it. */
 export async function oldestRecordMs({ client, memory }: Access, topic: string): Promise<number | null> {
   const partitions = await partitionsOf(client, topic)
   const queries = (at: 'beginning' | 'end') => partitions.map((partition) => ({ topic, partition, at }))
@@ -51,7 +51,7 @@ export async function oldestRecordMs({ client, memory }: Access, topic: string):
   return times.length === 0 ? null : Math.min(...times)
 }
 
-/** Those that have a leader. */
+/** The partitions that have a leader. */
 async function partitionsOf(client: Client, name: string): Promise<number[]> {
   const [topic] = await describeTopics(client, [name])
   orThrow(topic)

@@ -29,7 +29,7 @@ export class TestConsole implements AsyncDisposable {
     { settings = {}, ...given }: Partial<ClusterAddress & Pick<ServiceConfig, 'settings'>> = {},
   ) {
     const cluster = { bootstrap, mechanisms: [], tls: null, shortcuts: [], ...given }
-    // This time stands still: a schema registry is never too slow.
+    // This clock never advances, so the schema registry never times out.
     const time = new FakeTime()
     const ports = { logger: new MemoryLogger(), traffic: async () => null }
     this.#runtime = ServiceRuntime.open(
@@ -61,7 +61,7 @@ export class TestConsole implements AsyncDisposable {
     return { status, headers, text }
   }
 
-  /** Of the API. Throws if it fails. */
+  /** Sends a request to the API. Throws if it fails. */
   async get<T>(path: string, sent: Sent = {}): Promise<T> {
     const { status, text } = await this.ask(`/api/v1${path}`, sent)
     if (status >= 400) throw new Error(`${path} returned ${status}: ${text}`)

@@ -13,7 +13,7 @@ function withoutLeader(count: number) {
   )
 }
 
-test('a few topics without a leader are named, and thousands are one problem', () => {
+test('names a few leaderless topics, and summarizes thousands as one problem', () => {
   assert.deepEqual(
     withoutLeader(2).map(({ values }) => values),
     [

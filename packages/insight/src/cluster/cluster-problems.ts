@@ -1,4 +1,4 @@
-/** Finds what is wrong with a cluster, and says what to do about it. Pure. */
+/** Detects the problems of a cluster, and suggests remedies. Pure. */
 import type { LogDirectory, TaskFailure, TopicDescription } from '@ottla/client/admin'
 import type { BrokerSummary, Problem } from '../views.ts'
 
@@ -6,17 +6,17 @@ interface Found {
   readonly topics: readonly TopicDescription[]
   readonly brokers: readonly BrokerSummary[]
   readonly directories: readonly LogDirectory[]
-  /** The cluster still counts these brokers as alive, but they do not answer. */
+  /** The cluster still considers these brokers alive, but they do not respond. */
   readonly silent: readonly number[]
   readonly failures?: readonly TaskFailure[]
 }
 
 const DISK_SHARE_LOW = 0.15
 const DISK_SHARE_EMPTY = 0.05
-/** With more of them, one sentence is for all. */
+/** With more affected topics, one message summarizes them all. */
 const TOPICS_NAMED_MAX = 5
 
-/** The worst first. */
+/** The most severe first. */
 export function problemsOf(state: Found): Problem[] {
   const found = [
     ...missingBrokers(state),

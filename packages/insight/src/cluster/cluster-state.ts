@@ -1,4 +1,4 @@
-/** Reads the state of a cluster: its brokers with their disks, its topics, and what is wrong with them. */
+/** Reads the state of a cluster: its brokers with their disks, its topics, and their problems. */
 
 import { isRetriable } from '@ottla/client'
 import {
@@ -18,9 +18,9 @@ export interface ClusterState {
   readonly controllerId: number | null
   readonly brokers: readonly BrokerSummary[]
   readonly topics: readonly TopicDescription[]
-  /** Empty if the caller may not see them. */
+  /** Empty if the caller is not authorized to see them. */
   readonly directories: readonly LogDirectory[]
-  /** The worst first. */
+  /** The most severe first. */
   readonly problems: readonly Problem[]
 }
 
@@ -49,12 +49,12 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
   }
 }
 
-/** With the internal ones, by name. */
+/** Sorted by name, including internal topics. */
 export async function allTopics({ client, memory }: Access): Promise<TopicDescription[]> {
   return await memory.shared('topics', () => soon((bound) => listTopics(client, bound)))
 }
 
-/** If the broker that was asked stands still, the client knows after the first attempt, and asks another one. */
+/** If the chosen broker is unresponsive, the client detects that on the first attempt, and retries with another. */
 async function soon<T>(ask: (bound: { readonly timeoutMs: number }) => Promise<T>): Promise<T> {
   const bound = { timeoutMs: ANSWER_MS_MAX }
   try {

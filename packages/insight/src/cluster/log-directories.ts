@@ -1,15 +1,15 @@
-/** Asks brokers for their log directories. A broker that does not answer soon does not hold up the others. */
+/** Describes the log directories of brokers. A slow broker does not block the results of the others. */
 
 import { type Client, isRetriable } from '@ottla/client'
 import { describeLogDirs, type LogDirectory } from '@ottla/client/admin'
 
-/** Something may be wrong with a broker, and whoever looks has to learn it soon. */
+/** Short, because the user must learn quickly that a broker is unhealthy. */
 export const ANSWER_MS_MAX = 2_000
 
 export interface FoundDirectories {
-  /** Empty if the caller may not see them. */
+  /** Empty if the caller is not authorized to see them. */
   readonly directories: readonly LogDirectory[]
-  /** The brokers that have not answered. */
+  /** The brokers that did not respond. */
   readonly silent: readonly number[]
 }
 

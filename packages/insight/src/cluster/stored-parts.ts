@@ -1,11 +1,14 @@
-/** What the object store has of a tiered topic. */
+/** Describes the uploaded segments of a tiered topic. */
 
 import type { Client } from '@ottla/client'
 import { describeRemoteLogs, type TopicDescription } from '@ottla/client/admin'
 import type { StoredPart } from '../views.ts'
 import { ANSWER_MS_MAX } from './log-directories.ts'
 
-/** By partition. Empty if the topic is not tiered, or if the caller may not see it. Those whose leader does not answer soon are missing. */
+/**
+ * By partition. Empty if the topic is not tiered, or if the caller is not authorized. Omits partitions whose leader does not respond in
+ * time.
+ */
 export async function storedParts(
   client: Client,
   { name, partitions }: Pick<TopicDescription, 'name' | 'partitions'>,

@@ -1,4 +1,4 @@
-/** The costly figures of topics: bytes, numbers of records and the newest record. */
+/** The expensive statistics of topics: size, record count and the time of the newest record. */
 
 import { type Client, listOffsets } from '@ottla/client'
 import { describeConfigs, describeTopics, type TopicDescription } from '@ottla/client/admin'
@@ -11,13 +11,13 @@ import { ANSWER_MS_MAX, logDirectories } from './log-directories.ts'
 export interface PartitionFigures {
   readonly start: number
   readonly end: number
-  /** Of the leader's replica. Null if the caller may not see the log directories. */
+  /** The size of the leader replicas. Null if the caller is not authorized to describe the log directories. */
   readonly bytes: number | null
 }
 
 const SETTINGS = ['retention.ms', 'cleanup.policy']
 
-/** By partition. Those without a leader are missing, and those whose leader does not answer soon. */
+/** By partition. Omits partitions without a leader, and those whose leader does not respond in time. */
 export async function partitionFigures(
   client: Client,
   topic: TopicDescription,
@@ -25,7 +25,7 @@ export async function partitionFigures(
   return (await figuresOf(client, [topic])).get(topic.name) ?? new Map()
 }
 
-/** Topics that do not exist, or that the caller may not see, are left out. */
+/** Omits topics that do not exist, or that the caller is not authorized to describe. */
 export async function topicFigures({ client, memory }: Access, names: readonly string[]): Promise<TopicFigures[]> {
   const topics = (await describeTopics(client, names)).filter(({ error }) => error === null)
   const figures = await figuresOf(client, topics)
@@ -44,7 +44,7 @@ export async function topicFigures({ client, memory }: Access, names: readonly s
         name,
         bytes: partitions.some(({ bytes }) => bytes === null) ? null : sum(partitions.map(({ bytes }) => bytes!)),
         records: sum(partitions.map(({ start, end }) => end - start)),
-        // The mark at the end of a transaction takes an offset, and is no record.
+        // A transaction marker takes an offset, but is not a record.
         exact: cleanupPolicy?.includes('compact') !== true && own.every(({ timestampMs }) => timestampMs !== null),
         newestMs: own.reduce<number | null>((newest, { timestampMs }) => later(newest, timestampMs), null),
         recordsIn: memory.growth.of(`records of ${name}`, sum(partitions.map(({ end }) => end)), partitions.length),
@@ -92,7 +92,7 @@ interface LedPartition {
   readonly leader: number
 }
 
-/** Asks each leader on its own, so that one that has just gone does not hold up the figures of the others. */
+/** Queries each leader separately, so that one that has just failed does not block the statistics of the others. */
 async function offsetsOf(
   client: Client,
   led: readonly LedPartition[],
@@ -120,9 +120,7 @@ function later(a: number | null, b: number | null): number | null {
 interface LastRecord {
   readonly topic: string
   readonly partition: number
-  /**
-   * Null if the last offset holds no record, but the mark at the end of a transaction, and if the caller may not read the topic.
-   */
+  /** Null if the last offset holds a transaction marker instead of a record, or if the caller is not authorized to read the topic. */
   readonly timestampMs: number | null
 }
 
@@ -133,7 +131,7 @@ interface End {
   readonly end: number
 }
 
-/** Finds the time of the last record of partitions, with one fetch for all of them. */
+/** Finds the timestamp of the last record of partitions, with one fetch for all of them. */
 async function lastRecordTimes({ client, memory }: Access, partitions: readonly End[]): Promise<LastRecord[]> {
   const found = new Map<string, number>()
   await memory.readable.read(partitions, async (some) => {

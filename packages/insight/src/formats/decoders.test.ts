@@ -32,14 +32,14 @@ function encoded(schema: avsc.Schema, value: unknown): Buffer {
   return avsc.Type.forSchema(schema, { typeHook, wrapUnions: true }).toBuffer(value)
 }
 
-test('a UUID of Avro has its usual form, as a text and as bytes', async () => {
+test('shows an Avro UUID in canonical form, whether stored as a string or as bytes', async () => {
   const uuid = '6ba7b810-9dad-11d1-80b4-00c04fd430c8'
   const schema = { type: 'fixed', size: 16, name: 'Id', logicalType: 'uuid' }
   assert.equal(await avroJson(schema, Buffer.from(uuid.replaceAll('-', ''), 'hex')), `"${uuid}"`)
   assert.equal(await avroJson({ ...schema, logicalType: 'other' }, Buffer.alloc(16, 1)), `"0x${'01'.repeat(16)}"`)
 })
 
-test('Avro is shown with all digits, times as times, and bytes as text where they are one', async () => {
+test('shows Avro with all digits, timestamps as times, and bytes as text if they are text', async () => {
   const schema = {
     type: 'record',
     name: 'shop.Order',
@@ -84,7 +84,7 @@ test('a union shows its value, and the name of the type where several look alike
   assert.equal(await avroJson(['pay.Card', 'pay.Cash'], Buffer.from([0, 2, 0x31]), [card, cash]), '{"Card":{"no":"1"}}')
 })
 
-test('Protobuf is shown by the message that the bytes name, with its imports', async () => {
+test('decodes Protobuf with the message type that the bytes specify, including imports', async () => {
   const schema = `syntax = "proto3"; package shop; import "money.proto"; import "google/protobuf/timestamp.proto";
     import "confluent/meta.proto";
     message First {}
@@ -118,7 +118,7 @@ test('Protobuf is shown by the message that the bytes name, with its imports', a
   assert.throws(() => read(Buffer.from([2, 16])), /no message at index 8/)
 })
 
-test('MessagePack is a map that fills its bytes, and nothing else', async () => {
+test('recognizes MessagePack only if it is a map that spans all the bytes', async () => {
   const value = {
     id: 9_223_372_036_854_775_807n,
     low: -3n,
@@ -135,20 +135,20 @@ test('MessagePack is a map that fills its bytes, and nothing else', async () => 
   assert.equal(messagePackJson(Buffer.from(encode([1, 2]))), null)
 })
 
-test('MessagePack of any value is the JSON of that value', async () => {
+test('decodes any MessagePack value to its JSON equivalent', async () => {
   const names = fc.string({ unit: 'grapheme-ascii', minLength: 1 })
   const value = fc.dictionary(names, fc.jsonValue(), { minKeys: 1, noNullPrototype: true })
   fc.assert(
     fc.property(value, (one) => {
       const json = messagePackJson(Buffer.from(encode(one)))
-      // A number may have the form of 32 or of 64 bits, and text may hold what is no text for people.
+      // A number may be encoded in 32 or 64 bits, and a string may contain unprintable characters.
       if (json !== null) assert.deepEqual(JSON.parse(json), JSON.parse(JSON.stringify(one)))
     }),
     { numRuns: 200 },
   )
 })
 
-test('a few bytes that promise much are refused at once', async () => {
+test('immediately rejects a few bytes that declare a huge length', async () => {
   const nulls = { type: 'array', items: 'null' }
   for (const hex of ['feffffff0f', 'feffffffffffffffff01', 'ffffffff0f00']) {
     await assert.rejects(avroJson(nulls, Buffer.from(hex, 'hex')), /more items/)
@@ -160,7 +160,7 @@ test('a few bytes that promise much are refused at once', async () => {
   assert.equal(messagePackJson(nested), null)
 })
 
-test('any bytes are decoded or refused', async () => {
+test('arbitrary bytes are decoded or rejected', async () => {
   const schema = { type: 'array', items: ['null', 'string', { type: 'map', values: 'double' }] }
   const avro = await avroDecoder(JSON.stringify(schema), [])
   const proto = await protobufDecoder('syntax="proto3"; message A { repeated A a = 1; map<string, int64> m = 2; }', [])

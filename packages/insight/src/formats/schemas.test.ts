@@ -26,7 +26,7 @@ function open(answer: (path: string) => Promise<number | object>, login: { login
   return { time, asked, schemas, reasonOf }
 }
 
-test('a schema is asked for once, with the login, and with all that it refers to', async () => {
+test('fetches a schema once, with credentials, and with all its references', async () => {
   const inner = { schema: '{"type":"record","name":"a.Inner","fields":[{"name":"n","type":"long"}]}' }
   const middle = { schema: '{"type":"record","name":"a.Middle","fields":[{"name":"in","type":"a.Inner"}]}' }
   const replies: Readonly<Record<string, object>> = {
@@ -47,7 +47,7 @@ test('a schema is asked for once, with the login, and with all that it refers to
   assert.equal(other.asked[0]!.headers!['authorization'], 'Bearer abc')
 })
 
-test('a registry that is slow holds up one look for a second, and its schema is used when it comes', async () => {
+test('a slow registry delays one request for a second, and its schema is used when it arrives', async () => {
   const late = deferred<object>()
   const { time, schemas, reasonOf, asked } = open(async () => await late.promise)
   const first = schemas.load('ids/1')
@@ -63,7 +63,7 @@ test('a registry that is slow holds up one look for a second, and its schema is 
   assert.equal(asked.length, 1)
 })
 
-test('a registry is not slow because this process has made a pause', async () => {
+test('a pause of this process does not count as a slow registry', async () => {
   const answer = deferred<object>()
   const { time, schemas } = open(async () => await answer.promise)
   const looked = schemas.load('ids/1')
@@ -74,7 +74,7 @@ test('a registry is not slow because this process has made a pause', async () =>
   assert.ok('read' in schemas.known('ids/1')!)
 })
 
-test('a registry that is away or refuses is left alone for a while, and asked again', async () => {
+test('backs off from an unavailable or rejecting registry, and then retries', async () => {
   let reply: () => number | object = () => {
     throw new NetworkError('Cannot ask', 'ECONNREFUSED')
   }
@@ -92,7 +92,7 @@ test('a registry that is away or refuses is left alone for a while, and asked ag
   assert.ok('read' in schemas.known('ids/1')!)
 })
 
-test('a schema that is unknown or no schema says so, and others are still read', async () => {
+test('reports an unknown or invalid schema, and still loads others', async () => {
   const broken = { '1': 404, '2': { schema: '{' }, '3': { schema: 'message', schemaType: 'PROTOBUF' } } as const
   const others = { '4': { schema: 'x', schemaType: 'XML' }, '5': { schema: '"int"' } } as const
   const replies: Readonly<Record<string, number | object>> = { ...broken, ...others }
@@ -106,7 +106,7 @@ test('a schema that is unknown or no schema says so, and others are still read',
   assert.deepEqual(reasons, ['schema-unknown', unreadable, unreadable, unreadable, undefined])
 })
 
-test('numbers that look like schemas do not each ask the registry', async () => {
+test('numbers that look like schema ids do not each cause a registry lookup', async () => {
   const { time, schemas, reasonOf, asked } = open(async (path) => (path.endsWith('/1') ? { schema: '"string"' } : 404))
   await schemas.load('ids/1')
   for (let id = 1_000; id < 2_000; id++) await schemas.load(`ids/${id}`)

@@ -1,6 +1,6 @@
 /**
- * Keeps the decoders of schemas by their ids. A schema never changes, so it is asked for once. A registry that is slow or away holds
- * up one look at a page for a moment. For a while after that no page waits for it; schemas that come late are used by the next look.
+ * Caches the decoders of schemas by id. A schema is immutable, so it is fetched once. A slow or unavailable registry briefly delays one
+ * page load. For a while after that no page waits for it; schemas that arrive late are used on the next load.
  */
 import { deferred, getOrInsert } from '@ottla/base'
 import { type Clock, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
@@ -18,7 +18,7 @@ import { bytesJson, floatJson, listJson, numberJson, objectJson } from '@ottla/s
 import { dropOldest } from '../drop-oldest.ts'
 import type { Content, ReasonCode } from '../views.ts'
 
-/** Makes JSON text of decoded records, in the form in which the console shows them. */
+/** Converts decoded records to JSON text, in the form that the console shows. */
 const jsonMaker: ValueMaker<string> = {
   null: 'null',
   boolean: String,
@@ -45,9 +45,7 @@ const jsonMaker: ValueMaker<string> = {
 
 export interface SchemaDecoder {
   readonly as: Content['as']
-  /**
-   * JSON; throws an error if the bytes have another schema. `head` is what stands behind the id of the schema, if that is in a header.
-   */
+  /** Returns JSON; throws if the bytes do not match the schema. `head` is what follows the schema id, if the id is in a header. */
   readonly read: (bytes: Buffer, head?: Buffer) => string
 }
 
@@ -61,15 +59,15 @@ interface Entry {
   readonly untilMs: number
 }
 
-/** For the answer of the registry. It passes in steps, so that a pause of this process counts as one step: the registry is not slow then. */
+/** The registry timeout. It elapses in steps, so that a pause of this process counts as one step and is not blamed on the registry. */
 const WAIT_MS_MAX = 1_000
 const WAIT_STEPS = 10
-/** After a failure nobody waits for the registry for so long. */
+/** After a failure, no request waits for the registry for this long. */
 const PAUSE_MS = 10_000
 const SCHEMAS_MAX = 2_000
 /**
- * Numbers, and other bytes that begin with a zero, look as if they had a schema, and nearly each one another. With so many unknown ones within
- * PAUSE_MS no further one is asked for: a search would ask for each record.
+ * Numbers and other bytes that begin with a zero look like schema-encoded data, nearly each with a different id. After this many unknown
+ * ids within PAUSE_MS, lookups pause: a search would otherwise query the registry for each record.
  */
 const UNKNOWN_MAX = 100
 
@@ -82,9 +80,9 @@ const REASONS: Readonly<Record<SchemaRegistryError['code'], ReasonCode>> = {
   invalid: 'registry-refuses',
 }
 
-/** A schema that the registry is asked for. */
+/** A schema lookup in flight. */
 interface Asked {
-  /** Resolves with the answer of the registry, before it is read. */
+  /** Resolves when the registry has responded, before the schema is parsed. */
   readonly answered: Promise<unknown>
   readonly read: Promise<void>
 }
@@ -98,7 +96,7 @@ export class Schemas {
   readonly #registry: Pick<RegistryConnection, 'ask'> | null
   readonly #clock: Clock
   readonly #timers: Pick<Timers, 'after'>
-  /** By the end of the path at which the registry has the schema, as `ids/17`. */
+  /** Keyed by the end of the schema's path in the registry, such as `ids/17`. */
   readonly #entries = new Map<string, Entry>()
   readonly #asked = new Map<string, Asked>()
   #unknown = { sinceMs: Number.NEGATIVE_INFINITY, count: 0 }
@@ -113,7 +111,7 @@ export class Schemas {
     this.#timers = time.timers
   }
 
-  /** Undefined: `load` it first. */
+  /** Returns undefined if the schema has not been loaded; call `load` first. */
   known(path: string): SchemaDecoder | Unreadable | undefined {
     if (this.#registry === null)
       return unreadable(
@@ -132,7 +130,7 @@ export class Schemas {
     )
   }
 
-  /** Resolves when the schema is known, or why it is not. Never rejects. */
+  /** Resolves when the schema, or the reason why it is unavailable, is known. Never rejects. */
   async load(path: string): Promise<void> {
     if (this.known(path) !== undefined) return
     const { answered, read } = getOrInsert(this.#asked, path, () => this.#ask(path))
@@ -141,7 +139,7 @@ export class Schemas {
       this.#rest(unreadable('registry-slow', 'The schema registry is slow to respond'))
   }
 
-  /** Whether the answer comes within WAIT_MS_MAX. */
+  /** Whether the response arrives within WAIT_MS_MAX. */
   async #isInTime(answered: Promise<unknown>): Promise<boolean> {
     const { promise: late, resolve } = deferred<boolean>()
     let timer: Timer
@@ -174,7 +172,7 @@ export class Schemas {
     return await schemaOf(registry, await registry.ask({ path: `/schemas/${path}` }))
   }
 
-  /** Null if the failure is the registry's, and not that of the schema. */
+  /** Null if the failure concerns the registry rather than this schema. */
   #failure(error: Error): Unreadable | null {
     const code = error instanceof SchemaRegistryError ? REASONS[error.code] : 'schema-unreadable'
     if (code === 'schema-unknown') this.#countUnknown()
@@ -214,7 +212,7 @@ async function decoderOf({ type, text, references }: RegisteredSchema): Promise<
   }
 }
 
-/** The bytes may be something else, as a number that begins like the id of a schema. */
+/** The bytes may be something else, such as a number that begins like a schema id. */
 function jsonOf(bytes: Buffer): string {
   const text = bytes.toString()
   JSON.parse(text)

@@ -1,9 +1,8 @@
 /**
- * Knows when groups have committed which offsets in the last hour. It reads the commits themselves, from the internal topic where
- * the coordinators keep them, when somebody asks for a group, and only those that came since the last time. So there is a
- * history from the first look on, and nothing is done while nobody looks.
+ * Tracks the offset commits of groups during the last hour. When a group is requested, it reads the commits from the coordinators' internal
+ * topic, incrementally. So the history is available on the first request, and no work is done without requests.
  *
- * A user who may not read that topic gets no history.
+ * A user who is not authorized to read that topic gets no history.
  */
 import { systemClock } from '@ottla/base/time'
 import { type Client, listOffsets } from '@ottla/client'
@@ -26,10 +25,10 @@ export type GroupCommits = ReadonlyMap<string, readonly Commit[]>
 
 const OFFSETS_TOPIC = '__consumer_offsets'
 export const HISTORY_MS = 60 * 60_000
-/** A verdict looks at this many. Older ones are kept once in a minute. */
+/** A verdict considers this many recent commits. Older ones are downsampled to one per minute. */
 export const RECENT_COMMITS = 10
 const THINNED_MS = 60_000
-/** Of the first look at a partition of the internal topic. */
+/** Bounds the first read of a partition of the internal topic. */
 const COMMITS_READ_MAX = 1_000_000
 const GROUPS_MAX = 20_000
 
@@ -39,20 +38,20 @@ export class CommitHistory {
   readonly #next = new Map<number, number>()
   #reading: Promise<unknown> = Promise.resolve()
 
-  /** Null if this user may not know. */
+  /** Returns null if this user is not authorized to read the commits. */
   async commitsOf(client: Client, groups: readonly string[]): Promise<ReadonlyMap<string, GroupCommits> | null> {
     const [topic] = await describeTopics(client, [OFFSETS_TOPIC])
     if (topic?.error !== null) return null
     const { partitions } = topic
     const needed = [...new Set(groups.map((group) => partitionOfKey(group, partitions.length)))]
     const led = needed.filter((partition) => partitions[partition]!.leader >= 0)
-    // One after the other, so that no commit is read twice.
+    // Reads are serialized, so that no commit is read twice.
     const reading = this.#reading.catch(() => {}).then(() => this.#catchUp(client, led))
     this.#reading = reading
     try {
       await reading
     } catch (error) {
-      // The user may see that there is such a topic, and no more.
+      // The user may describe the topic, but not read it.
       if (isRefusal(error)) return null
       throw error
     }
@@ -76,7 +75,7 @@ export class CommitHistory {
     await using consumer = await AssignedConsumer.open(client, { assignments, onOutOfRange: 'beginning' })
     for await (const batch of patiently(consumer)) {
       for (const { key, value, timestampMs } of batch.records()) this.#take(key, value, timestampMs)
-      // If the reading fails, the next one goes on here.
+      // If the read fails, the next one resumes here.
       this.#next.set(batch.partition, batch.nextOffset)
     }
     for (const { partition, until } of assignments) this.#next.set(partition, until)
@@ -95,7 +94,7 @@ export class CommitHistory {
   }
 }
 
-/** Drops commits that are too old, and one that is close to the one before it as soon as it is no recent one any more. */
+/** Drops expired commits, and a commit that is close to its predecessor as soon as it is no longer recent. */
 export function thinned(commits: Commit[]): Commit[] {
   const newestMs = commits.at(-1)!.atMs
   while (commits[0]!.atMs < newestMs - HISTORY_MS) commits.shift()

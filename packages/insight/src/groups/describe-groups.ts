@@ -8,7 +8,7 @@ import type { Group, GroupSummary, RecordsInFlight } from '../views.ts'
 import { type AskedGroup, GROUP_MS_MAX, type GroupAccess, groupLags, type PartitionLag } from './group-lag.ts'
 import { groupVerdict } from './verdict.ts'
 
-/** With more groups the list has names and states only. */
+/** With more groups than this, the list contains only names and states. */
 export const FIGURES_MAX = 100
 
 const PROTOCOLS = ['classic', 'consumer', 'share', 'streams'] as const
@@ -22,11 +22,11 @@ async function listed({ client, memory }: GroupAccess): Promise<GroupSummary[]> 
   if (groups.length > FIGURES_MAX) return groups
   const names = groups.map(({ name }) => name)
   const found = new Map((await figures({ client, memory }, names)).map((group) => [group.name, group]))
-  // One that does not answer is still there.
+  // A group whose coordinator does not respond still exists.
   return groups.map((group) => found.get(group.name) ?? group)
 }
 
-/** All groups that the caller may see, with name and state only. */
+/** Lists all groups that the caller is authorized to describe, with name and state only. */
 export async function withoutFigures(client: Client, options: { signal?: AbortSignal } = {}): Promise<GroupSummary[]> {
   const groups = await listGroups(client, { timeoutMs: ANSWER_MS_MAX, ...options })
   return groups.map(({ groupId: name, state, type }) => {
@@ -35,7 +35,7 @@ export async function withoutFigures(client: Client, options: { signal?: AbortSi
   })
 }
 
-/** Left out are groups that do not exist, and those that do not answer: they do not hold up the others. */
+/** Omits groups that do not exist, and groups whose coordinator does not respond, so that they do not block the others. */
 export async function figures(access: GroupAccess, names: readonly string[]): Promise<GroupSummary[]> {
   const described = await inParallel(names, async (name) => {
     const answer = describeGroups(access.client, [name], { timeoutMs: GROUP_MS_MAX })
@@ -49,7 +49,7 @@ export async function figures(access: GroupAccess, names: readonly string[]): Pr
   })
 }
 
-/** False for a group that was not asked for yet, that did not answer, and whose commits this user may not read. */
+/** False if the group was not queried yet, its coordinator did not respond, or this user is not authorized to read its commits. */
 export function isJudged({ members, lag, verdict }: GroupSummary): boolean {
   return members !== null && (verdict !== null || !lag)
 }
@@ -116,7 +116,7 @@ function summaryOf(
   }
 }
 
-/** Of all partitions that have a leader. Null if it is not known for one of them. */
+/** Covers all partitions that have a leader. Null if the value is unknown for one of them. */
 function shrinkingOf(lags: readonly PartitionLag[]): number | null {
   return lags
     .filter(({ lag }) => lag !== null)

@@ -34,7 +34,7 @@ async function open() {
 
 const at = (partition: number, offset: number) => ({ topic: 'orders', partition, offset })
 
-test('groups that do not answer are not counted among those that keep up', async () => {
+test('groups whose coordinator does not respond are not counted as keeping up', async () => {
   await using opened = await open()
   const { client } = opened
   for (const name of ['billing', 'silent']) await alterGroupOffsets(client, name, { offsets: [at(0, 5)] })
@@ -70,7 +70,7 @@ test('the history of thousands of partitions has larger steps', () => {
   assert.deepEqual(times(1_000_000), [720])
 })
 
-test('the time of the next record is found without reading what follows', async () => {
+test('finds the timestamp of the next record without reading further', async () => {
   await using opened = await open()
   const { client, nowMs } = opened
   await using producer = new Producer(client, { transactionalId: 'payments' })
@@ -103,7 +103,7 @@ test('the time of the next record is found without reading what follows', async 
   assert.ok(fetches > 0 && fetches < 10, `${fetches} fetches`)
 })
 
-test('commits that could not be read are read by the next look', async () => {
+test('commits that could not be read are read on the next request', async () => {
   await using opened = await open()
   const { client } = opened
   await alterGroupOffsets(client, 'billing', { offsets: [at(0, 2)] })

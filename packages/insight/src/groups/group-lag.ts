@@ -11,13 +11,13 @@ import { type PartitionProgress, verdictOf } from './verdict.ts'
 const MINUTE_MS = 60_000
 const TREND_MS = 5 * MINUTE_MS
 const TREND_MS_MIN = 30_000
-/** A coordinator or a leader may be replaced meanwhile. */
+/** Long enough for a coordinator or leader failover. */
 export const GROUP_MS_MAX = 5_000
 
-/** Partitions of groups that are judged at once. */
+/** The number of group partitions that are evaluated at once. */
 const ROWS_MAX = 2_000
 
-/** The part of a user's `Access` that groups are read with: see cluster-memory.ts. */
+/** The part of a user's `Access` that is needed to read groups: see cluster-memory.ts. */
 export interface GroupAccess {
   readonly client: Client
   readonly memory: {
@@ -33,25 +33,25 @@ export interface PartitionLag {
   readonly topic: string
   readonly partition: number
   readonly committed: number
-  /** Null if the partition does not exist any more, or has no leader. */
+  /** Null if the partition no longer exists, or has no leader. */
   readonly end: number | null
   readonly lag: number | null
-  /** How long the oldest record waits that is not committed; 0 if there is none. */
+  /** The age of the oldest unconsumed record; 0 if there is none. */
   readonly waitingMs: number | null
-  /** Null if this user may not read the history of commits. */
+  /** Null if this user is not authorized to read the commit history. */
   readonly verdict: ReturnType<typeof verdictOf> | null
-  /** By how many records the lag shrinks in a millisecond, over the last minutes. Null if it is too early to say. */
+  /** The rate at which the lag has decreased over the last minutes, in records per millisecond. Null if there is too little history. */
   readonly shrinking: number | null
 }
 
 export interface AskedGroup {
   readonly name: string
   readonly hasMembers: boolean
-  /** False for a share group: it has no history that tells how fast it works. */
+  /** False for a share group, which has no commit history to show its speed. */
   readonly commits: boolean
 }
 
-/** By group. Those whose offsets cannot be read have the error instead: nobody may take them for groups without lag. */
+/** By group. A group whose offsets cannot be read has the error instead, so that callers do not mistake it for a group without lag. */
 export async function groupLags(
   access: GroupAccess,
   groups: readonly AskedGroup[],
@@ -75,7 +75,7 @@ export async function groupLags(
   )
 }
 
-/** Joins the rows of small groups. Those of all groups at once would hold up other requests. */
+/** Batches the rows of small groups. Processing all groups at once would block other requests. */
 function* partsOf(groups: readonly (readonly CommittedRow[])[]): Generator<readonly CommittedRow[]> {
   let part: CommittedRow[] = []
   for (const rows of groups) {
@@ -96,7 +96,7 @@ interface CommittedRow {
   readonly commits: boolean
   readonly offset: number
   readonly endOffset: number
-  /** Negative if the committed offset is beyond the end; null if the end is not known. */
+  /** Negative if the committed offset is beyond the end; null if the end offset is unknown. */
   readonly lag: number | null
 }
 
@@ -130,7 +130,7 @@ async function judged({ client, memory }: GroupAccess, rows: readonly CommittedR
   const judgements = new Map(
     waiting.map((row, i) => {
       const time = timeOf.get(row) ?? null
-      // What follows are the marks of transactions, and no records.
+      // Only transaction markers follow, no records.
       if (time === 'none') return [row, HAS_READ_ALL]
       const progress = {
         nowMs,
@@ -140,7 +140,7 @@ async function judged({ client, memory }: GroupAccess, rows: readonly CommittedR
         groupCommitMs: lastCommits.get(row.group) ?? null,
         hasMembers: row.hasMembers,
       }
-      // Of a share group only this is known: whether it has members, and that a record has just arrived.
+      // For a share group it is only known whether it has members, and whether a record has just arrived.
       const isShareKnown = !row.hasMembers || verdictOf(progress) === 'fine'
       return [row, judgementOf(progress, row.commits ? history !== null : isShareKnown)]
     }),
@@ -163,7 +163,7 @@ type Judgement = Pick<PartitionLag, 'waitingMs' | 'verdict'>
 
 const HAS_READ_ALL: Judgement = { waitingMs: 0, verdict: 'fine' }
 
-/** Without the history of commits, only the offsets tell something. */
+/** Without the commit history, the verdict rests on the offsets alone. */
 function judgementOf(progress: PartitionProgress, isHistoryKnown: boolean): Judgement {
   const isAhead = progress.lag < 0
   return {
@@ -183,21 +183,21 @@ interface Trended {
   readonly nowMs: number
 }
 
-/** Looks at all partitions of a group that is behind: while one is read, others wait. */
+/** Considers all partitions of a lagging group, because the others wait while one is consumed. */
 async function trends(
   { client, memory }: GroupAccess,
   { rows, history, nowMs }: Trended,
 ): Promise<ReadonlyMap<CommittedRow, number>> {
   const behind = new Set(rows.flatMap(({ group, lag }) => ((lag ?? 0) > 0 ? [group] : [])))
   const firsts = new Map([...behind].map((group) => [group, firstCommitMs(history?.get(group) ?? new Map())]))
-  // The same minute for several looks, so that the ends of that time are looked up once.
+  // Rounded to the minute, so that consecutive polls look up the end offsets of that time only once.
   const sinceMs = Math.floor((nowMs - TREND_MS) / MINUTE_MS) * MINUTE_MS
   const known = rows.flatMap((row) => {
     const partitions = behind.has(row.group) && row.lag !== null ? history?.get(row.group) : undefined
     const atMs = partitions === undefined ? Number.NaN : Math.max(sinceMs, firsts.get(row.group)!)
     const commits = partitions?.get(`${row.partition} ${row.topic}`) ?? []
     const { offset } = commits.findLast((commit) => commit.atMs <= atMs) ?? commits[0] ?? row
-    // An offset that went back was moved by a person.
+    // An offset that moved backwards was reset manually.
     return Number.isFinite(atMs) && nowMs - atMs >= TREND_MS_MIN && offset <= row.offset ? [{ row, atMs, offset }] : []
   })
   const ends = await memory.pastEnds.endsOf(

@@ -1,4 +1,4 @@
-/** Finds the groups that have committed offsets for a topic. Each group is asked, so this is for one page only. */
+/** Finds the groups that have committed offsets for a topic. It queries every group, so it is used for only one page. */
 
 import type { Client } from '@ottla/client'
 import { listGroupOffsets, listGroups } from '@ottla/client/admin'
@@ -6,7 +6,7 @@ import { inParallel } from '../in-parallel.ts'
 import type { TopicGroup } from '../views.ts'
 import { GROUP_MS_MAX } from './group-lag.ts'
 
-/** Left out are groups that do not answer: they do not hold up the others. */
+/** Omits groups whose coordinator does not respond, so that they do not block the others. */
 export async function groupsOfTopic(client: Client, name: string): Promise<TopicGroup[]> {
   const groups = (await listGroups(client)).filter(({ type }) => type !== 'streams')
   const found = await inParallel(groups, async ({ groupId }): Promise<TopicGroup[]> => {

@@ -1,6 +1,6 @@
 /**
- * The lag of a group over the last hour, minute by minute. It is computed from the times of its commits and of the records, so it is
- * there at the first look.
+ * The lag of a group over the last hour, by minute. It is computed from the timestamps of commits and records, so it is available on the
+ * first request.
  */
 import { systemClock } from '@ottla/base/time'
 import { listGroupOffsets } from '@ottla/client/admin'
@@ -8,7 +8,7 @@ import type { Access } from '../cluster-memory.ts'
 import type { LagHistory } from '../views.ts'
 
 const MINUTE_MS = 60_000
-/** Each lag of the past takes a question to a broker. With more of them, the history has larger steps. */
+/** Each past lag value costs an offset lookup on a broker. With more values than this, the history uses larger steps. */
 const PAST_LAGS_MAX = 30_000
 const STEPS = [1, 2, 5, 10, 30, 60]
 
@@ -23,7 +23,7 @@ export async function lagHistory({ client, memory }: Access, group: string, minu
     const known = commits?.get(`${partition} ${topic}`) ?? []
     const past = pastMs.map((atMs, at) => {
       const last = known.findLast((commit) => commit.atMs <= atMs)
-      // Without a commit in all of the time, the offset has stood still.
+      // Without a commit in the whole period, the offset has not changed.
       const committed = last?.offset ?? (commits !== undefined && known.length === 0 ? offset : null)
       return committed === null ? null : Math.max(0, ends[i * pastMs.length + at]! - committed)
     })
@@ -38,7 +38,7 @@ interface Past {
   readonly partitions: number
 }
 
-/** The same times for several looks, so that the ends of that time are looked up once. */
+/** Rounded, so that consecutive polls look up the end offsets of these times only once. */
 export function pastTimes({ nowMs, minutes, partitions }: Past): number[] {
   const step = STEPS.find((one) => (partitions * minutes) / one <= PAST_LAGS_MAX) ?? STEPS.at(-1)!
   const stepMs = step * MINUTE_MS

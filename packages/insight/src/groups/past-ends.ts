@@ -1,6 +1,6 @@
 /**
- * Knows where partitions ended at times of the past: at the offset of the first record that came later. That does not change any more, so
- * each end is looked up once.
+ * Caches the end offsets that partitions had at past times: the offset of the first later record. These never change, so each is looked up
+ * once.
  */
 import { type Client, listOffsets } from '@ottla/client'
 import { dropOldest } from '../drop-oldest.ts'
@@ -8,7 +8,7 @@ import { dropOldest } from '../drop-oldest.ts'
 export interface PastPlace {
   readonly topic: string
   readonly partition: number
-  /** Where the partition ends now. */
+  /** The current end offset of the partition. */
   readonly endOffset: number
   readonly atMs: number
 }
@@ -18,7 +18,7 @@ const KEPT_MAX = 200_000
 export class PastEnds {
   readonly #ends = new Map<string, number>()
 
-  /** In the order of the places. */
+  /** The results are in the order of `places`. */
   async endsOf(client: Client, places: readonly PastPlace[]): Promise<number[]> {
     const unknown = new Map(
       places.filter((place) => !this.#ends.has(keyOf(place))).map((place) => [keyOf(place), place]),
@@ -27,7 +27,7 @@ export class PastEnds {
       return { topic, partition, at: { timestampMs: atMs } }
     })
     const answers = await listOffsets(client, queries)
-    // If nothing has come since, it ended where it ends now.
+    // If no record has arrived since, the end offset was the current one.
     const found = new Map(
       [...unknown].map(([key, { endOffset }], i) => [key, answers[i]!.offset < 0 ? endOffset : answers[i]!.offset]),
     )

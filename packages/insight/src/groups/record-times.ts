@@ -1,4 +1,4 @@
-/** Knows the times of the records that groups read next. A record is read once: while a group stands still, nothing is read again. */
+/** Caches the timestamps of the records that groups consume next. Each record is read once, so a stalled group causes no further reads. */
 import { type Client, type Isolation, listOffsets } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { dropOldest } from '../drop-oldest.ts'
@@ -9,23 +9,23 @@ export interface Place {
   readonly topic: string
   readonly partition: number
   readonly offset: number
-  /** Where the partition ends. */
+  /** The end offset of the partition. */
   readonly end: number
 }
 
 const KEPT_MAX = 50_000
-/** Of a fetch. One batch of each partition is enough. */
+/** The fetch size. One batch of each partition is enough. */
 const FETCH_BYTES_MAX = 1_048_576
 const PARTITION_BYTES_MAX = 16_384
-/** Of the number of offsets that are read at once. */
+/** The growth factor of the number of offsets that are read at once. */
 const WINDOW_GROWTH = 16
 
-/** `none`: there is no record from there on. Null: the user may not read the topic. */
+/** `none`: there is no record at or after the offset. Null: the user is not authorized to read the topic. */
 export type RecordTime = number | 'none' | null
 
 export class RecordTimes {
   readonly #times = new Map<string, number>()
-  /** Up to this offset there is no record. */
+  /** There is no record before this offset. */
   readonly #empty = new Map<string, number>()
   readonly #readable: ReadableTopics
 
@@ -34,12 +34,12 @@ export class RecordTimes {
   }
 
   /**
-   * In the order of the places. Marks of transactions take offsets, and are no records. Neither are the records of aborted transactions:
-   * a group that has committed the offset behind its last record has read everything, whatever of these follows.
+   * The results are in the order of `places`. Transaction markers and aborted records take offsets but are skipped: a group that has
+   * committed the offset after its last record has consumed everything, whichever of these follow.
    */
   async timesOf(client: Client, places: readonly Place[]): Promise<RecordTime[]> {
     const unknown = new Map(places.filter((place) => this.#known(place) === null).map((place) => [keyOf(place), place]))
-    // A partition is read from one place at a time, and groups may stand at different ones.
+    // A partition is read from one offset at a time, and groups may be at different offsets.
     while (unknown.size > 0) {
       const round = new Map<string, Place>()
       for (const [key, place] of unknown) {
@@ -58,7 +58,7 @@ export class RecordTimes {
     return this.#times.get(key) ?? ((this.#empty.get(key) ?? -1) >= place.end ? 'none' : null)
   }
 
-  /** Up to the last stable offset it is known which transactions were aborted. Behind it, each record waits. */
+  /** Aborted transactions are known up to the last stable offset. Every record after it is treated as pending. */
   async #look(client: Client, places: readonly Place[]): Promise<void> {
     const queries = places.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
     const stable = await listOffsets(client, queries, { isolation: 'read_committed' })
@@ -77,8 +77,8 @@ export class RecordTimes {
   }
 
   /**
-   * Finds the first record of each part that has one. Mostly it is the next one, and behind marks and compacted records further on. A
-   * partition whose record is found is read no more: a group may be behind there by millions of records.
+   * Finds the first record of each range that has one. Usually it is at the first offset; after markers and compacted records it is further
+   * on. A partition is not read beyond that record, because a group may lag by millions of records.
    */
   async #read(client: Client, parts: readonly Part[], isolation: Isolation): Promise<void> {
     let all = parts

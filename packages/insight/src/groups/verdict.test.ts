@@ -19,7 +19,7 @@ test('a group without lag is fine, however old its last commit is', () => {
   assert.equal(verdictOf(progress([], { lag: 0 })), 'fine')
 })
 
-test('the first record after a quiet night is no alarm; a minute later it is', () => {
+test('the first record after an idle night raises no alarm until a minute later', () => {
   const night = 8 * 3_600 * SECOND
   assert.equal(verdictOf(progress([[10, 0]], { lag: 1, waitingMs: 5 * SECOND }, night)), 'fine')
   assert.equal(verdictOf(progress([[10, 0]], { lag: 1, waitingMs: 61 * SECOND }, night)), 'stopped')
@@ -43,7 +43,7 @@ test('a consumer that died with lag has stopped, though its commits were fine', 
   assert.equal(verdictOf(progress([])), 'stopped')
 })
 
-test('a group that commits elsewhere has not stopped: it has not come to this partition yet', () => {
+test('a group that commits in other partitions has not stopped: it has not reached this one yet', () => {
   const waiting = progress([[5, 10]], { lag: 500 }, 200 * SECOND)
   assert.equal(verdictOf({ ...waiting, groupCommitMs: NOW - 200 * SECOND }), 'stopped')
   assert.equal(verdictOf({ ...waiting, groupCommitMs: NOW - 5 * SECOND }), 'not-reached')
@@ -53,12 +53,12 @@ test('a group that commits elsewhere has not stopped: it has not come to this pa
   assert.equal(groupVerdict(['behind', 'not-reached'], 3), 'behind')
 })
 
-test('commits of the same offset are stuck', () => {
+test('a group that keeps committing the same offset is stuck', () => {
   const commits = [10, 10, 12].map((lag) => [5, lag] as const)
   assert.equal(verdictOf(progress(commits)), 'stuck')
 })
 
-test('a group that is behind never keeps up: its lag shrinks, or it is too early to say', () => {
+test('a lagging group is never fine: its lag is decreasing, or there is too little history', () => {
   const shrinking = [60_000, 50_000, 40_000].map((lag, i) => [i, lag] as const)
   const hours = { waitingMs: 36_000 * SECOND }
   assert.equal(verdictOf(progress(shrinking, hours)), 'catching-up')
@@ -72,7 +72,7 @@ test('a lag that grows while the offset moves is behind; one that was zero in be
   assert.equal(verdictOf(progress(wasZero)), 'fine')
 })
 
-test('after offsets were moved back, what the group did before says nothing', () => {
+test('ignores the history before an offset reset', () => {
   const moved = [
     [100, 0],
     [110, 0],
@@ -82,7 +82,7 @@ test('after offsets were moved back, what the group did before says nothing', ()
   assert.equal(verdictOf(progress(moved, { hasMembers: false })), 'stopped')
 })
 
-test('without members a group has stopped, unless a program commits as it did before', () => {
+test('a group without members has stopped, unless a consumer keeps committing at its usual interval', () => {
   const reading = [900, 800, 700].map((lag, i) => [i, lag] as const)
   assert.equal(verdictOf(progress(reading, { hasMembers: false }, 70 * SECOND)), 'catching-up')
   assert.equal(verdictOf(progress(reading, { hasMembers: false }, 90 * SECOND)), 'stopped')
@@ -95,7 +95,7 @@ test('an offset beyond the end is a sign of lost records, unless it was committe
   assert.equal(verdictOf(progress([[50, 0]], { lag: -1 }, SECOND)), 'fine')
 })
 
-test('the worst partition counts', () => {
+test('the worst partition determines the verdict', () => {
   assert.equal(worstOf(['fine', 'behind', 'stuck']), 'stuck')
   assert.equal(worstOf([]), null)
 })

@@ -1,23 +1,23 @@
 /**
- * Says in a word how a group does in one partition, from its last commits. Pure.
+ * Classifies a group's progress in one partition, from its recent commits. Pure.
  *
- * The rules are those of Burrow with these changes: the lag is that of now, and not that of the last commit. The first records after a
- * quiet time raise no alarm. A group that is behind is never `fine`, also while its lag shrinks.
+ * The rules are Burrow's, with these changes: the current lag is used, not the lag at the last commit. The first records after an idle
+ * period raise no alarm. A lagging group is never `fine`, even while its lag decreases.
  */
 import type { Verdict } from '../views.ts'
 import { RECENT_COMMITS } from './commit-history.ts'
 
 export interface PartitionProgress {
   readonly nowMs: number
-  /** Records that are not committed. Negative: the committed offset is beyond the end of the partition. */
+  /** The number of records after the committed offset. Negative if the committed offset is beyond the end of the partition. */
   readonly lag: number
-  /** How long the oldest of them waits; null if it is not known. */
+  /** The age of the oldest of these records; null if unknown. */
   readonly waitingMs: number | null
-  /** The last commits, the oldest first, with the lag at that time. */
+  /** The recent commits, oldest first, each with the lag at that time. */
   readonly commits: readonly PastCommit[]
   /** The group's last commit in any partition. */
   readonly groupCommitMs?: number | null
-  /** Without members, only commits show that a program reads: one that chooses its partitions itself. */
+  /** Without members, only commits show that a consumer with manual partition assignment is active. */
   readonly hasMembers?: boolean
 }
 
@@ -28,32 +28,32 @@ interface PastCommit {
 }
 
 const QUIET_MS = 60_000
-/** Without members, a commit that is so much later than usual does not come. */
+/** Without members, a commit that is overdue by this factor is no longer expected. */
 const LATE_SHARE = 2
 const LATE_MS_MIN = 10_000
 
-/** `not-reached`: the group reads other partitions. A consumer with much to read takes one after the other. */
+/** `not-reached`: the group is consuming other partitions. A consumer with a large backlog processes them one at a time. */
 export function verdictOf(progress: PartitionProgress): Verdict | 'not-reached' {
   const { nowMs, lag, waitingMs, groupCommitMs = null, hasMembers = true } = progress
   const commits = sinceLastMove(progress.commits)
   const [first, last] = [commits[0], commits.at(-1)]
-  // A new leader may know the end of the partition a moment later.
+  // A new leader may briefly report a stale end offset.
   if (lag < 0) return last !== undefined && nowMs - last.atMs < QUIET_MS ? 'fine' : 'ahead'
   if (lag === 0) return 'fine'
-  // A record that has just arrived says nothing yet.
+  // A record that has just arrived is no evidence of lag.
   if (waitingMs !== null && waitingMs < QUIET_MS) return 'fine'
   if (!hasMembers && !isReadWithoutMembers(commits, nowMs)) return 'stopped'
   const isGroupReading = groupCommitMs !== null && nowMs - groupCommitMs < QUIET_MS
   if (first === undefined || last === undefined || isLate(commits, nowMs))
     return isGroupReading ? 'not-reached' : 'stopped'
   if (commits.some((commit) => commit.lag === 0)) return 'fine'
-  // Two commits within a moment show no direction.
+  // Two commits in quick succession show no trend.
   if (last.atMs - first.atMs < QUIET_MS && commits.length < RECENT_COMMITS) return 'catching-up'
   if (last.offset === first.offset) return 'stuck'
   return lag > first.lag ? 'behind' : 'catching-up'
 }
 
-/** An offset that goes back was moved by a person. Earlier commits say nothing about the records that wait since then. */
+/** An offset that moved backwards was reset manually. Earlier commits say nothing about the lag since then. */
 function sinceLastMove(commits: readonly PastCommit[]): readonly PastCommit[] {
   const at = commits.findLastIndex((commit, i) => i > 0 && commit.offset < commits[i - 1]!.offset)
   return at < 0 ? commits : commits.slice(at)
@@ -73,7 +73,10 @@ function isReadWithoutMembers(commits: readonly PastCommit[], nowMs: number): bo
 
 const WORST: readonly Verdict[] = ['ahead', 'stopped', 'stuck', 'behind', 'catching-up', 'fine']
 
-/** Of a group, by the verdicts on its partitions. Those that it has not reached count by whether all of its lag shrinks. */
+/**
+ * Returns the verdict of a group from those of its partitions. Partitions that it has not reached are judged by whether its total lag
+ * decreases.
+ */
 export function groupVerdict(verdicts: readonly (Verdict | 'not-reached')[], shrinking: number | null): Verdict | null {
   const left = shrinking !== null && shrinking > 0 ? 'catching-up' : 'behind'
   return worstOf(verdicts.map((verdict) => (verdict === 'not-reached' ? left : verdict)))

@@ -1,4 +1,4 @@
-/** Shows records as they arrive, without an end. If more arrive than people can read, some are left out and counted. */
+/** Streams records as they arrive, indefinitely. If they arrive faster than a user can read them, some are skipped and counted. */
 
 import { systemClock } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -10,14 +10,14 @@ import type { RecordReader } from './record-reader.ts'
 import { transactionOf } from './transactions.ts'
 
 const SHOWN_PER_SECOND_MAX = 200
-/** How long a broker holds a request without records. */
+/** How long a broker waits before it returns an empty fetch response. */
 const FETCH_WAIT_MS = 5_000
 
 interface Counts {
   read: number
   found: number
   bytes: number
-  /** Found, and not shown, as there were too many. */
+  /** The number of matching records that were skipped because there were too many. */
   skipped: number
 }
 
@@ -30,18 +30,18 @@ export interface LiveOptions {
   readonly signal: AbortSignal
 }
 
-/** An error after the first line is told in the last one. */
+/** An error after the first line is reported in the last line. */
 export async function* liveLines(client: Client, options: LiveOptions): AsyncGenerator<RecordLine, void, void> {
   const { topic, partitions, signal } = options
   const assignments = partitions.map((partition) => ({ topic, partition, from: 'end' as const }))
   const settings = { assignments, onOutOfRange: 'end', fetchWaitMs: FETCH_WAIT_MS } as const
   await using consumer = await AssignedConsumer.open(client, settings, { signal })
   const counts = { read: 0, found: 0, bytes: 0, skipped: 0 }
-  // The page learns at once that the view runs.
+  // The page learns immediately that the view is running.
   yield { type: 'progress', share: 0, ...counts }
   try {
     yield* arriving(consumer, { ...options, counts, share: new EventLoopShare(client.ports) })
-    // The reader has no end, so its client was closed.
+    // The reader is unbounded, so it ends only if its client was closed.
     throw new DisposedError('client')
   } catch (error) {
     if (signal.aborted) throw error

@@ -5,7 +5,7 @@ import { Masks } from './masks.ts'
 const hide = new Masks({ hidden: ['password', 'card.number', '*secret*'], shown: [] })
 const show = new Masks({ hidden: [], shown: ['id', 'address'] })
 
-test('a hidden value is hidden at every depth, and the rest stays as it was written', () => {
+test('masks a value at every depth, and leaves the rest unchanged', () => {
   const rows: [string, string | null][] = [
     ['{ "a" : 1.10,\n "password" : "x" }', '{ "a" : 1.10,\n "password" : "•••" }'],
     ['{"card":{"number":12,"name":"n"}}', '{"card":{"number":"•••","name":"n"}}'],
@@ -25,7 +25,7 @@ test('a hidden value is hidden at every depth, and the rest stays as it was writ
   for (const [text, expected] of rows) assert.equal(hide.json(text), expected, text.slice(0, 50))
 })
 
-test('JSON that a program has written as a text hides the same values', () => {
+test('masks the same values in JSON that is embedded in a string', () => {
   const json = '{"password":"x","b":1}'
   const hidden = '{"password":"•••","b":1}'
   const once = JSON.stringify(json)
@@ -35,7 +35,7 @@ test('JSON that a program has written as a text hides the same values', () => {
   assert.deepEqual(hide.applied('"hello"', 'value'), { text: '"hello"', masked: false })
 })
 
-test('JSON behind a text, as in a line of a log, hides the same values', () => {
+test('masks the same values in JSON that follows other text, as in a log line', () => {
   const line = (password: string) => `12:00 INFO login {"password":"${password}","b":1}`
   assert.deepEqual(hide.applied(line('x'), 'value'), { text: line('•••'), masked: true })
   assert.equal(
@@ -45,7 +45,7 @@ test('JSON behind a text, as in a line of a log, hides the same values', () => {
   assert.equal(hide.applied('User{name=Ann, password=x}', 'value').text, '•••')
 })
 
-test('with a list of what is shown, everything else is hidden', () => {
+test('masks everything except the shown fields, if they are configured', () => {
   const rows: [string, string][] = [
     [
       '{"id":1,"name":"n","address":{"city":"c"},"list":[{"id":2,"x":3}]}',
@@ -59,7 +59,7 @@ test('with a list of what is shown, everything else is hidden', () => {
   assert.equal(new Masks({ hidden: [], shown: ['value'] }).applied('plain', 'value').text, 'plain')
 })
 
-test('what has fields that nobody can tell apart is hidden whole, and text without fields is shown', () => {
+test('masks content with unidentifiable fields entirely, and shows text without fields', () => {
   const unclear = [
     null,
     '{"password":"a"',
@@ -75,7 +75,7 @@ test('what has fields that nobody can tell apart is hidden whole, and text witho
   assert.equal(hide.applied('17', 'password').text, '•••')
 })
 
-test('a text that gives a value to a hidden name in a form of its own is hidden whole', () => {
+test('masks a text entirely if it assigns a value to a masked name in an unknown syntax', () => {
   const forms = [
     'User[user=ann, password=x]',
     'User(user=ann, password=x)',
@@ -119,7 +119,7 @@ test('a text that gives a value to a hidden name in a form of its own is hidden 
   for (const text of others) assert.equal(hide.applied(text, 'value').masked, false, text.slice(0, 50))
 })
 
-test('the name of a hidden field beside its value, or above it in a table, hides the value', () => {
+test('masks a value if the name of a masked field is its sibling or its table header', () => {
   const rows: [string, string][] = [
     ['{"name":"password","value":"x"}', '{"name":"password","value":"•••"}'],
     ['[{"v" : {"a":1}, "k": "Password:"},{"k":"a","v":1}]', '[{"v" : "•••", "k": "Password:"},{"k":"a","v":1}]'],
@@ -138,13 +138,13 @@ test('the name of a hidden field beside its value, or above it in a table, hides
   for (const name of ['', 'user', 'passwords', '{"password":1}']) assert.equal(hide.names(name), false, name)
 })
 
-test('a name with thousands of dots is looked through once', () => {
+test('scans a name with thousands of dots only once', () => {
   const name = 'a.'.repeat(20_000)
   assert.equal(hide.json(`{"${name}b":1}`), `{"${name}b":1}`)
   assert.equal(hide.json(`{"${name}card.number.b":1}`), `{"${name}card.number.b":"•••"}`)
 })
 
-test('a text with too many values to look through is hidden whole, also if they are in texts of their own', () => {
+test('masks a text with too many values entirely, even if they are in embedded strings', () => {
   const list = (count: number): string => JSON.stringify([Array<number>(count).fill(1)])
   const isHidden = (text: string): boolean => hide.applied(text, 'value').text === '•••'
   assert.deepEqual([list(99_000), list(101_000)].map(isHidden), [false, true])
@@ -152,7 +152,7 @@ test('a text with too many values to look through is hidden whole, also if they 
   assert.deepEqual([few!, many!].map(isHidden), [false, true])
 })
 
-test('a hidden field may be named as other programs write paths', () => {
+test('recognizes a masked field in the path syntaxes of other applications', () => {
   const record = '{"id":1,"users":[{"ssn":"x"}]}'
   for (const path of [
     'users.ssn',

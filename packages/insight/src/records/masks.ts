@@ -1,65 +1,66 @@
 /**
- * Hides values of fields that the operator has named, before anything looks at them: so they are in no answer, and no search finds
- * them. The rest of the text stays as it is.
+ * Masks the values of fields that the operator has configured, before any other processing, so that they appear in no response and match no
+ * search. The rest of the text is unchanged.
  *
- * What has no fields, as plain text, counts as one field that is named `key`, `value`, or as its header. Where nobody knows which
- * fields there are, all is hidden: in bytes without a schema, and in a text that has a hidden name and more. There are too many forms of
- * names with values to know them all.
+ * Content without fields, such as plain text, is treated as one field named `key`, `value`, or after its header. If the fields cannot be
+ * identified, everything is masked: in bytes without a schema, and in text that contains a masked name and more. There are too many
+ * name-value syntaxes to recognize them all.
  *
- * JSON may have the name of a field beside its value: `{"name":"password","value":"x"}`. Then all that stands beside the name is hidden.
+ * JSON may contain the name of a field as a sibling of its value: `{"name":"password","value":"x"}`. All siblings of the name are then
+ * masked.
  */
 import { getOrInsert, matchesWildcards } from '@ottla/base'
 
 export interface MaskRules {
-  /** Names or paths, as `password`, `*secret*` or `card.number`. They count at every depth. */
+  /** Names or paths, such as `password`, `*secret*` or `card.number`. They apply at every depth. */
   readonly hidden: readonly string[]
-  /** If not empty, all other values are hidden. */
+  /** If not empty, all other values are masked. */
   readonly shown: readonly string[]
 }
 
 const MASK_TEXT = '•••'
 export const MASK = `"${MASK_TEXT}"`
 
-/** A string, a bracket, comma or colon, or a number or word, with the space before it. */
+/** A string, a bracket, comma or colon, or a number or word, with its leading whitespace. */
 const TOKEN = /\s*(?:("[^"\\]*(?:\\.[^"\\]*)*")|([{}[\],:])|([^\s{}[\],:"]+))/y
-/** A JSON text without escapes. */
+/** A JSON string without escapes. */
 const PLAIN_TEXT = /^\s*"([^"\\\p{Cc}]*)"$/u
 const SIGNS = '{}[],:'
-/** At the place of a value. */
+/** Replaces a masked value. */
 const NO_VALUE = [']', '}', ',', ':']
-/** Of a text with all JSON texts in it. If it has more, it is hidden whole: others wait while it is looked through. */
+/** The token limit for a text, including embedded JSON. A longer text is masked entirely, because scanning it blocks other requests. */
 const TOKENS_MAX = 200_000
-/** Text that is JSON, or would be if it were whole. It may be inside of a JSON text, and that in another one. */
+/** Text that is JSON, or truncated JSON. It may be embedded in a JSON string, at any depth. */
 const LIKE_JSON = /^[\s"\\]*(?:\{|\[\s*[{["\\])/
-/** A name with its value, also as `User{name=Ann}`. */
+/** A name with its value, including forms such as `User{name=Ann}`. */
 const PAIR = /[\w"']\s*[:=]/
 
-/** A name in a text, without the signs of the language around it, as in `$name`, `--name` and `<name>`. */
+/** A name in a text, without the surrounding punctuation, as in `$name`, `--name` and `<name>`. */
 const WORD = /[\p{L}\p{M}\p{N}_](?:[\p{L}\p{M}\p{N}_-]*[\p{L}\p{M}\p{N}_])?/gu
-/** Around a name that stands alone. */
+/** The punctuation around a standalone name. */
 const SIGNS_MAX = 10
-/** Signs in an address or a form, and the end of a line in a text that a program has written as code. */
+/** Percent-encoded characters in a URL or form, and escaped line breaks in text that was serialized as code. */
 const ESCAPED = /%[2-7][0-9a-f]|\\[nrt]/gi
-/** A name that stands in JSON as a value. */
+/** A field name that appears in JSON as a value. */
 const NAME = /^[^\s"]{1,200}$/
-/** As in the arguments of a program: `["--password","x"]`. */
+/** As in command-line arguments: `["--password","x"]`. */
 const AROUND_NAME = /^[^\p{L}\p{M}\p{N}_]+|[^\p{L}\p{M}\p{N}_]+$/gu
-/** Of such a name, also if each of its characters is escaped. */
+/** The maximum length of such a name, even if each of its characters is escaped. */
 const TOKEN_LENGTH_MAX = 1_202
 
 type Path = readonly string[]
 type Pattern = (path: Path) => boolean
 
-/** Where a value is. What the rules say of it is found out once for all values with the same path. */
+/** The position of a value. The rules are evaluated once for all values with the same path. */
 class Place {
-  /** The last names that lead to a value, as many as a rule may have; at first the name of the whole. */
+  /** The last names of the value's path, as many as the longest rule has; initially the name of the root. */
   readonly path: Path
   readonly isRoot: boolean
-  /** Whether a field around it is shown with all that it has. */
+  /** Whether an enclosing field is shown with all its contents. */
   readonly isShown: boolean
-  /** Whether a value here that is no object and no list is hidden. Null until it is asked for. */
+  /** Whether a scalar value at this position is masked. Null until it is first computed. */
   isHidden: boolean | null = null
-  /** The places of fields, by name, and of the elements of a list. */
+  /** The positions of fields, by name, and of array elements. */
   readonly #fields = new Map<string, Place>()
   #element: Place | null = null
 
@@ -69,7 +70,7 @@ class Place {
     this.isShown = isShown
   }
 
-  /** Of a field; null for an element of a list, which has the path of the list. */
+  /** `name` is that of a field, or null for an array element, which has the path of the array. */
   within(name: string | null, { isShown, namesMax }: { isShown: boolean; namesMax: number }): Place {
     const make = (path: Path): Place => new Place(path, { isRoot: false, isShown })
     if (name === null) {
@@ -80,17 +81,17 @@ class Place {
   }
 }
 
-/** Which values in an object or a list are the name of a hidden field, or a list with such names, as the head of a table. */
+/** Which values in an object or array are the name of a masked field, or an array of such names, such as a table header. */
 type Named = Map<number, 'one' | 'some'>
 
 export class Masks {
   readonly #hidden: readonly Pattern[]
   readonly #shown: readonly Pattern[]
-  /** The last words of hidden paths: a text that is no JSON may say nothing of what a field belongs to. */
+  /** The last words of masked paths, because non-JSON text may not show which object a field belongs to. */
   readonly #hiddenWords: readonly HiddenWord[]
-  /** Of the longest rule. */
+  /** The number of names in the longest rule. */
   readonly #namesMax: number
-  /** What is left for the current text. */
+  /** The remaining token budget for the current text. */
   #budget = { tokens: TOKENS_MAX }
 
   constructor({ hidden: named, shown }: MaskRules) {
@@ -101,12 +102,12 @@ export class Masks {
     this.#namesMax = Math.max(...[...hidden, ...shown].map((path) => path.split('.').length))
   }
 
-  /** Null if there are no rules, so that nothing is done for them. */
+  /** Returns null if there are no rules, so that masking costs nothing. */
   static of(rules: MaskRules | undefined): Masks | null {
     return rules === undefined || rules.hidden.length + rules.shown.length === 0 ? null : new Masks(rules)
   }
 
-  /** `text` is null for bytes that are no text, and `name` is what it is called if it has no fields. */
+  /** `text` is null for binary data, and `name` is the field name to use if the content has no fields. */
   applied(text: string | null, name: string): { readonly text: string; readonly masked: boolean } {
     const hidden = { text: MASK_TEXT, masked: true }
     if (text === null) return hidden
@@ -127,12 +128,12 @@ export class Masks {
     return { text: shown, masked: shown !== text }
   }
 
-  /** Whether a key or the name of a header says that its value is a hidden field. A key with fields of its own says nothing. */
+  /** Whether a key or header name identifies its value as a masked field. A key that has fields itself never does. */
   names(label: string): boolean {
     return !LIKE_JSON.test(label) && this.#hiddenWordIn(label) !== null
   }
 
-  /** Programs put JSON into texts, and behind a text, as in a line of a log. */
+  /** Applications embed JSON in strings, and after other text, as in a log line. */
   #inText(text: string, name: string): string {
     if (LIKE_JSON.test(text)) return this.json(text, name) ?? MASK_TEXT
     const at = text.indexOf('{')
@@ -147,7 +148,7 @@ export class Masks {
   /** Null if there is none. */
   #hiddenWordIn(written: string): string | null {
     const lower = written.toLowerCase()
-    // Few texts have a part of a rule, and only these are taken apart.
+    // Few texts contain a fragment of a rule, and only those are tokenized.
     const wanted = this.#hiddenWords.filter(({ part }) => lower.includes(part))
     if (wanted.length === 0) return null
     const text = lower.replace(ESCAPED, unescaped)
@@ -156,14 +157,14 @@ export class Masks {
     )
   }
 
-  /** Null if the text is no JSON. */
+  /** Returns null if the text is not JSON. */
   json(text: string, name = ''): string | null {
     try {
       const tokens = new Tokens(text, this.#budget)
       const masked = this.#value(tokens, rootOf(name))
       return masked === null || !tokens.isAtEnd ? null : masked
     } catch (error) {
-      // It has more levels than the stack.
+      // The nesting is deeper than the stack allows.
       if (error instanceof RangeError) return null
       throw error
     }
@@ -175,14 +176,14 @@ export class Masks {
     return place.isHidden
   }
 
-  /** Quick, and false for most names. */
+  /** A fast check that is false for most names. */
   #mayBeHidden(lower: string): boolean {
     return this.#hiddenWords.length < this.#hidden.length || this.#hiddenWords.some(({ part }) => lower.includes(part))
   }
 
   #isNamed(path: Path): boolean {
     if (this.#hidden.some((matches) => matches(path))) return true
-    // Some programs write the path of a field as its name.
+    // Some applications use the path of a field as its name.
     const names = path.at(-1)!.split('.')
     if (names.length === 1) return false
     const all = [...path.slice(0, -1), ...names]
@@ -210,7 +211,7 @@ export class Masks {
     const before = tokens.shown
     const inside = this.#inside(tokens, place, { isShown, isObject: plain === '{' })
     if (inside === null) return null
-    // Names may say as much as values. They stay where something below them is shown.
+    // Names can be as sensitive as values. They are shown only if something below them is shown.
     const isEmpty = this.#shown.length > 0 && !isShown && tokens.shown === before
     return !place.isRoot && (this.#isNamed(place.path) || isEmpty) ? `${space}${MASK}` : `${token}${inside}`
   }
@@ -223,14 +224,14 @@ export class Masks {
     return masked === text ? token : JSON.stringify(masked)
   }
 
-  /** What stands between the brackets of the value at this place, with the closing one. */
+  /** Returns the content between the brackets of the value at this position, including the closing bracket. */
   #inside(
     tokens: Tokens,
     place: Place,
     { isShown, isObject }: { readonly isShown: boolean; readonly isObject: boolean },
   ): string | null {
     const closing = isObject ? '}' : ']'
-    /** Three for each value: what stands before it, the value, and what stands behind it. */
+    /** Three entries for each value: the text before it, the value, and the text after it. */
     const texts: string[] = []
     const named: Named = new Map()
     tokens.namesSome = false
@@ -239,7 +240,7 @@ export class Masks {
       const token = isObject ? (tokens.next() ?? '') : ''
       const colon = isObject ? tokens.next() : ''
       const name = isObject ? textOf(token) : null
-      // A name in other quotes, as Python writes it, is none that a rule could find.
+      // No rule could match a name in other quotes, as Python writes it.
       if (isObject && (name === null || colon?.trim() !== ':')) return null
       tokens.namesSome = false
       const own = place.within(name, { isShown, namesMax: this.#namesMax })
@@ -255,7 +256,7 @@ export class Masks {
     return (named.size === 0 ? texts : withoutNamed(texts, named)).join('')
   }
 
-  /** Whether a value is the name of a field that would be hidden in this place. */
+  /** Whether a value is the name of a field that would be masked at this position. */
   #isHiddenName(token: string | undefined, { path }: Place): boolean {
     if (token?.startsWith('"') !== true || token.length > TOKEN_LENGTH_MAX || this.#hidden.length === 0) return false
     const name = textOf(token)
@@ -264,7 +265,7 @@ export class Masks {
   }
 }
 
-/** Hides what stands beside the name of a hidden field; and the lists and objects beside a list of such names. */
+/** Masks the siblings of the name of a masked field, and the arrays and objects next to an array of such names. */
 function withoutNamed(texts: readonly string[], named: Named): string[] {
   const hidesAll = named.values().some((names) => names === 'one')
   const isHidden = (value: string, i: number): boolean =>
@@ -276,20 +277,20 @@ function rootOf(name: string): Place {
   return new Place([name], { isRoot: true, isShown: false })
 }
 
-/** Thrown at the token behind TOKENS_MAX. */
+/** Thrown at the first token beyond TOKENS_MAX. */
 class TooManyTokens extends Error {}
 
 class Tokens {
   readonly #text: string
-  /** It keeps its place, so each text has its own. */
+  /** The expression is stateful, so each text needs its own. */
   readonly #token = new RegExp(TOKEN)
   #at = 0
   readonly #budget: { tokens: number }
   /** The next token, if `peek` has read it. */
   #peeked: string | null = null
-  /** How many values are not hidden so far. */
+  /** The number of unmasked values so far. */
   shown = 0
-  /** Whether the last value is a list with names of hidden fields. */
+  /** Whether the last value is an array that contains names of masked fields. */
   namesSome = false
 
   constructor(text: string, budget: { tokens: number }) {
@@ -310,7 +311,7 @@ class Tokens {
     return token
   }
 
-  /** The next token without the space before it. */
+  /** Returns the next token without its leading whitespace. */
   peek(): string | undefined {
     this.#peeked ??= this.#read()
     return this.#peeked?.trim()
@@ -318,14 +319,14 @@ class Tokens {
 
   #read(): string | null {
     const first = this.#text[this.#at]
-    // Half of all tokens are such signs, mostly without a space before them.
+    // Half of all tokens are such punctuation, usually without leading whitespace.
     if (first !== undefined && SIGNS.includes(first)) return first
     this.#token.lastIndex = this.#at
     return this.#token.exec(this.#text)?.[0] ?? null
   }
 }
 
-/** What a JSON text says. It may be written with escapes. Null if the token is no such text. */
+/** Returns the unescaped content of a JSON string. Null if the token is not a string. */
 function textOf(token: string): string | null {
   const plain = PLAIN_TEXT.exec(token)
   if (plain !== null) return plain[1]!
@@ -347,8 +348,8 @@ function unescaped(code: string): string {
 }
 
 /**
- * Other programs write a path as `$.users[*].ssn`, `users.0.ssn` or `/users/0/ssn`. Elements of a list have no name here, so it is
- * `users.ssn`. The text as it is counts too.
+ * Other applications write a path as `$.users[*].ssn`, `users.0.ssn` or `/users/0/ssn`. Array elements have no name here, so these become
+ * `users.ssn`. The unmodified text is matched too.
  */
 function formsOf(text: string): string[] {
   const plain = text.split(';').map((path) =>
@@ -361,7 +362,7 @@ function formsOf(text: string): string[] {
   return [text, ...plain.filter((path) => path !== '' && path !== text)]
 }
 
-/** Matches the end of a path, in small and capital letters. `*` stands for any part of a name. */
+/** Matches the end of a path, case-insensitively. `*` matches any part of a name. */
 function patternOf(text: string): Pattern {
   const names = text.split('.').map((name) => name.trim().toLowerCase())
   return (path) =>
@@ -371,7 +372,7 @@ function patternOf(text: string): Pattern {
 
 interface HiddenWord {
   readonly pattern: string
-  /** The longest part that each such word has. */
+  /** The longest literal that every matching word contains. */
   readonly part: string
 }
 

@@ -1,4 +1,4 @@
-/** Reads the newest records of a topic, over all partitions. While nothing arrives, nothing is read again. */
+/** Reads the newest records of a topic, across all partitions. The result is cached until new records arrive. */
 import type { Client } from '@ottla/client'
 import { Schemas } from '../formats/schemas.ts'
 import type { RecordRow } from '../views.ts'
@@ -8,9 +8,9 @@ import { Search } from './search.ts'
 import { planOf } from './search-ranges.ts'
 
 interface Wanted {
-  /** Those that have a leader. */
+  /** The partitions that have a leader. */
   readonly partitions: readonly number[]
-  /** The most records to give. */
+  /** The maximum number of records to return. */
   readonly limit: number
   readonly signal: AbortSignal
 }
@@ -34,7 +34,7 @@ export class NewestRecords {
     const place = JSON.stringify([limit, plan])
     if (place === this.#place) return this.#rows
     const wanted = { topic: this.#topic, plan, filter: new RecordFilter({}), limit }
-    // The settings of the console are those of its broker. Here a client reads, as others do.
+    // The console's settings belong to its broker. This code reads as an ordinary client.
     const options = { ...wanted, reader: new RecordReader(new Schemas(null), null), timeMsMax: TIME_MS_MAX, signal }
     const rows: RecordRow[] = []
     for await (const line of new Search(this.#client, options).lines()) if (line.type === 'record') rows.push(line)

@@ -1,29 +1,29 @@
 /**
- * One partition within a search: what is still to be read, and the records that were found and not shown yet. Pure.
+ * The state of one partition in a search: the unread offsets, and the matches that were not emitted yet. Pure.
  *
- * Records are read in windows, forwards inside each window. A search from the newest record on reads the last window first. A
- * window grows to whole batches, so that no batch is read twice.
+ * Records are read in windows, forwards within each window. A newest-first search reads the last window first. A window is extended to
+ * batch boundaries, so that no batch is read twice.
  *
- * Partitions are merged by the time when records arrived. Producers choose the times of records, so a record may be older than those
- * before it. It arrived after them. So its *rank* is the highest time up to its offset. Times in the future are wrong, and do not
- * count. The *frontier* is the rank that was reached: no record that is still to be read comes before it in the order of the search.
+ * Partitions are merged by arrival time. Producers set the timestamps, so a record may be older than earlier ones although it arrived after
+ * them. Its *rank* is therefore the highest timestamp up to its offset. Timestamps in the future are invalid, and are ignored. The
+ * *frontier* is the rank that was reached: no unread record precedes it in the order of the search.
  */
 
 import type { RecordRow } from '../views.ts'
 import type { Unread } from './arrival.ts'
 import type { Range } from './search-ranges.ts'
 
-/** A record that was found, while it waits for its place among those of other partitions. */
+/** A matching record that waits to be merged with those of other partitions. */
 export interface FoundRecord {
   readonly offset: number
   readonly timestampMs: number
-  /** As it is shown. */
+  /** The record as it is displayed. */
   readonly row: () => Promise<RecordRow>
 }
 
 interface Found {
   readonly record: FoundRecord
-  /** The highest time in the window up to this record. */
+  /** The highest timestamp in the window up to this record. */
   readonly reachedMs: number
 }
 
@@ -35,7 +35,7 @@ interface Ranked {
 interface BatchPlace {
   readonly baseOffset: number
   readonly lastOffset: number
-  /** The time of its first record, and the highest time. */
+  /** The timestamp of the first record, and the highest timestamp. */
   readonly firstMs: number
   readonly highestMs: number
 }
@@ -50,26 +50,26 @@ interface ScanOptions {
 
 export class PartitionScan {
   readonly partition: number
-  /** 1 for the newest first, else −1. Ranks are times with this sign, so that the order of the search is from high to low. */
+  /** 1 for newest first, otherwise −1. Ranks are timestamps with this sign, so that the search always runs from high to low. */
   readonly #sign: 1 | -1
   readonly #foundMax: number
   readonly #nowMs: number
   readonly stable: number
   #start: number
   #end: number
-  /** Where the current window begins and ends. */
+  /** The bounds of the current window. */
   #windowStart = 0
   #windowEnd = 0
   /** Offsets of the window that were read. */
   #passed = 0
-  /** In the order of the offsets, all of the current window. */
+  /** The matches of the current window, in offset order. */
   #inWindow: Found[] = []
-  /** The highest time in the window before the current batch, and that of the current batch. */
+  /** The highest timestamp in the window before the current batch, and that of the current batch. */
   #reachedMs = Number.NEGATIVE_INFINITY
   #batchMs = Number.NEGATIVE_INFINITY
-  /** Records below this offset were dropped, as there were too many, and are read again. */
+  /** Matches below this offset were dropped because there were too many, and will be read again. */
   #droppedBelow = 0
-  /** The time of the first record in the window that is not dropped. */
+  /** The timestamp of the first record in the window that was not dropped. */
   #firstMs: number | null = null
   #found: Ranked[] = []
   #at = 0
@@ -89,7 +89,7 @@ export class PartitionScan {
     return this.#start >= this.#end
   }
 
-  /** The rank of the next record to show; null if none is known. */
+  /** The rank of the next record to emit; null if none is known. */
   get nextRank(): number | null {
     return this.#found[this.#at]?.rank ?? null
   }
@@ -98,7 +98,7 @@ export class PartitionScan {
     return this.#found[this.#at++]!.record
   }
 
-  /** What another request has to read: also what was found and not shown. */
+  /** The range that a follow-up request must read, including matches that were not emitted. */
   get left(): Range {
     const { partition } = this
     const next = this.#found[this.#at]?.record.offset
@@ -107,12 +107,12 @@ export class PartitionScan {
     return this.#sign === 1 ? { ...range, end: next + 1 } : { ...range, start: next }
   }
 
-  /** Offsets, also those that hold no record. */
+  /** The number of offsets, including those without a record. */
   get unread(): number {
     return Math.max(0, this.#end - this.#start - this.#passed)
   }
 
-  /** The next offsets to read, at most so many. */
+  /** Returns the next range of offsets to read, up to the given size. */
   nextWindow(size: number): Range {
     const [start, end] = this.#sidePart()
     this.#windowStart = this.#sign === 1 ? Math.max(start, end - size) : start
@@ -126,7 +126,7 @@ export class PartitionScan {
     return { partition: this.partition, start: this.#windowStart, end: this.#windowEnd }
   }
 
-  /** What is left on the nearer side of the last stable offset. */
+  /** The remaining range on the nearer side of the last stable offset. */
   #sidePart(): readonly [start: number, end: number] {
     const isBetween = this.#start < this.stable && this.stable < this.#end
     if (!isBetween) return [this.#start, this.#end]
@@ -148,7 +148,7 @@ export class PartitionScan {
     return offset >= this.#start && offset < this.#end
   }
 
-  /** Whether the window needs no further record: enough were found. */
+  /** Whether the window has enough matches, and needs no further record. */
   get isFull(): boolean {
     return this.#sign === -1 && this.#inWindow.length >= this.#foundMax
   }
@@ -157,13 +157,13 @@ export class PartitionScan {
     this.#reachedMs = Math.max(this.#reachedMs, this.#counted(record.timestampMs))
     this.#inWindow.push({ record, reachedMs: this.#reachedMs })
     if (this.#sign === -1 || this.#inWindow.length < 2 * this.#foundMax) return
-    // The last ones of the window are shown first.
+    // The last matches of the window are emitted first.
     const dropped = this.#inWindow.splice(0, this.#foundMax)
     this.#droppedBelow = dropped.at(-1)!.record.offset + 1
     this.#firstMs = this.#inWindow[0]!.record.timestampMs
   }
 
-  /** For the newest first: what is still to be read when this window ends. Null if nothing is, or if the window was empty. */
+  /** For newest first: the range that is still unread when this window ends. Null if there is none, or if the window was empty. */
   get rest(): Unread | null {
     const end = Math.max(this.#windowStart, this.#droppedBelow)
     if (this.#sign === -1 || this.#firstMs === null || end <= this.#start) return null
@@ -172,7 +172,7 @@ export class PartitionScan {
     return { partition: this.partition, end, lowMs, highMs }
   }
 
-  /** The window was read. `newestUnreadMs` is the highest time among the records that are left, if `behind` was not null. */
+  /** Called when the window has been read. `newestUnreadMs` is the highest timestamp of the unread records, if `behind` was not null. */
   endWindow(newestUnreadMs = Number.NEGATIVE_INFINITY): void {
     if (this.#sign === 1) this.#endBackwards(newestUnreadMs)
     else this.#endForwards()
@@ -185,7 +185,7 @@ export class PartitionScan {
       return { record, rank: Math.min(this.frontier, Math.max(reachedMs, newestUnreadMs)) }
     })
     this.#show(ranked)
-    // Without a batch in the window nothing is known of the times before it.
+    // Without a batch in the window, nothing is known about earlier timestamps.
     if (this.#firstMs !== null) this.frontier = Math.min(this.frontier, newestUnreadMs)
     this.#end = Math.max(this.#windowStart, this.#droppedBelow)
   }

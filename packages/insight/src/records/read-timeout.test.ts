@@ -5,7 +5,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import type { FetchedBatch } from '@ottla/client/consumer'
 import { patiently } from './read-timeout.ts'
 
-test('a reading ends when nothing comes any more, and not while its reader takes its time', async () => {
+test('a read times out when no more records arrive, but not while its caller is slow', async () => {
   const time = new FakeTime()
   const batch = {} as FetchedBatch
   const consumer = {

@@ -1,12 +1,12 @@
 /**
- * Reads with a bound for the silence of the brokers. A consumer waits as long as it takes for a partition that has lost its leader, or
- * whose last records were lost with it. A person, and a page that others ask for too, do not.
+ * Reads with an idle timeout. A consumer waits indefinitely for a partition that has lost its leader, or whose last records were lost with
+ * it. A user, and a page whose result other requests share, cannot wait that long.
  */
 import { systemTimers, type Timers } from '@ottla/base/time'
 import type { AssignedConsumer, FetchedBatch } from '@ottla/client/consumer'
 import { RequestTimeoutError } from '@ottla/client/errors'
 
-/** A leader may be replaced meanwhile. */
+/** Long enough for a leader failover. */
 const SILENCE_MS_MAX = 30_000
 
 interface Bounds {
@@ -14,7 +14,7 @@ interface Bounds {
   readonly timers?: Pick<Timers, 'after'>
 }
 
-/** The batches of the consumer. Rejects with RequestTimeoutError if none comes for half a minute. */
+/** Yields the consumer's batches. Rejects with RequestTimeoutError if none arrives for 30 seconds. */
 export async function* patiently(
   consumer: Pick<AssignedConsumer, 'batches'>,
   { signal, timers = systemTimers }: Bounds = {},

@@ -1,6 +1,6 @@
 /**
- * Reads from many topics for a user who may read only some of them. A broker refuses the whole reading and names one topic at a time, so
- * the topics are divided until the refused ones are found. They are left out for a while: then somebody may have granted the right.
+ * Reads from many topics for a user who is authorized for only some of them. A denial fails the whole read and names one topic at a time,
+ * so the topics are split until the denied ones are found. These are skipped for a while, and then retried in case access has been granted.
  */
 import { type Clock, systemClock } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
@@ -15,7 +15,7 @@ export class ReadableTopics {
     this.#clock = clock
   }
 
-  /** Calls `read` with the places that may be read, in one or more parts. */
+  /** Calls `read` with the authorized partitions, in one or more parts. */
   async read<T extends { readonly topic: string }>(
     places: readonly T[],
     read: (some: readonly T[]) => Promise<void>,

@@ -1,17 +1,17 @@
 /**
- * Which records a search finds. A filter is data and never code: texts that must be in a record, and values of JSON fields.
+ * Decides which records match a search. A filter is data, never code: strings that a record must contain, and values of JSON fields.
  *
- * Before the records of a batch are looked at one by one, the whole batch is searched for each text. Most batches of a search for
- * something rare end there.
+ * Before the records of a batch are examined individually, the whole batch is scanned for each string. In a search for something rare, that
+ * eliminates most batches.
  */
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { RecordCursor } from '@ottla/protocol/records'
 import { SoughtText } from './sought-text.ts'
 
-/** JSON has characters as they are, unless there is a backslash. */
+/** JSON contains characters literally, unless there is a backslash. */
 const ESCAPED = '\\'
 
-/** What a filter looks at. A cursor makes objects of the headers only when they are needed. */
+/** The parts of a record that a filter examines. A cursor materializes the headers only when they are needed. */
 export type FilteredRecord = Pick<RecordCursor, 'key' | 'value' | 'headerCount' | 'headers'>
 
 export interface FilterTexts {
@@ -22,7 +22,7 @@ export interface FilterTexts {
   readonly header?: string | undefined
   /** The whole key. */
   readonly exactKey?: string | undefined
-  /** As `customer.id=17`. */
+  /** For example `customer.id=17`. */
   readonly fields?: readonly string[]
 }
 
@@ -54,12 +54,12 @@ export class RecordFilter {
     this.#texts = all.filter((text) => text !== null)
   }
 
-  /** Every record matches. */
+  /** Whether every record matches. */
   get isEmpty(): boolean {
     return this.#texts.length === 0 && this.#fields.length === 0
   }
 
-  /** False if no record of these uncompressed records can match. */
+  /** Returns false if none of these uncompressed records can match. */
   admits(section: Buffer): boolean {
     return (
       this.#texts.every((text) => text.mayBeIn(section)) && this.#fields.every(({ wanted }) => mayHave(section, wanted))
@@ -90,7 +90,10 @@ function fieldOf(text: string): Field {
   return { path: pathOf(text.slice(0, at).trim()), wanted: text.slice(at + 1).trim() }
 }
 
-/** Of a JSON field. Each name may have dots itself, so a long path has many meanings, and would hold up the requests of others. */
+/**
+ * Splits the path of a JSON field. Each name may itself contain dots, so a long path has many interpretations, and would block other
+ * requests.
+ */
 export function pathOf(text: string): string[] {
   const names = text.split('.')
   if (names.length <= PATH_NAMES_MAX) return names
@@ -106,17 +109,17 @@ function anywhere(record: FilteredRecord, text: SoughtText): boolean {
   return text.isIn(record.key()) || text.isIn(record.value()) || inHeaders(record, text)
 }
 
-/** With the third argument a reviver gets the text of each number. */
+/** The third argument of a reviver provides the source text of each number. */
 type Reviver = (name: string, value: unknown, context: { readonly source?: string }) => unknown
 
-/** False if no value in these bytes can be the text. Most records are not parsed at all. */
+/** Returns false if no value in these bytes can equal the text, so that most records are never parsed. */
 function mayHave(json: Buffer, wanted: string): boolean {
   return json.includes(wanted) || json.includes(ESCAPED)
 }
 
 /**
- * Compares a field of a JSON value with a text. Numbers are compared digit for digit, as JSON.parse would round large ones.
- * An element of a list has its index as name. A number has to be written as it is wanted: `1.10` is not `1.1`.
+ * Compares a field of a JSON value with a text. Numbers are compared digit by digit, because JSON.parse would round large ones. The name of
+ * an array element is its index. A number must match as written: `1.10` is not `1.1`.
  */
 export function fieldEquals(json: Buffer | null, path: readonly string[], wanted: string): boolean {
   if (json === null || !mayHave(json, wanted)) return false
@@ -135,13 +138,13 @@ function parsed(text: string): unknown {
   }
 }
 
-/** Each number is the text that it had. */
+/** Each number is replaced by its source text. */
 function withSources(text: string): unknown {
   const keepSource: Reviver = (_, value, { source }) => (typeof value === 'number' ? source : value)
   return JSON.parse(text, keepSource as Parameters<typeof JSON.parse>[1])
 }
 
-/** A name may have dots itself, as `{"customer.id":17}`. */
+/** A name may itself contain dots, as in `{"customer.id":17}`. */
 function valueAt(value: unknown, path: readonly string[]): unknown {
   if (path.length === 0) return value
   if (typeof value !== 'object' || value === null) return undefined

@@ -9,7 +9,7 @@ const shown = (value: string | Buffer | null, bytesMax?: number) => {
   return [as, text]
 }
 
-test('a missing value, an empty one and the text "null" are three things', () => {
+test('distinguishes a null value, an empty value and the text "null"', () => {
   assert.deepEqual(
     [shown(null), shown(''), shown('null')],
     [
@@ -27,12 +27,12 @@ test('JSON is shown as it was written, digit for digit', () => {
   assert.deepEqual(shown('9223372036854775807'), ['text', '9223372036854775807'])
 })
 
-test('what is no text is shown as hex', () => {
+test('shows binary data as hex', () => {
   assert.deepEqual(shown(Buffer.from([1, 2, 255])), ['hex', '0102ff'])
   assert.deepEqual(shown(Buffer.from('a\0b')), ['hex', '610062'])
 })
 
-test('a list shows the beginning of a long value, without half a character', () => {
+test('a list truncates a long value at a character boundary', () => {
   const { text, bytes, cut } = contentOf(Buffer.from('aé€😀'), 8)
   assert.deepEqual([text, bytes, cut], ['aé€', 10, true])
   const long = Buffer.from(`{"a":"${'x'.repeat(300_000)}"}`)
@@ -42,13 +42,13 @@ test('a list shows the beginning of a long value, without half a character', () 
   )
 })
 
-test('bytes that may be a number say which', () => {
+test('shows the numeric value of bytes that may be an integer', () => {
   assert.equal(contentOf(Buffer.from('0000000001000001', 'hex')).number, '16777217')
   assert.equal(contentOf(Buffer.from('fffffffe', 'hex')).number, '-2')
   assert.equal(contentOf(Buffer.from('0001', 'hex')).number, undefined)
 })
 
-test('a search finds a text in each form in which a record may have it', () => {
+test('a search finds a text in every encoding in which a record may contain it', () => {
   const rows: [string, Buffer, boolean][] = [
     ['李伟', Buffer.from('{"name":"\\u674e\\u4f1f"}'), true],
     ['Köln', Buffer.from('{"city":"K\\u00F6ln"}'), true],
@@ -75,7 +75,7 @@ test('a search finds a text in each form in which a record may have it', () => {
   assert.equal(new SoughtText('4').equals(Buffer.from('42')), false)
 })
 
-test('a search for many backslashes ends', { timeout: 10_000 }, () => {
+test('a search for many backslashes terminates', { timeout: 10_000 }, () => {
   const written = Buffer.from(JSON.stringify(`${'\\'.repeat(1_000)}x`))
   assert.equal(new SoughtText(`${'\\'.repeat(1_000)}y`).isIn(written), false)
   assert.equal(new SoughtText(`${'\\'.repeat(1_000)}x`).isIn(written), true)

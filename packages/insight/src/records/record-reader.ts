@@ -1,6 +1,6 @@
 /**
- * Shows the keys, values and headers of records as people read them: decoded, and without what is masked. A search compares the same
- * texts. So it finds what is shown, and cannot find what is hidden.
+ * Renders the keys, values and headers of records for display: decoded and masked. A search compares the same texts, so it finds what is
+ * shown, and cannot find what is masked.
  */
 import { truncatedText } from '@ottla/base'
 import { RecordCursor } from '@ottla/protocol/records'
@@ -13,26 +13,26 @@ import type { Masks } from './masks.ts'
 import { type FilteredRecord, filtered } from './record-filter.ts'
 import type { ReadRecord } from './transactions.ts'
 
-/** Of each key, value and header in a list. A record that is opened has all of it. */
+/** The limit for each key, value and header in a list. An opened record is not truncated. */
 const LIST_BYTES_MAX = 2_048
 /**
- * A compressed record of some kilobytes may have millions of headers, which would take gigabytes. The first number is for a list, the second
- * one for a record that is opened.
+ * A compressed record of a few kilobytes may have millions of headers, which would take gigabytes. The first limit is for a list, the
+ * second for an opened record.
  */
 const HEADERS_MAX = [100, 100_000] as const
-/** Of their names together, in a list. */
+/** The limit for the total length of header names in a list. */
 const HEADER_NAMES_LENGTH_MAX = 16_384
 /** Serializers that use a registry begin with a zero byte and the schema's id in four bytes. Ids begin at 1. */
 const SCHEMA_HEADER_BYTES = 5
-/** Java writes a long without a schema, and large ones begin as if they had one. */
+/** Java serializes a long without a schema, and large ones begin like a schema id. */
 const LONG_BYTES = 8
-/** The fields of a longer value are not read for a list: others wait meanwhile. */
+/** The fields of a longer value are not extracted for a list, because that would block other requests. */
 const COLUMN_TEXT_MAX = 4 * 1024 * 1024
 const NONE: readonly string[] = []
-/** What the headers that tell schemas have in common. */
+/** The text common to the names of all headers that identify a schema. */
 const SCHEMA_HEADER = '_schema_id'
 
-/** Larger values count as JSON by their first and last character. */
+/** Larger values are classified as JSON by their first and last character. */
 const PARSED_BYTES_MAX = 262_144
 
 type Part = 'key' | 'value'
@@ -42,18 +42,18 @@ type Headers = Readonly<ReturnType<FilteredRecord['headers']>>
 interface Shown {
   readonly part: Part
   readonly headers: Headers
-  /** What stands beside it says that it is a hidden field. */
+  /** Its key or header name identifies it as a masked field. */
   readonly isNamed?: boolean
 }
 
-/** The schema that a key or value has, and where its bytes are. */
+/** The schema of a key or value, and the position of its payload. */
 interface SchemaMark {
   /** As `readSchema` returns it. */
   readonly path: string
-  /** Absent if the record tells a GUID. */
+  /** Absent if the record specifies a GUID. */
   readonly schemaId?: number
   readonly payload: Buffer
-  /** What stands behind the id in a header. */
+  /** What follows the id in a header. */
   readonly head?: Buffer
 }
 
@@ -74,7 +74,7 @@ export class RecordReader {
     this.#masks = masks
   }
 
-  /** `columns` are paths of JSON fields. A page finds them itself in a value that is not cut. */
+  /** `columns` are paths of JSON fields. A page extracts them itself from a value that is not truncated. */
   async rowOf(
     record: ReadRecord,
     { isWhole = false, columns = [] }: { isWhole?: boolean; columns?: readonly string[] } = {},
@@ -101,14 +101,14 @@ export class RecordReader {
     }
   }
 
-  /** Topics of settings have the name of a field as the key, and what it has as the value. */
+  /** Configuration topics use the name of a field as the key, and its content as the value. */
   #isNamedBy(key: Buffer | null, headers: Headers): boolean {
     if (key === null || this.#masks === null) return false
     const decoded = this.#decoded(key, 'key', headers)
     return this.#masks.names((decoded !== null && 'text' in decoded ? decoded.text : plainText(key)) ?? '')
   }
 
-  /** Not for a value that is named by its key: it is hidden whole, so nothing of it is cut. */
+  /** Not for a value that is masked because of its key: it is masked entirely, so nothing is truncated. */
   #columns(value: Buffer | null, headers: Headers, paths: readonly string[]): Record<string, string | null> {
     const { text } = this.#content(value, { part: 'value', bytesMax: Number.POSITIVE_INFINITY, headers })
     const json = text.length > COLUMN_TEXT_MAX ? null : readJson(text)
@@ -129,7 +129,7 @@ export class RecordReader {
     return path !== undefined && this.#schemas.known(path) === undefined ? [path] : NONE
   }
 
-  /** Whether the bytes of these uncompressed records have the texts that are shown. Else a search looks at each record. */
+  /** Whether the raw bytes of these uncompressed records contain the displayed texts. Otherwise a search examines each record. */
   isPlain(section: Buffer): boolean {
     if (this.#masks !== null || section.includes(SCHEMA_HEADER)) return false
     const cursor = new RecordCursor(section, 0, section.length)
@@ -140,7 +140,7 @@ export class RecordReader {
     return true
   }
 
-  /** The record with the texts that a search has to compare. Schemas have to be loaded. */
+  /** Returns the record with the texts that a search must compare. The schemas must be loaded. */
   searched(record: FilteredRecord): FilteredRecord {
     const [key, value] = [record.key(), record.value()]
     const isPlain = (bytes: Buffer | null): boolean => bytes === null || bytes.length === 0 || !isEncoded(bytes, 0)
@@ -205,7 +205,7 @@ export class RecordReader {
     return { as: 'text', text, ...size, ...schema, masked, ...why }
   }
 
-  /** Null if the bytes are shown as they are. */
+  /** Null if the bytes are shown undecoded. */
   #decoded(bytes: Buffer, part: Part, headers: Headers): Decoded | Undecoded | null {
     const mark = markOf(bytes, part, headers)
     if (mark === null) {
@@ -224,7 +224,7 @@ export class RecordReader {
       return { as: schema.as, text: json.startsWith('"') ? (JSON.parse(json) as string) : json, ...told }
     } catch (error) {
       if (mayBeLong) return null
-      // The message may have a part of the value.
+      // The error message may contain a part of the value.
       const why = this.#masks === null ? `: ${(error as Error).message}` : ''
       const reason = `The bytes do not match schema ${schemaName(path)}${why}`
       return { ...unreadable('other-schema', reason), ...told }
@@ -232,7 +232,7 @@ export class RecordReader {
   }
 }
 
-/** How many of the headers are shown. */
+/** The number of headers that are shown. */
 function shownCountOf(headers: Headers, isWhole: boolean): number {
   if (isWhole) return HEADERS_MAX[1]
   let length = 0
@@ -243,12 +243,12 @@ function shownCountOf(headers: Headers, isWhole: boolean): number {
   return fitting < 0 ? HEADERS_MAX[0] : fitting
 }
 
-/** The headers that tell schemas. Most records have none. */
+/** The headers that identify schemas. Most records have none. */
 function schemaHeaders(record: FilteredRecord): Headers {
   return record.headerCount === 0 ? [] : record.headers().filter(({ key }) => key.endsWith(SCHEMA_HEADER))
 }
 
-/** Null if the record tells no schema. */
+/** Null if the record specifies no schema. */
 function markOf(bytes: Buffer, part: Part, headers: Headers): SchemaMark | null {
   const header = headers.length === 0 ? null : headers.findLast(({ key }) => key === schemaHeader(part))?.value
   if (header != null) {
@@ -256,7 +256,7 @@ function markOf(bytes: Buffer, part: Part, headers: Headers): SchemaMark | null 
       const head = new ByteReader(header)
       return { path: readSchema(head), payload: bytes, head: head.take(head.left) }
     } catch (error) {
-      // Another program uses the name for something else.
+      // Another application uses this header name for something else.
       if (!(error instanceof FormatError)) throw error
     }
   }
@@ -265,12 +265,12 @@ function markOf(bytes: Buffer, part: Part, headers: Headers): SchemaMark | null 
   return { path: `ids/${schemaId}`, schemaId, payload: bytes.subarray(SCHEMA_HEADER_BYTES) }
 }
 
-/** Eight bytes that the registry cannot explain are a number. While it does not answer, nobody knows. */
+/** Eight bytes without a schema in the registry are a number. While the registry is unavailable, this is undecided. */
 function isLong(reasonCode: ReasonCode): boolean {
   return reasonCode === 'schema-unknown' || reasonCode === 'other-schema'
 }
 
-/** Whether the bytes that begin here may be shown as another text. */
+/** Whether the bytes that begin here may be displayed as a different text. */
 function isEncoded(bytes: Buffer, at: number): boolean {
   return bytes[at] === 0 || (bytes[at]! > 0x7f && mayBeMessagePack(bytes.subarray(at, at + 1)))
 }
@@ -279,7 +279,7 @@ function isObject(payload: Buffer): boolean {
   return (payload[0] === 0x7b || payload[0] === 0x5b) && isJson(payload, payload.toString())
 }
 
-/** Not between the two halves of a character. */
+/** Do not split a surrogate pair. */
 function cutTo(content: Content, lengthMax: number): Content {
   const { text } = content
   if (text.length <= lengthMax) return content
@@ -287,7 +287,7 @@ function cutTo(content: Content, lengthMax: number): Content {
   return { ...content, text: truncatedText(text, isHalf ? lengthMax - 1 : lengthMax), cut: true }
 }
 
-/** Shows bytes as people read them. The text of a value is never parsed and written again, so each digit stays as it was sent. */
+/** Renders bytes for display. The text of a value is never parsed and serialized again, so every digit is preserved. */
 export function contentOf(all: Buffer | null, bytesMax: number = Number.POSITIVE_INFINITY): Content {
   if (all === null) return { as: 'null', text: '', bytes: 0, cut: false }
   const cut = all.length > bytesMax
@@ -305,14 +305,14 @@ function numberOf(bytes: Buffer): Pick<Content, 'number'> {
   return bytes.length === 8 ? { number: String(bytes.readBigInt64BE()) } : {}
 }
 
-/** The last place at or before `at` where no character is cut in two. */
+/** Returns the last character boundary at or before `at`. */
 function characterStart(bytes: Buffer, at: number): number {
   let start = at
   while (start > 0 && start > at - 4 && (bytes[start]! & 0xc0) === 0x80) start--
   return start
 }
 
-/** Only objects and lists: a number or a word is as well a text. `shown` is the beginning of the text, or all of it. */
+/** Only objects and arrays count, because a number or a word could be plain text. `shown` is the text or a prefix of it. */
 function isJson(all: Buffer, shown: string): boolean {
   const first = /^\s*([{[])/.exec(shown)?.[1]
   if (first === undefined) return false

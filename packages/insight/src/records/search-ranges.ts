@@ -1,10 +1,10 @@
 /**
- * The offsets that a search has still to read, and the cursor that names them in an address, so that another request goes on there:
- * `n` (newest first) or `o` (oldest first), then `_PARTITION.START.END` for each partition, in base 36.
+ * The offsets that a search has not read yet, and the cursor that encodes them in a URL so that another request can resume there: `n`
+ * (newest first) or `o` (oldest first), then `_PARTITION.START.END` for each partition, in base 36.
  */
 import { type Client, listOffsets, type OffsetSpec } from '@ottla/client'
 
-/** From `start` up to, but without, `end`. */
+/** From `start` (inclusive) to `end` (exclusive). */
 export interface Range {
   readonly partition: number
   readonly start: number
@@ -25,12 +25,12 @@ export function cursorOf({ newestFirst, ranges }: SearchPlan): string | null {
   ].join('_')
 }
 
-/** Of a topic with so many partitions. A longer text is not worth reading. */
+/** Returns the maximum cursor length for a topic with this many partitions. A longer text is not worth parsing. */
 export function cursorLengthMax(partitions: number): number {
   return 1 + partitions * '_PARTIT.STARTOFFSET.ENDOFOFFSET'.length
 }
 
-/** Throws RangeError if the text is no cursor. */
+/** Throws RangeError if the text is not a cursor. */
 export function planOfCursor(text: string): SearchPlan {
   if (!/^[no](_[0-9a-z]{1,6}(\.[0-9a-z]{1,11}){2})+$/.test(text))
     throw new RangeError(`"${text}" is not a valid search cursor`)
@@ -45,8 +45,8 @@ export function planOfCursor(text: string): SearchPlan {
 }
 
 /**
- * What is still there of the ranges of a cursor. It may be old: records were deleted since, or the topic was, and is new and shorter.
- * A search that waits for offsets behind the end would not end.
+ * Clamps the ranges of a cursor to the offsets that exist. The cursor may be stale: records were deleted since, or the topic was recreated
+ * and is shorter. A search that waited for offsets beyond the end would never finish.
  */
 export async function planFrom(
   client: Client,
@@ -76,7 +76,7 @@ export function fromOf(text: string): From {
   return kind === 'time' ? { timeMs: Number(number) } : { offset: Number(number) }
 }
 
-/** Looks the ends up once: what arrives later is not part of the search. */
+/** Looks up the end offsets once: records that arrive later are not part of the search. */
 export async function planOf(
   client: Client,
   topic: string,
@@ -96,7 +96,7 @@ export async function planOf(
   ])
   const ranges = partitions.map((partition, i) => {
     const [first, end] = [starts[i]!.offset, ends[i]!.offset]
-    // Without a record that is new enough there is nothing to read.
+    // Without a record at or after the timestamp there is nothing to read.
     const byTime = found === null ? first : found[i]!.offset < 0 ? end : found[i]!.offset
     const wanted = typeof from === 'object' && 'offset' in from ? from.offset : byTime
     return { partition, start: Math.min(Math.max(first, wanted), end), end }

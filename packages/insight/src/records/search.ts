@@ -1,9 +1,9 @@
 /**
- * Goes through the records of a topic in the order in which they arrived, over all partitions, and gives those that the filter finds.
+ * Scans the records of a topic in arrival order, across all partitions, and yields those that match the filter.
  *
- * Each round reads a window of some partitions: of those that are nearest to the beginning in the order of the search. What was found
- * is shown when no partition can still have a record that comes before it. Windows grow, so that the first records come at once, and
- * a long search reads fast. The ends were looked up when the search began, and it ends there, whatever arrives meanwhile.
+ * Each round reads a window of the partitions that come first in the order of the search. A match is emitted once no partition can still
+ * have a record that precedes it. Windows grow, so that the first records come quickly and a long search has high throughput. The search
+ * stops at the end offsets that were looked up when it began, whatever arrives meanwhile.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Client, Isolation } from '@ottla/client'
@@ -22,13 +22,13 @@ export interface SearchOptions {
   readonly topic: string
   readonly plan: SearchPlan
   readonly filter: RecordFilter
-  /** The most records to show. */
+  /** The maximum number of records to return. */
   readonly limit: number
   readonly reader: RecordReader
-  /** Paths of JSON fields that each row has. */
+  /** Paths of JSON fields to include in each row. */
   readonly columns?: readonly string[]
   readonly timeMsMax?: number
-  /** Aborts when nobody wants the rest. */
+  /** Aborts when the caller no longer wants the rest. */
   readonly signal: AbortSignal
 }
 
@@ -38,29 +38,29 @@ interface Window {
 }
 
 const TIME_MS_MAX = 5 * 60_000
-/** A search leaves the brokers' disks and the network to others. */
+/** A search is throttled, to leave disk and network bandwidth to other clients. */
 const BYTES_PER_SECOND_MAX = 256 * 1024 * 1024
 const PROGRESS_INTERVAL_MS = 250
-/** After this time other requests of the console get their turn. */
+/** After this time the search yields to other requests of the console. */
 const TURN_MS_MAX = 20
-/** Of all partitions together, in the first and in the largest round. */
+/** The total for all partitions, in the first and in the largest round. */
 const WINDOW_BYTES_FIRST = 64 * 1024
 const WINDOW_BYTES_MAX = 64 * 1024 * 1024
 const WINDOW_GROWTH = 4
-/** A broker answers a small fetch without holding up others. */
+/** A broker serves a small fetch without blocking other requests. */
 const FETCH_BYTES_MAX = 2 * 1024 * 1024
 const PARTITION_BYTES_MAX = 1024 * 1024
 const PARTITION_BYTES_MIN = 16 * 1024
-/** Before the first batch shows how large records are. */
+/** An estimate, until the first batch shows how large records are. */
 const RECORD_BYTES_GUESS = 200
 
-/** Of a record that waits to be shown, and is kept with all of its bytes. */
+/** The size limit for a pending match that is buffered with all its bytes. */
 const WHOLE_BYTES_MAX = 4 * 1024
 
-/** Of a header that is kept, besides its value. */
+/** The memory overhead of a buffered header, in addition to its value. */
 const HEADER_BYTES = 100
 
-/** One partition is in order, whatever the times of its records are. */
+/** A single partition is already ordered, whatever the timestamps of its records. */
 const MERGED_MIN = 2
 
 export class Search {
@@ -73,7 +73,7 @@ export class Search {
   #found = 0
   #bytes = 0
   #windowBytes = WINDOW_BYTES_FIRST
-  /** The first batch is told at once. */
+  /** Progress is reported immediately after the first batch. */
   #progressMs = Number.NEGATIVE_INFINITY
   #turnMs = this.#startMs
   readonly #share: EventLoopShare
@@ -94,7 +94,7 @@ export class Search {
     this.#total = this.#unread()
   }
 
-  /** The last line is the end. */
+  /** The last line is an `end` line. */
   async *lines(): AsyncGenerator<RecordLine, void, void> {
     const { signal, limit, timeMsMax = TIME_MS_MAX } = this.#options
     await this.#begin()
@@ -111,7 +111,7 @@ export class Search {
     }
   }
 
-  /** The records that nothing can come before, in order. */
+  /** Returns, in order, the matches that no unread record can precede. */
   *#settled(): Generator<FoundRecord> {
     const open = this.#scans.filter((scan) => !scan.isFinished)
     const reached = open.reduce((highest, { frontier }) => Math.max(highest, frontier), Number.NEGATIVE_INFINITY)
@@ -125,7 +125,7 @@ export class Search {
     }
   }
 
-  /** Reads one window of each partition that holds the others up. */
+  /** Reads one window of each partition that blocks the merge. */
   async *#round(): AsyncGenerator<RecordLine, void, void> {
     const open = this.#scans.filter((scan) => !scan.isFinished)
     const furthest = open.reduce((lowest, { frontier }) => Math.min(lowest, frontier), Number.POSITIVE_INFINITY)
@@ -159,7 +159,7 @@ export class Search {
         assignments: windows.map(({ range: { partition, start, end } }) => {
           return { topic, partition, from: start, until: end }
         }),
-        // Records that are deleted meanwhile are no error.
+        // Records that are deleted meanwhile are not an error.
         onOutOfRange: 'beginning',
         fetchBytesMax: FETCH_BYTES_MAX,
         partitionBytesMax: Math.min(PARTITION_BYTES_MAX, Math.ceil(bytesEach * 1.25)),
@@ -218,7 +218,7 @@ export class Search {
     }
   }
 
-  /** Of a large record only what is shown is kept: a few searches could take all memory otherwise. */
+  /** Only the displayed part of a large record is buffered: otherwise a few searches could exhaust memory. */
   async #foundRecord(record: ReadRecord): Promise<FoundRecord> {
     const { reader, columns = [] } = this.#options
     const { offset, timestampMs, transaction } = record
@@ -230,7 +230,7 @@ export class Search {
     return { offset, timestampMs, row: async () => row }
   }
 
-  /** Lets the event loop turn, and waits if the search was too fast. */
+  /** Yields to the event loop, and waits if the search has exceeded its rate limit. */
   async #rest(nowMs: number): Promise<void> {
     const earliestMs = this.#startMs + (this.#bytes / BYTES_PER_SECOND_MAX) * 1000
     await systemTimers.sleep(Math.max(0, earliestMs - nowMs), { signal: this.#options.signal })
@@ -246,7 +246,7 @@ export class Search {
     return { type: 'progress', read: this.#read, found: this.#found, bytes: this.#bytes, share, cursor: this.#cursor() }
   }
 
-  /** The last line. Its cursor leads on from here, also after an error. */
+  /** Returns the last line. Its cursor resumes from here, even after an error. */
   end(reason: SearchEnd['reason']): SearchEnd {
     return { type: 'end', reason, read: this.#read, found: this.#found, cursor: this.#cursor() }
   }

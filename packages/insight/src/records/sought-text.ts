@@ -1,27 +1,27 @@
 /**
- * A text that somebody looks for, in all the forms that a record may have of it. The pages show `\u674e` of JSON as 李, and bytes that
- * are no text as hex and as a number. So a search has to find a record by each of these.
+ * A search term, in all the encodings in which a record may contain it. The pages show JSON's `\u674e` as 李, and binary data as hex and as
+ * a number, so a search must match each of these forms.
  */
 import { plainText } from '@ottla/schemas/display'
 
-/** JSON always has these characters as they are, except in texts that some program has escaped as a whole. */
+/** JSON always contains these characters literally, except in strings that an application has escaped entirely. */
 const PLAIN = /^[\w .:+-]+$/
 const BACKSLASH = 0x5c
 const ESCAPED = /\\(?:u([0-9a-fA-F]{4})|(.))/gs
 const CONTROL: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }
-/** JSON may stand in a text of JSON, and that in another one. */
+/** JSON may be embedded in a JSON string, at several levels. */
 const LEVELS_MAX = 5
-/** V8 refuses the pattern of a text with thousands of characters. */
+/** V8 rejects the pattern for a text with thousands of characters. */
 const PATTERN_LENGTH_MAX = 100
-/** Shorter ones are in too many bytes by chance, unless they have `0x` in front. */
+/** Shorter hex strings match too much by chance, unless they have the prefix `0x`. */
 const HEX = /^(?:0x(?:[0-9a-f]{2})+|(?:[0-9a-f]{2}){4,})$/i
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 export class SoughtText {
-  /** Null if no program writes the text with escapes. */
+  /** Null if no serializer writes the text with escapes. */
   readonly #escaped: EscapedText | null
   readonly #bytes: Buffer
-  /** Parts of bytes that are no text. */
+  /** Byte sequences to find in binary data. */
   readonly #hex: Buffer | null
   /** Whole keys and values, as Java's serializers write numbers. */
   readonly #numbers: readonly Buffer[]
@@ -33,7 +33,7 @@ export class SoughtText {
     this.#numbers = numbersOf(text)
   }
 
-  /** False if it is in no record of these uncompressed records. */
+  /** Returns false if none of these uncompressed records contains the term. */
   mayBeIn(section: Buffer): boolean {
     if (section.includes(this.#bytes) || (this.#escaped !== null && section.includes(BACKSLASH))) return true
     return this.#binary().some((bytes) => section.includes(bytes))
@@ -47,7 +47,7 @@ export class SoughtText {
     return this.#equalsBinary(bytes)
   }
 
-  /** Whether it is all of these bytes. */
+  /** Whether the term equals these bytes. */
   equals(bytes: Buffer | null): boolean {
     return bytes !== null && (bytes.equals(this.#bytes) || this.#equalsBinary(bytes))
   }
@@ -61,7 +61,7 @@ export class SoughtText {
   }
 }
 
-/** As whole numbers of four and eight bytes. */
+/** The term as 32-bit and 64-bit integers. */
 function numbersOf(text: string): Buffer[] {
   if (!/^-?\d{1,19}$/.test(text)) return []
   const value = BigInt(text)
@@ -80,8 +80,8 @@ function numbersOf(text: string): Buffer[] {
 }
 
 /**
- * Finds a text also where some of its characters are escaped. What the escapes stand for is compared with it, but to write a whole value
- * without them is slow. So a pattern looks first whether a part of the text can be there at all.
+ * Finds a text even if some of its characters are escaped. Unescaping a whole value for the comparison is slow, so a pattern first checks
+ * whether a part of the text can be present at all.
  */
 class EscapedText {
   readonly #text: string
@@ -104,7 +104,7 @@ class EscapedText {
   }
 }
 
-/** Of a text without backslashes: with them, the number of ways to match would double with each one. */
+/** The text must have no backslashes: each one would double the number of ways to match. */
 function patternOf(text: string): RegExp {
   const forms = text.split('').map((character) => {
     const code = character.charCodeAt(0).toString(16).padStart(4, '0')

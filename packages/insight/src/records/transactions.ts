@@ -1,6 +1,6 @@
 /**
- * Says which records belong to a transaction that was aborted, or that has not ended. The brokers name the aborted transactions up to
- * the last stable offset, where the first open one begins. So what is before it is read in another way than what is behind it.
+ * Determines which records belong to an aborted or open transaction. The brokers report aborted transactions up to the last stable offset,
+ * where the first open one begins. So records before and after that offset are read differently.
  */
 import { type Client, listOffsets } from '@ottla/client'
 import type { ConsumerRecord, FetchedBatch } from '@ottla/client/consumer'
@@ -11,7 +11,7 @@ export interface ReadRecord extends ConsumerRecord {
   readonly transaction?: NonNullable<RecordRow['transaction']>
 }
 
-/** Options of a consumer that reads before the last stable offset, and behind it. */
+/** The consumer options for reading before and after the last stable offset. */
 export const BEFORE_STABLE = { isolation: 'read_committed', marksAborted: true } as const
 export const BEHIND_STABLE = { isolation: 'read_uncommitted' } as const
 
@@ -26,7 +26,7 @@ export async function stableOffsets(
   return new Map(found.map(({ partition, offset }) => [partition, offset]))
 }
 
-/** Empty for a record that counts. `stable` is the last stable offset of the partition. */
+/** Empty for a committed or non-transactional record. `stable` is the last stable offset of the partition. */
 export function transactionOf(
   { isAborted, header }: Pick<FetchedBatch, 'isAborted' | 'header'>,
   stable: number,

@@ -1,22 +1,22 @@
-/** Bounds the memory that the bodies of one service's requests and answers take outside its thread. That memory is the broker's. */
+/** Bounds the memory that one service's request and response bodies use outside its thread, which is the broker's memory. */
 import type { HttpRequest } from '@ottla/base/http'
 import { HttpError } from '@ottla/service/host'
 
-/** A record of the default size fits in, also in base64. */
+/** Large enough for a record of the default maximum size, even in base64. */
 const BODY_BYTES_MAX = 16 * 1024 * 1024
-/** Of all requests together, from their start until the thread has answered them. */
+/** The total for all requests, from their arrival until the thread has responded. */
 const BODIES_BYTES_MAX = 64 * 1024 * 1024
-/** In addition, for small requests: large records must not block the change of a setting. */
+/** An extra allowance for small requests, so that large records cannot block a configuration change. */
 const SMALL_BYTES_MAX = 64 * 1024
 const SMALL_BODIES_BYTES_MAX = 4 * 1024 * 1024
-/** One caller may send slowly, and gets only a part of the budget. */
+/** A caller may send slowly, so each caller gets only a part of the budget. */
 const CALLER_DIVISOR = 2
-/** Of all answers that callers have not read yet. A larger answer is sent alone. */
+/** The total for all responses that callers have not read yet. A larger response is sent only when no other is pending. */
 const ANSWERS_LENGTH_MAX = 256 * 1024 * 1024
 
 export class BodyBudget {
   readonly #service: string
-  /** Of the requests that the thread has not answered, by their ids. */
+  /** The reservations of requests that the thread has not responded to, by request id. */
   readonly #bodies = new Map<number, { readonly caller: string; readonly bytes: number }>()
   #bodiesBytes = 0
   #answersLength = 0
@@ -30,7 +30,7 @@ export class BodyBudget {
     return [...this.#bodies.keys()]
   }
 
-  /** Reads the body, which counts until `release`. Returns the error if it is too large, or does not fit now. */
+  /** Reads the body, which is charged to the budget until `release`. Returns an error if it is too large or does not currently fit. */
   async read(request: HttpRequest, id: number): Promise<Buffer<ArrayBuffer> | HttpError> {
     const { headers, body } = request
     if (!hasBody(request)) return Buffer.alloc(0)
@@ -58,7 +58,7 @@ export class BodyBudget {
     this.#bodies.delete(id)
   }
 
-  /** The answer counts until `gone` aborts. Returns the error if it does not fit now. */
+  /** Charges the response to the budget until `gone` aborts. Returns an error if it does not currently fit. */
   admitAnswer({ length }: string | Uint8Array, gone: AbortSignal): HttpError | null {
     if (length <= SMALL_BYTES_MAX || gone.aborted) return null
     if (this.#answersLength > 0 && this.#answersLength + length > ANSWERS_LENGTH_MAX) {
@@ -82,7 +82,7 @@ function tooLarge(): HttpError {
   return new HttpError(413, `The request is too large: the limit is ${BODY_BYTES_MAX} bytes`)
 }
 
-/** Most DELETE requests have none, and take nothing of the budget. */
+/** Most DELETE requests have no body, and use none of the budget. */
 export function hasBody({ method, headers }: HttpRequest): boolean {
   const isSent = headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
   return isSent && method !== 'GET' && method !== 'HEAD'

@@ -12,7 +12,7 @@ import { listenerForUsers, passwordMechanisms } from './client-listeners.ts'
 
 const PROTOCOLS = 'PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL'
 
-test('people log in where clients do, and with TLS if there is a choice', () => {
+test('users authenticate on the client listener, with TLS if there is a choice', () => {
   const rows: [listeners: string, between: string, expected: string][] = [
     ['SASL_SSL://:1,SASL_PLAINTEXT://:2', 'SASL_PLAINTEXT', 'SASL_SSL'],
     ['SASL_PLAINTEXT://:1,SASL_SSL://:2', 'SASL_SSL', 'SASL_PLAINTEXT'],
@@ -32,7 +32,7 @@ test('people log in where clients do, and with TLS if there is a choice', () => 
   }
 })
 
-test('a user of `ottla user set` logs in at the first attempt, whatever the listener accepts', () => {
+test('a user from `ottla user set` authenticates on the first attempt, whatever mechanisms the listener accepts', () => {
   const config = brokerConfig({
     listeners: 'SASL_PLAINTEXT://:1',
     'inter.broker.listener.name': 'SASL_PLAINTEXT',
@@ -41,7 +41,7 @@ test('a user of `ottla user set` logs in at the first attempt, whatever the list
   assert.equal(passwordMechanisms(config, config.listeners[0]!)[0], 'SCRAM-SHA-256')
 })
 
-test('the address of the console is one that a browser can use', () => {
+test('the console URL is one that a browser can use', () => {
   const urlOf = (listeners: string, more = {}) =>
     consoleUrl({ settings: { listeners, 'inter.broker.listener.name': listeners.split(':')[0]!, ...more } }, 9092)
   assert.equal(urlOf('PLAINTEXT://127.0.0.1:0'), 'http://127.0.0.1:9092')
@@ -54,7 +54,7 @@ test('the address of the console is one that a browser can use', () => {
   assert.equal(urlOf('PLAINTEXT://127.0.0.1:9092,SASL_PLAINTEXT://127.0.0.1:9095'), 'http://127.0.0.1:9095')
 })
 
-test('where nobody gets in, there is no address of the console', () => {
+test('there is no console URL if every request would be rejected', () => {
   const urlOf = (listeners: string, more = {}) => {
     const advertised = { 'advertised.listeners': listeners.replace('//:', '//kafka1:') }
     const settings = { listeners, 'inter.broker.listener.name': listeners.split(':')[0]!, ...advertised, ...more }
@@ -68,7 +68,7 @@ test('where nobody gets in, there is no address of the console', () => {
   assert.equal(urlOf('SASL_SSL://:9092', { 'sasl.enabled.mechanisms': 'OAUTHBEARER,PLAIN' }), 'https://kafka1:9092')
 })
 
-test('of several brokers the console uses the listener with logins, also if it is not the first', () => {
+test('with several brokers the console uses the SASL listener, even if it is not the first', () => {
   const settings = {
     listeners: 'INSIDE://127.0.0.1:5,SASL_PLAINTEXT://127.0.0.1:6',
     'listener.security.protocol.map': 'SASL_PLAINTEXT:SASL_PLAINTEXT,INSIDE:PLAINTEXT',
@@ -79,7 +79,7 @@ test('of several brokers the console uses the listener with logins, also if it i
   assert.equal(addressesOf({ settings }, brokers, 1).bootstrap, '127.0.0.1:6,127.0.0.1:8')
 })
 
-test('a certificate that the HTTP endpoint wants counts as that of the listener if the same authorities sign it', async () => {
+test('a client certificate for the HTTP endpoint is valid for the listener if both trust the same CAs', async () => {
   const [own, other] = [selfSigned('own'), selfSigned('other')]
   const settings = {
     listeners: 'SASL_SSL://127.0.0.1:5',
@@ -121,7 +121,7 @@ test('a changed certificate reaches the console without a restart', async () => 
   using sources = await BrokerAccess.open({ settings, ports }, { bootstrap: '127.0.0.1:5', port: 5 })
   const before = sources.addresses
   assert.equal(before.cluster.tls!.trusted!.trim(), first.chain.trim())
-  assert.equal(before.cluster.tls!.identity, null, 'The console must not have the rights of a broker')
+  assert.equal(before.cluster.tls!.identity, null, 'The console must not have the permissions of a broker')
   assert.equal(sources.addresses, before)
   disk.replaceFile('/certificates/own.pem', Buffer.from(second.key + second.chain))
   await time.run(CERTIFICATE_CHECK_MS + CERTIFICATE_SETTLED_MS)

@@ -1,6 +1,6 @@
 /**
- * How services reach the brokers of `ottla start` as clients, taken from their settings: the listeners, with their mechanisms and
- * certificates. Certificates are read again when their files change.
+ * Derives from the brokers' settings how services connect to the brokers of `ottla start` as clients: the listeners, with their SASL
+ * mechanisms and certificates. Certificates are reloaded when their files change.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { ClientTls } from '@ottla/base/tls'
@@ -22,7 +22,7 @@ import {
 const LOOPBACK = '127.0.0.1'
 
 export interface ServingAddresses {
-  /** HOST:PORT, separated by commas, as clients are told it. */
+  /** The advertised addresses, as comma-separated HOST:PORT. */
   readonly bootstrap: string
   /** The port of the first listener; null with several brokers. */
   readonly port: number | null
@@ -33,7 +33,7 @@ type Addresses = Pick<ServiceConfig, 'cluster' | 'listeners'>
 export class BrokerAccess implements Disposable {
   readonly #options: StartOptions
   readonly #brokers: ServingAddresses
-  /** Of the listeners for clients that have TLS, by their names. */
+  /** The certificates of the client listeners that use TLS, by listener name. */
   readonly #certificates: ReadonlyMap<string, ListenerTls>
   #current: { readonly addresses: Addresses; readonly tls: readonly ClientTls[] } | null = null
 
@@ -58,7 +58,7 @@ export class BrokerAccess implements Disposable {
     this.#certificates = certificates
   }
 
-  /** Other objects after a change of the certificates. */
+  /** Returns new objects after the certificates have changed. */
   get addresses(): Addresses {
     const tls = [...this.#certificates.values()].map(({ visitor }) => visitor)
     const isSame = this.#current?.tls.every((one, i) => one === tls[i]) === true
@@ -74,7 +74,10 @@ export class BrokerAccess implements Disposable {
     }
   }
 
-  /** For callers at an address that is no listener for clients. They have shown no certificate to a listener, but perhaps to the HTTP endpoint. */
+  /**
+   * For callers at an address other than a client listener. They have presented no certificate to a listener, but may have presented one to
+   * the HTTP endpoint.
+   */
   #clusterForOthers(config: BrokerConfig): ClusterAddress {
     const listener = listenerForUsers(config)
     const cluster = this.#clusterAt(config, listener)
@@ -84,7 +87,7 @@ export class BrokerAccess implements Disposable {
 
   #clusterAt(config: BrokerConfig, listener: Listener): ClusterAddress {
     const certificates = this.#certificates.get(listener.name)
-    // Where it is only requested, a user who logs in may have none, and the brokers may not trust that of the listener.
+    // If a client certificate is only requested, a SASL user may have none, and the brokers may not trust the listener's own.
     const isShown = !hasSasl(listener) || wantsCertificate(config, listener)
     return {
       ...addressesOf(this.#options, this.#brokers, config.listeners.indexOf(listener)),
@@ -101,7 +104,7 @@ export class BrokerAccess implements Disposable {
   }
 }
 
-/** The broker itself tells the log about its certificates. */
+/** The broker itself logs certificate problems. */
 const SILENT: Logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => SILENT }
 
 async function certificatesOf(
@@ -120,7 +123,7 @@ async function certificatesOf(
   return new ListenerTls({ ...kind, config: () => config, files, clock, timers, logger: SILENT })
 }
 
-/** Where the brokers have the listener at this place of their settings. */
+/** The brokers' addresses for the listener at this index in their settings. */
 export function addressesOf(
   options: StartOptions,
   { bootstrap, port }: ServingAddresses,

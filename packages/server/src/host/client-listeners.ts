@@ -1,28 +1,28 @@
-/** At which listeners people use services, and how they authenticate there. */
+/** Determines on which listeners users reach services, and how they authenticate there. */
 import { parseJaas } from '@ottla/base'
 import type { StartOptions } from '@ottla/broker/options'
 import { type BrokerConfig, items, type Listener } from '@ottla/config'
 import type { SaslMechanism } from '@ottla/service/host'
 
-/** The HTTP endpoint has settings for TLS as if it were a listener with this name. */
+/** The HTTP endpoint takes TLS settings as if it were a listener with this name. */
 const HTTP = 'HTTP'
 /**
- * With which people can log in by a name and a password. Those that keep passwords secret come first, and before all that for which
- * `ottla user set` makes users: the log would have a refused login for each other attempt.
+ * The mechanisms that authenticate by user name and password, in order of preference. Those that do not transmit the password come first,
+ * led by the one for which `ottla user set` creates credentials: every other attempt would log a failed authentication.
  */
 const MECHANISMS: readonly SaslMechanism[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN']
 
 /**
- * The listener between brokers is not for people if there is another one: other users log in there, and a firewall may keep people away
- * from it.
+ * The inter-broker listener is not offered to users if there is another one: different principals authenticate there, and a firewall may
+ * block it.
  */
 export function forClients(config: BrokerConfig): Listener[] {
   return config.listeners.filter(({ name }) => !config.isOnlyForBrokers(name))
 }
 
 /**
- * Where there are logins, people use them in the browser too, with TLS if there is a choice. Behind it a certificate may be missing: few
- * browsers have one.
+ * If a listener has SASL, browser users authenticate with it too, over TLS if there is a choice. A client certificate may then be absent,
+ * because few browsers have one.
  */
 export function listenerForUsers(config: BrokerConfig): Listener {
   return byPreference(config)[0]!
@@ -37,13 +37,13 @@ export function byPreference(config: BrokerConfig): Listener[] {
   return forClients(config).toSorted((a, b) => rank(a) - rank(b))
 }
 
-/** The mechanisms of the listener with which people can log in. */
+/** The listener's mechanisms that authenticate by user name and password. */
 export function passwordMechanisms(config: BrokerConfig, listener: Listener): SaslMechanism[] {
   const enabled = enabledMechanisms(config, listener)
   return MECHANISMS.filter((one) => enabled.includes(one))
 }
 
-/** The names of those who log in with PLAIN. */
+/** The names of the users who authenticate with PLAIN. */
 export function plainUsers(config: BrokerConfig, { name }: Listener): string[] {
   const options =
     parseJaas(config.listenerText(name, 'plain.sasl.jaas.config') ?? '')?.options ?? new Map<string, string>()
@@ -52,7 +52,7 @@ export function plainUsers(config: BrokerConfig, { name }: Listener): string[] {
     .map((option) => option.slice('user_'.length))
 }
 
-/** Whether the listener has logins, and none for people. */
+/** Whether the listener requires SASL but has no password-based mechanism. */
 export function lacksPasswords(config: BrokerConfig, listener: Listener): boolean {
   return hasSasl(listener) && enabledMechanisms(config, listener).every((one) => one === 'OAUTHBEARER')
 }
@@ -61,12 +61,12 @@ function enabledMechanisms(config: BrokerConfig, listener: Listener): string[] {
   return hasSasl(listener) ? items(config.listenerText(listener.name, 'sasl.enabled.mechanisms') ?? '') : []
 }
 
-/** Whether each client of the listener must have a certificate. */
+/** Whether the listener requires a client certificate. */
 export function wantsCertificate(config: BrokerConfig, listener: Listener): boolean {
   return hasTls(listener) && config.clientAuth(listener.name, { hasSasl: hasSasl(listener) }) === 'required'
 }
 
-/** Whether the HTTP endpoint wants a certificate of each caller, by the same authorities as the listener. */
+/** Whether the HTTP endpoint requires a client certificate, from the same CAs as the listener. */
 export function hasCertifiedCallers({ http }: StartOptions, config: BrokerConfig, listener: Listener): boolean {
   if (http?.tls !== true || config.clientAuth(HTTP, { hasSasl: true }) !== 'required') return false
   return ['type', 'location', 'certificates'].every((part) => {

@@ -1,4 +1,4 @@
-/** The threads of the services that have been used in this process, and what they get from its brokers. */
+/** Owns the threads of the services that have been used in this process, and what this process's brokers provide to them. */
 
 import type { HttpRequest } from '@ottla/base/http'
 import { NodeLogger } from '@ottla/base/logging'
@@ -15,7 +15,7 @@ const THIS_MACHINE = ['127.0.0.1', '::1']
 
 export interface ServingBrokers extends ServingAddresses {
   readonly traffic: () => Promise<Traffic>
-  /** Of a broker in this process. The supervisor has none, and only callers on this machine. */
+  /** Provided by a broker in this process. The supervisor has no broker, and serves only local callers. */
   readonly signPrincipal?: Broker['signPrincipal']
 }
 
@@ -37,7 +37,7 @@ export class HostedServices implements AsyncDisposable {
     this.#access = this.#stack.use(access)
   }
 
-  /** After a change of the certificates it is a new one. The old one completes its answers, and ends when it is idle. */
+  /** Returns a new thread after the certificates have changed. The old thread completes its responses, and exits when it is idle. */
   threadOf(service: ServiceEntry): ServiceThread {
     const { addresses } = this.#access
     const known = this.#threads.get(service.name)

@@ -1,4 +1,4 @@
-/** The side of service-thread.ts inside the thread: passes its messages to the service, and the service's log and questions back. */
+/** The in-thread counterpart of service-thread.ts: passes its messages to the service, and the service's log entries and queries back. */
 import { type Deferred, deferred, freeBuffer } from '@ottla/base'
 import type { LogFields, Logger, LogLevel } from '@ottla/base/logging'
 import type { BackgroundThreadHost } from '@ottla/base/threads'
@@ -17,7 +17,10 @@ function end({ stream }: Open): void {
   stream?.return?.().catch(() => {})
 }
 
-/** A collection would come late: strangers can send many large bodies, and are refused only after these have arrived. */
+/**
+ * Garbage collection would be too late: unauthenticated callers can send many large bodies, which are rejected only after they have
+ * arrived.
+ */
 function free({ buffer, byteOffset, length }: Uint8Array): void {
   freeBuffer(Buffer.from(buffer as ArrayBuffer, byteOffset, length))
 }
@@ -27,7 +30,7 @@ function forwardingLogger(send: (message: FromThread) => void, own: LogFields = 
     try {
       send({ kind: 'log', level, message, fields: { ...own, ...fields } })
     } catch {
-      // A field cannot be copied to another thread, such as a function.
+      // A log field, such as a function, cannot be cloned to another thread.
       send({ kind: 'log', level, message, fields: {} })
     }
   }
@@ -35,7 +38,7 @@ function forwardingLogger(send: (message: FromThread) => void, own: LogFields = 
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), child }
 }
 
-/** Requests wait while the service opens. Resolves when it has, and rejects as `openRuntime` does. */
+/** Requests wait while the service opens. Resolves once it is open, and rejects as `openRuntime` does. */
 export async function serveRequests(
   host: BackgroundThreadHost,
   openRuntime: (ports: RuntimePorts) => Promise<Runtime>,
@@ -50,7 +53,7 @@ export async function serveRequests(
     return counting.promise
   }
   const runtime = openRuntime({ logger: forwardingLogger(send), traffic })
-  /** The request stays open until the other side is done with it: what the handler holds for it is freed then. */
+  /** The request stays open until the host is done with it. Only then are the handler's resources freed. */
   const failed = (id: number, error: unknown): void => {
     send({ kind: 'failed', id, message: error instanceof Error ? error.message : String(error) })
   }
@@ -63,7 +66,7 @@ export async function serveRequests(
       .finally(() => free(request.body))
     const isWhole = typeof body === 'string' || body instanceof Uint8Array
     if (!isWhole) one.stream = body[Symbol.asyncIterator]()
-    // The browser may have left before there was an answer. The other side still counts the memory of the request.
+    // The browser may have disconnected before the response. The host still accounts for the request's memory.
     if (one.leaving.signal.aborted) {
       end(one)
       return send({ kind: 'end', id })

@@ -44,7 +44,7 @@ async function withConsole(settings: Record<string, string>, options: { port?: n
   }
 }
 
-test('the console is where clients connect, and the log names this address alone', async () => {
+test('serves the console on the client port, and logs only this address', async () => {
   await using opened = await withConsole({})
   const { broker, announce, logger, serve } = opened
   assert.equal((await httpGet(broker.port, '/')).status, 503)
@@ -61,7 +61,7 @@ test('the console is where clients connect, and the log names this address alone
   assert.equal((await httpGet(broker.port, '/ready')).body, 'ready\n')
 })
 
-test('the old port of the console still answers, and is not missed if another program has it', async () => {
+test('still serves the console’s old port, and tolerates it being in use', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const { bootstrap, port } = broker
   const brokers = { bootstrap, port, traffic: async () => trafficOf([broker]) }
@@ -76,7 +76,7 @@ test('the old port of the console still answers, and is not missed if another pr
   assert.equal(logger.lines.length, 2)
 })
 
-test('where clients have TLS and no logins, the log names the address at which this machine gets in', async () => {
+test('logs the local address if the client listener has TLS but no SASL', async () => {
   const settings = { listeners: 'SSL://127.0.0.1:0', 'inter.broker.listener.name': 'SSL', ...TLS_ONLY }
   await using opened = await withConsole(settings, {})
   const { broker, announce, logger, serve } = opened
@@ -113,7 +113,7 @@ const secured: [name: string, settings: Record<string, string>, user: string | n
   ],
   ['TLS', { listeners: 'SSL://127.0.0.1:0', 'inter.broker.listener.name': 'SSL', ...TLS }, null],
   [
-    'TLS and logins, advertised at a name that leads elsewhere',
+    'TLS and SASL, advertised at a name that resolves elsewhere',
     {
       listeners: 'SASL_SSL://127.0.0.1:0',
       'advertised.listeners': 'SASL_SSL://kafka.invalid:9093',
@@ -124,7 +124,7 @@ const secured: [name: string, settings: Record<string, string>, user: string | n
     'alice',
   ],
   [
-    'logins on one of two listeners',
+    'SASL on one of two listeners',
     {
       listeners: 'SASL_PLAINTEXT://127.0.0.1:0,INSIDE://127.0.0.1:0',
       'listener.security.protocol.map': 'SASL_PLAINTEXT:SASL_PLAINTEXT,INSIDE:PLAINTEXT',
@@ -151,13 +151,13 @@ for (const [name, settings, user] of secured) {
     if (user !== null) assert.equal((await visit(port, '/api/v1/cluster', { settings })).status, 401)
     const { status, body } = await visit(port, '/api/v1/cluster', { settings, header: ALICE })
     assert.deepEqual([status, JSON.parse(body).user], [200, user], body)
-    // Another mechanism than that of the user was not tried.
+    // No mechanism other than the user's was tried.
     const refused = opened.log.lines.filter(({ message }) => message.startsWith('Authentication failed'))
     assert.deepEqual(refused, [])
   })
 }
 
-test('a listener for brokers only serves no browsers', async () => {
+test('an inter-broker listener does not serve browsers', async () => {
   const settings = {
     listeners: 'INSIDE://127.0.0.1:0,OUTSIDE://127.0.0.1:0',
     'listener.security.protocol.map': 'INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT',
@@ -170,7 +170,7 @@ test('a listener for brokers only serves no browsers', async () => {
   assert.deepEqual([status, body.slice(0, 29)], [404, 'This port is for brokers only'])
 })
 
-test('on a listener that wants certificates, that of the browser is the login', async () => {
+test('a listener that requires client certificates authenticates the browser by its certificate', async () => {
   const [ann, stranger] = [selfSigned('ann'), selfSigned('stranger')]
   const settings = {
     listeners: 'SSL://127.0.0.1:0',
@@ -192,11 +192,11 @@ test('on a listener that wants certificates, that of the browser is the login', 
   const { status, body } = await ask(ann, '/cluster')
   assert.deepEqual([status, JSON.parse(body).user], [200, 'ann'], body)
   assert.equal((await ask(own, '/acls')).status, 200)
-  assert.equal((await ask(ann, '/acls')).status, 403, 'She has her own rights, not those of the broker')
+  assert.equal((await ask(ann, '/acls')).status, 403, 'She has her own permissions, not those of the broker')
   for (const identity of [null, stranger]) assert.notEqual((await ask(identity, '/cluster')).status, 200)
 })
 
-test('on a listener that wants a certificate and a login, the browser gives both, and nobody gets in elsewhere', async () => {
+test('a listener that requires a certificate and SASL requires both from the browser, and other addresses are rejected', async () => {
   const [laptop, stranger] = [selfSigned('laptop'), selfSigned('stranger')]
   const settings = {
     listeners: 'SASL_SSL://127.0.0.1:0',
@@ -231,7 +231,7 @@ test('on a listener that wants a certificate and a login, the browser gives both
   assert.match(String(elsewhere.body), /open https:\/\/127\.0\.0\.1:\d+ in a browser that has one/)
 })
 
-test('the brokers see the address of who uses the console, in their log and for access control lists', async () => {
+test('the brokers see the console user’s address, in their log and for ACLs', async () => {
   const settings = {
     'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
     'sasl.enabled.mechanisms': 'PLAIN',
@@ -289,7 +289,7 @@ test('the brokers see the address of who uses the console, in their log and for 
   assert.ok(log.lines.some(({ message }) => /Authentication failed for user "alice" at 10\.0\.0\.8/.test(message)))
 })
 
-test('the console of several brokers lets users log in, and reaches the brokers with TLS', async () => {
+test('the console of several brokers authenticates users, and connects to the brokers with TLS', async () => {
   const settings = {
     listeners: 'SASL_SSL://127.0.0.1:0',
     'inter.broker.listener.name': 'SASL_SSL',
@@ -326,7 +326,7 @@ test('the HTTP endpoint serves the console beside its own pages', async () => {
   assert.equal((await httpGet(broker.httpPort!, '/api/v1/topics')).body, '[]')
 })
 
-test('the HTTP endpoint has TLS if that is wanted, with the certificates of its own or of all listeners', async () => {
+test('the HTTP endpoint supports TLS, with its own certificates or those of all listeners', async () => {
   const http = { host: '127.0.0.1', port: 0, tls: true }
   const other = selfSigned('http')
   const ownSettings = {

@@ -1,7 +1,7 @@
 /**
- * The host of services in a process of `ottla start`. It gets the HTTP requests at the listeners for clients and at the address of
- * `--http`, and routes each by its path. Each start loads this file; all other code is loaded with the first request, so an unused
- * service costs no thread and no module.
+ * The host of services in a process of `ottla start`. It receives the HTTP requests on the client listeners and on the `--http` address,
+ * and routes each by its path. This file is loaded at every startup; all other code is loaded on the first request, so an unused service
+ * costs no thread and no module.
  */
 import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
 import { type HttpServices, NO_CONSOLE, type StartOptions } from '@ottla/broker/options'
@@ -10,7 +10,7 @@ import type { HostedServices, ServingBrokers } from './hosted-services.ts'
 
 const text = (status: number, body: string): HttpAnswer => ({ status, contentType: 'text/plain', body })
 
-/** A listener answers only while its broker serves. */
+/** A listener responds only while its broker is serving. */
 const PAGES_OF_OPERATORS: ReadonlyMap<string, HttpAnswer> = new Map([
   ['/live', text(200, 'live\n')],
   ['/ready', text(200, 'ready\n')],
@@ -19,7 +19,7 @@ const PAGES_OF_OPERATORS: ReadonlyMap<string, HttpAnswer> = new Map([
 
 const NOT_SERVING: HttpAnswer = {
   status: 503,
-  // As all errors of services.
+  // The same format as all service errors.
   contentType: 'application/json',
   headers: { 'retry-after': '1' },
   body: '{"message":"The broker is starting or stopping"}\n',
@@ -42,7 +42,7 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
     return this.#services.length === 0 ? options : { ...options, services: this }
   }
 
-  /** Called when the brokers serve. */
+  /** Called once the brokers are serving. */
   serve(brokers: ServingBrokers): void {
     this.#brokers = brokers
   }
@@ -88,9 +88,9 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   }
 }
 
-/** The first service whose path the URL has, and the URL below that path. */
+/** Returns the first service whose path is a prefix of the URL, and the rest of the URL. */
 function route(services: readonly ServiceEntry[], url: string): { service: ServiceEntry; url: string } | null {
-  // Some proxies send the whole URL.
+  // Some proxies send an absolute URL.
   const target = url.replace(/^https?:\/\/[^/?]*/i, '')
   for (const service of services) {
     if (service.path === '/') return { service, url }

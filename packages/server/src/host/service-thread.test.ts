@@ -71,12 +71,12 @@ function request(gone = new AbortController().signal, body: Buffer | null = Buff
   }
 }
 
-/** The same request of another caller. */
+/** The same request from another caller. */
 const from = (caller: number, same: HttpRequest): HttpRequest => ({ ...same, remoteAddress: `127.0.1.${caller}` })
 
 const text = (body: HttpAnswer['body']): HttpAnswer => ({ status: 200, contentType: 'text/plain', body })
 
-test('whole answers and streams arrive as they are', async () => {
+test('passes buffered and streamed responses through unchanged', async () => {
   async function* parts() {
     yield 'one '
     yield 'two'
@@ -91,15 +91,15 @@ test('whole answers and streams arrive as they are', async () => {
   assert.equal((await console.answer(announced)).status, 413)
 })
 
-test('a stranger does not start the thread, and his body is not read', async () => {
+test('a rejected request does not start the thread, and its body is not read', async () => {
   const { console, started } = open(async () => text('well'))
-  const body = async () => assert.fail('Nobody wants it')
+  const body = async () => assert.fail('The body must not be read')
   const answer = await console.answer({ ...request(), isLocal: false, body })
   assert.deepEqual([answer.status, answer.headers?.['cache-control']], [403, 'no-store'])
   assert.equal(started.length, 0)
 })
 
-test('the body of a caller is read when the brokers have accepted the login', async () => {
+test('reads the body only after the brokers have accepted the credentials', async () => {
   const handler: Runtime['answer'] = async ({ headers, isLoginOnly, body }) => {
     if (headers['authorization'] !== ANN) return { ...text('refused'), status: 401 }
     return text(isLoginOnly === true ? '' : body)
@@ -113,13 +113,13 @@ test('the body of a caller is read when the brokers have accepted the login', as
     })
     return [status, String(body)]
   }
-  const body = async () => assert.fail('Nobody wants it')
+  const body = async () => assert.fail('The body must not be read')
   assert.deepEqual(await ask('Basic Ym9iOng=', { body }), [401, 'refused'])
   assert.deepEqual(await ask(ANN, { body: async () => Buffer.from('sent') }), [200, 'sent'])
   assert.deepEqual(await ask(ANN, { method: 'GET', body }), [200, ''])
 })
 
-test('when the browser leaves, the work in the thread ends', async () => {
+test('stops the work in the thread when the browser disconnects', async () => {
   const leaving = new AbortController()
   const stopped = deferred<void>()
   async function* endless(signal: AbortSignal) {
@@ -136,7 +136,7 @@ test('when the browser leaves, the work in the thread ends', async () => {
   await stopped.promise
 })
 
-test('what is held for a request is freed also if its stream has failed', async () => {
+test('frees the resources of a request even if its stream has failed', async () => {
   const [leaving, freed] = [new AbortController(), deferred<void>()]
   async function* broken() {
     yield 'first'
@@ -152,7 +152,7 @@ test('what is held for a request is freed also if its stream has failed', async 
   await freed.promise
 })
 
-test('a thread that fails ends its requests, and the next request gets a new one', async () => {
+test('a failing thread fails its requests, and the next request starts a new one', async () => {
   const [never, asked] = [deferred<HttpAnswer>(), deferred<void>()]
   let isBroken = true
   const { console, started } = open(async () => {
@@ -169,7 +169,7 @@ test('a thread that fails ends its requests, and the next request gets a new one
   assert.equal(started.length, 2)
 })
 
-test('requests that are still arriving take a bounded part of the memory', async () => {
+test('bounds the memory of requests that are still arriving', async () => {
   const { console } = open(async () => text('well'))
   const arrived = deferred<Buffer>()
   const large = { ...request(), headers: { 'content-length': '16000000' }, body: async () => await arrived.promise }
@@ -181,7 +181,7 @@ test('requests that are still arriving take a bounded part of the memory', async
   assert.equal((await console.answer(large)).status, 200)
 })
 
-test('a caller who sends large requests slowly leaves room to others', async () => {
+test('a caller that sends large requests slowly leaves budget for others', async () => {
   const { console } = open(async () => text('well'))
   const arrived = deferred<Buffer>()
   const large = { ...request(), headers: { 'content-length': '16777216' }, body: async () => await arrived.promise }
@@ -192,7 +192,7 @@ test('a caller who sends large requests slowly leaves room to others', async () 
   assert.deepEqual([others, ...(await Promise.all(waiting))], [200, 200, 200])
 })
 
-test('many deletions at the same time take no room for bodies', async () => {
+test('many concurrent DELETE requests use none of the body budget', async () => {
   const answered = deferred<void>()
   const { console } = open(async () => {
     await answered.promise
@@ -204,7 +204,7 @@ test('many deletions at the same time take no room for bodies', async () => {
   assert.deepEqual(new Set(await Promise.all(waiting)), new Set([200]))
 })
 
-test('large answers that browsers do not take have a bounded part of the memory', async () => {
+test('bounds the memory of large responses that browsers do not read', async () => {
   const { console } = open(async ({ url }) => text('x'.repeat(url === '/small' ? 1_000 : 100_000_000)))
   const leaving = new AbortController()
   const statusOf = async (url: string, gone?: AbortSignal) => (await console.answer({ ...request(gone), url })).status
@@ -214,7 +214,7 @@ test('large answers that browsers do not take have a bounded part of the memory'
   assert.equal(await statusOf('/'), 200)
 })
 
-test('records that are still arriving do not keep anybody from a small change', async () => {
+test('records that are still arriving do not block a small change', async () => {
   const { console } = open(async () => text('well'))
   const arrived = deferred<Buffer>()
   const whole = { ...request(), headers: { 'content-length': '16777216' }, body: async () => await arrived.promise }
@@ -225,7 +225,7 @@ test('records that are still arriving do not keep anybody from a small change', 
   assert.deepEqual(await Promise.all(waiting), [200, 200, 200, 200])
 })
 
-test('bodies take a bounded part of the memory until they are answered, also if their callers leave', async () => {
+test('bodies count against the budget until the response, even if their callers disconnect', async () => {
   const [checked, asked] = [deferred<void>(), deferred<void>()]
   let count = 0
   const { console } = open(async ({ body }) => {
@@ -239,7 +239,7 @@ test('bodies take a bounded part of the memory until they are answered, also if 
   const large = { ...request(leaving.signal, Buffer.from('a')), headers }
   const waiting = Array.from(
     { length: 4 },
-    async (_, i) => await assert.rejects(console.answer(from(i, large)), /has left/),
+    async (_, i) => await assert.rejects(console.answer(from(i, large)), /has disconnected/),
   )
   await asked.promise
   const other = { ...request(undefined, Buffer.alloc(0)), headers }
@@ -251,7 +251,7 @@ test('bodies take a bounded part of the memory until they are answered, also if 
   while ((await console.answer(other)).status !== 200);
 })
 
-test('wrong tokens are answered late, few at a time, and the log tells who tries them', async () => {
+test('delays and limits the responses to invalid tokens, and logs their source', async () => {
   const { console, time, logger } = open(async () => text('well'), { token: 'right' })
   const ask = async (token: string, remoteAddress = '192.0.2.7') => {
     const headers = { authorization: `Bearer ${token}` }
@@ -259,7 +259,7 @@ test('wrong tokens are answered late, few at a time, and the log tells who tries
   }
   const statuses: number[] = []
   const guesses = Array.from({ length: GUESSES_MAX }, async (_, i) => statuses.push(await ask(`wrong ${i}`)))
-  assert.equal(await ask('right'), 429, 'Else somebody who guesses would not have to wait for answers')
+  assert.equal(await ask('right'), 429, 'Otherwise an attacker would not have to wait for responses')
   assert.equal(await ask('right', '192.0.2.8'), 200)
   for (let i = 0; i < GUESSES_MAX; i++)
     guesses.push(ask(`wrong ${i}`, `2001:db8::${i}`).then((it) => statuses.push(it)))
@@ -276,7 +276,7 @@ test('wrong tokens are answered late, few at a time, and the log tells who tries
   )
 })
 
-test('the partitions of the broker are counted only when the service asks, and once for simultaneous questions', async () => {
+test('counts the broker’s traffic only on demand, and once for concurrent requests', async () => {
   let counts = 0
   const { console, ports } = open(async () => text('well'), {
     traffic: async () => ({ brokers: ++counts, inBytes: 0, outBytes: 0 }),
@@ -298,7 +298,7 @@ test('a scrape starts no thread, and does not wait for a blocked one', async () 
   assert.match(await scraped, /ottla_console_thread_failures_total 0\n$/)
 })
 
-test('a stream whose thread has failed is not taken for complete', async () => {
+test('a stream whose thread has failed does not appear complete', async () => {
   async function* parts() {
     yield 'one'
     yield 'two'
@@ -308,10 +308,10 @@ test('a stream whose thread has failed is not taken for complete', async () => {
   const read = (body as AsyncIterable<string>)[Symbol.asyncIterator]()
   assert.equal((await read.next()).value, 'one')
   started[0]!.onFailure(new Error('out of memory'))
-  await assert.rejects(read.next(), /has ended/)
+  await assert.rejects(read.next(), /has exited/)
 })
 
-test('a console that has ended starts no thread for the pages that are still open', async () => {
+test('a stopped console starts no thread for pages that are still open', async () => {
   const { console, started } = open(async () => text('well'))
   await console.answer(request())
   await console[Symbol.asyncDispose]()
@@ -319,7 +319,7 @@ test('a console that has ended starts no thread for the pages that are still ope
   assert.equal(started.length, 1)
 })
 
-test('a shutdown waits for the answer to a change, but not for a read', async () => {
+test('a shutdown waits for the response to a change, but not for a read', async () => {
   const stored = deferred<HttpAnswer>()
   const { console, time, ended } = open(({ method }) => (method === 'GET' ? new Promise(() => {}) : stored.promise))
   const [change, read] = [console.answer(request()), console.answer({ ...request(), method: 'GET' })]
@@ -344,7 +344,7 @@ test('a change that outlasts the shutdown is reported with an unknown outcome', 
   assert.match(logger.lines[0]!.message, /1 requests in flight; their outcome is unknown/)
 })
 
-test('when the browser leaves before the answer begins, its stream ends, too', async () => {
+test('cancels a stream if the browser disconnects before the response begins', async () => {
   const [leaving, asked, ready, ended] = [new AbortController(), deferred<void>(), deferred<void>(), deferred<void>()]
   const stream = {
     [Symbol.asyncIterator]: () => ({
@@ -360,7 +360,7 @@ test('when the browser leaves before the answer begins, its stream ends, too', a
     await ready.promise
     return text(stream)
   })
-  const refused = assert.rejects(console.answer(request(leaving.signal)), /has left/)
+  const refused = assert.rejects(console.answer(request(leaving.signal)), /has disconnected/)
   await asked.promise
   leaving.abort()
   await refused
@@ -368,7 +368,7 @@ test('when the browser leaves before the answer begins, its stream ends, too', a
   await ended.promise
 })
 
-test('a thread that nobody has asked for a quarter of an hour ends', async () => {
+test('a thread exits after 15 idle minutes', async () => {
   const { console, time, ended } = open(async () => text('well'))
   const leaving = new AbortController()
   await console.answer(request(leaving.signal))

@@ -1,7 +1,7 @@
 /**
- * One service as its host sees it: a function that answers requests. The work is done in a thread of its own, so it takes no time of
- * the broker's event loop. The thread starts with the first request that passes the guard, and ends when it is idle, which frees its
- * memory. If it fails, its requests fail, and the next request starts a new thread.
+ * One service as its host sees it: a function that handles requests. The work runs in a dedicated thread, so it does not block the broker's
+ * event loop. The thread starts on the first request that passes the guard, and exits when it is idle, which frees its memory. If it fails,
+ * its requests fail, and the next request starts a new thread.
  */
 import { type Deferred, deferred, freeBuffer } from '@ottla/base'
 import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
@@ -25,9 +25,9 @@ import type { FromThread, Question, Reply, ToThread } from './thread-messages.ts
 import { TokenGuesses } from './token-guesses.ts'
 
 const IDLE_MS_MAX = 15 * 60_000
-/** A scrape goes without the metrics of a thread that is busy for longer. */
+/** A scrape omits the metrics of a thread that is busy for longer than this. */
 const METRICS_MS_MAX = 1_000
-/** How long a shutdown waits for the answers to changes. A caller without an answer cannot know whether to retry. */
+/** How long a shutdown waits for the responses to mutating requests. A caller without a response cannot know whether to retry. */
 export const DRAIN_MS_MAX = 2_000
 const NO_BODY = new Uint8Array()
 
@@ -46,7 +46,7 @@ export interface ServiceThreadOptions {
   readonly threads: BackgroundThreads
   readonly timers: Timers
   readonly logger: Logger
-  /** These two are missing if the service runs alone. */
+  /** These two are absent if the service runs standalone. */
   readonly traffic?: () => Promise<Traffic>
   readonly callerOf?: (request: HttpRequest) => ForwardedCaller | null
 }
@@ -59,13 +59,13 @@ export class ServiceThread implements AsyncDisposable {
   readonly #budget: BodyBudget
   /** Each request waits for one reply at a time. */
   readonly #waiting = new Map<number, Deferred<Reply>>()
-  /** The answers that are awaited to requests other than GET and HEAD. */
+  /** The pending responses to requests other than GET and HEAD. */
   readonly #changes = new Set<Promise<Reply>>()
   readonly #countsByStatus = new Map<number, number>()
   #failures = 0
   #thread: BackgroundThread | null = null
   #idle: Timer | null = null
-  /** Requests whose answer is not complete. */
+  /** Requests whose response is not complete. */
   #open = 0
   #lastId = 0
   /** `load` reports a failure to its caller instead of the log. */
@@ -90,7 +90,9 @@ export class ServiceThread implements AsyncDisposable {
     if (reply.kind === 'failed') throw new Error(reply.message)
   }
 
-  /** `listener` is that for Kafka clients at which the request has arrived, if any. Rejects if the thread fails or the caller leaves. */
+  /**
+   * `listener` is the Kafka client listener on which the request arrived, if any. Rejects if the thread fails or the caller disconnects.
+   */
   async answer(request: HttpRequest, listener?: string): Promise<HttpAnswer> {
     let status = 500
     try {
@@ -102,7 +104,7 @@ export class ServiceThread implements AsyncDisposable {
     }
   }
 
-  /** In Prometheus' text format. Does not start the thread, nor keep it running. */
+  /** Returns the metrics in Prometheus' text format. Neither starts the thread nor keeps it running. */
   async metrics(): Promise<string> {
     const prefix = `ottla_${this.config.name}`
     const requests = Array.from(this.#countsByStatus, ([status, count]) => [{ status: `${status}` }, count] as const)
@@ -131,7 +133,8 @@ export class ServiceThread implements AsyncDisposable {
     }
     const rejection = await this.#rejectionOf(head, request)
     if (rejection !== null) return rejection
-    // The brokers check a password before the body is read. Otherwise strangers with half a request each could use up the budget.
+    // The brokers verify the password before the body is read. Otherwise unauthenticated callers could exhaust the budget with incomplete
+    // requests.
     if (hasBody(request) && caller?.principal == null && rulesAt(this.config, listener).cluster.mechanisms.length > 0) {
       const answer = await this.#exchange({ ...head, isLoginOnly: true }, { id: ++this.#lastId, gone })
       if (answer.status >= 400) return answer
@@ -141,7 +144,7 @@ export class ServiceThread implements AsyncDisposable {
     return body instanceof HttpError ? errorAnswer(body) : await this.#exchange({ ...head, body }, { id, gone })
   }
 
-  /** What can be decided without the brokers is decided here, so that such a request starts no thread. */
+  /** Checks that need no broker are done here, so that a rejected request starts no thread. */
   async #rejectionOf(request: ServiceRequest, { remoteAddress, gone }: HttpRequest): Promise<HttpAnswer | null> {
     const rules = rulesAt(this.config, request.listener)
     const isGuess = isTokenGiven(request, rules)
@@ -157,9 +160,9 @@ export class ServiceThread implements AsyncDisposable {
     }
   }
 
-  /** Sends the request to the thread, and resolves when its answer begins. */
+  /** Sends the request to the thread, and resolves when its response begins. */
   async #exchange(request: ServiceRequest, { id, gone }: { id: number; gone: AbortSignal }): Promise<HttpAnswer> {
-    // An open page polls until the HTTP server ends, too. A new thread would delay the shutdown of the brokers.
+    // An open page keeps polling until the HTTP server stops too. A new thread would delay the shutdown of the brokers.
     if (this.#isDisposed || gone.aborted) this.#budget.release(id)
     if (this.#isDisposed) return errorAnswer(new HttpError(503, `The ${this.config.name} has stopped`))
     gone.throwIfAborted()
@@ -200,7 +203,7 @@ export class ServiceThread implements AsyncDisposable {
     { id, gone }: { id: number; gone: AbortSignal },
   ): AsyncGenerator<string | Uint8Array, void, void> {
     while (!gone.aborted) {
-      // Another thread does not know the answer, and it would look complete.
+      // A new thread does not know this response, which would then appear complete.
       if (this.#thread !== thread) throw new Error(`The ${this.config.name} thread has exited`)
       const reply = await this.#ask(thread, { kind: 'next', id })
       if (reply.kind === 'failed') throw new Error(reply.message)
@@ -232,7 +235,7 @@ export class ServiceThread implements AsyncDisposable {
             event: 'service.thread-failed',
             error,
           })
-        // A thread can throw any value, also null.
+        // A thread can throw any value, including null.
         if (this.#thread === thread) void this.#end(error instanceof Error ? error.message : String(error))
       },
     })
@@ -242,7 +245,7 @@ export class ServiceThread implements AsyncDisposable {
   #receive(message: FromThread): void {
     if (message.kind === 'log') return this.#logger[message.level](message.message, message.fields)
     if (message.kind === 'count-traffic') return void this.#sendTraffic()
-    // Also if the caller has left meanwhile: the thread has held the body until now.
+    // Even if the caller has disconnected: the thread has held the body until now.
     this.#budget.release(message.id)
     this.#resolve(message)
   }
@@ -252,7 +255,7 @@ export class ServiceThread implements AsyncDisposable {
     this.#thread?.post({ kind: 'traffic', traffic } satisfies ToThread)
   }
 
-  /** Ends the thread, and fails its requests with this message. */
+  /** Terminates the thread, and fails its requests with this message. */
   async #end(message = `The ${this.config.name} has stopped`): Promise<void> {
     const [thread, waiting, bodies] = [this.#thread, [...this.#waiting.keys()], this.#budget.ids()]
     this.#thread = null
@@ -274,7 +277,7 @@ export class ServiceThread implements AsyncDisposable {
     timeout.cancel()
   }
 
-  /** Rejects new requests at once. Changes that have begun get some time to complete; reads and streams do not. */
+  /** Rejects new requests immediately. Mutating requests in flight get a grace period; reads and streams do not. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isDisposed = true
     this.#idle?.cancel()

@@ -1,4 +1,4 @@
-/** The module of a service's thread. The service and its router are loaded only here. */
+/** The entry module of a service's thread. The service and its router are loaded only here. */
 import { lowerThreadPriority, serveBackgroundThread } from '@ottla/base/threads'
 import type { ServiceConfig } from '@ottla/service/host'
 import { ServiceRuntime } from '@ottla/service/runtime'
@@ -6,10 +6,10 @@ import { SERVICES } from '../services.ts'
 import { serveRequests } from './serve-requests.ts'
 
 serveBackgroundThread((host) => {
-  // The broker has the processor first.
+  // The broker gets priority on the CPU.
   lowerThreadPriority()
   const config = host.data as ServiceConfig
-  // If the service cannot start, the rejection is unhandled. That ends the thread, and its owner gets the error.
+  // If the service cannot start, the rejection is unhandled. That terminates the thread, and its owner receives the error.
   void serveRequests(host, async (ports) => {
     const { service } = await SERVICES.find(({ name }) => name === config.name)!.load()
     return await ServiceRuntime.open(service, config, ports)

@@ -1,18 +1,18 @@
 /**
- * The messages between the HTTP server and the thread of a service. The HTTP server asks for each part of a streamed answer, so the
- * thread works no faster than the caller reads.
+ * The messages between the HTTP server and the thread of a service. The HTTP server pulls each chunk of a streamed response, so the thread
+ * produces no faster than the caller reads.
  */
 
 import type { HttpAnswer } from '@ottla/base/http'
 import type { LogFields, LogLevel } from '@ottla/base/logging'
 import type { ServiceRequest, Traffic } from '@ottla/service/host'
 
-/** Each gets one Reply with its id. */
+/** Each message gets one Reply with its id. */
 export type Question =
   | { readonly kind: 'request'; readonly id: number; readonly request: ServiceRequest }
-  /** Send the next part of the answer's stream. */
+  /** Requests the next chunk of a streamed response. */
   | { readonly kind: 'next'; readonly id: number }
-  /** Send the metrics, as a part. */
+  /** Requests the metrics, which are sent as a chunk. */
   | { readonly kind: 'metrics'; readonly id: number }
 
 export type Reply =
@@ -23,15 +23,15 @@ export type Reply =
 
 export type ToThread =
   | Question
-  /** The caller has disconnected, or has the whole answer. */
+  /** The caller has disconnected, or has received the whole response. */
   | { readonly kind: 'done'; readonly id: number }
   | { readonly kind: 'traffic'; readonly traffic: Traffic | null }
 
 export type FromThread =
   | Reply
   | { readonly kind: 'log'; readonly level: LogLevel; readonly message: string; readonly fields: LogFields }
-  /** Answer with `traffic`. */
+  /** The response is `traffic`. */
   | { readonly kind: 'count-traffic' }
 
-/** A null body is a stream. */
+/** A null body means that the response is streamed. */
 export type PlainAnswer = Omit<HttpAnswer, 'body'> & { readonly body: string | Uint8Array | null }

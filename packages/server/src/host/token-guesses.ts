@@ -1,13 +1,13 @@
 /**
- * Makes it slow to guess the token of a service, and tells the log who tries. A wrong token is answered late, and one address can wait for
- * few such answers at a time. Who has the right one notices nothing, unless somebody at the same address is guessing.
+ * Rate-limits attempts to guess the token of a service, and logs their source. The response to an invalid token is delayed, and each
+ * address may have only a few such responses pending. Callers with the valid token are unaffected, unless an attacker shares their address.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Timers } from '@ottla/base/time'
 import { blockOf } from '@ottla/service/host'
 
 const WAIT_MS = 1_000
-/** From one address at the same time. */
+/** The maximum number of delayed responses pending for one address. */
 export const GUESSES_MAX = 10
 
 export interface TokenGuessesOptions {
@@ -18,19 +18,19 @@ export interface TokenGuessesOptions {
 
 export class TokenGuesses {
   readonly #options: TokenGuessesOptions
-  /** Answers that wait, by the block of the address. */
+  /** The number of delayed responses, by address block. */
   readonly #waiting = new Map<string, number>()
 
   constructor(options: TokenGuessesOptions) {
     this.#options = options
   }
 
-  /** Whether no further token of this address may be looked at now. */
+  /** Whether this address has reached its limit, so that no further token from it may be checked now. */
   areTooMany(address: string): boolean {
     return (this.#waiting.get(blockOf(address)) ?? 0) >= GUESSES_MAX
   }
 
-  /** Resolves when the answer to a wrong token may leave, or when the caller has left. */
+  /** Resolves when the response to an invalid token may be sent, or when the caller has disconnected. */
   async wait(address: string, gone: AbortSignal): Promise<void> {
     const { service, timers, logger } = this.#options
     const block = blockOf(address)

@@ -1,7 +1,6 @@
 /**
- * The process of one of several brokers that `ottla start --brokers 3` has started. It reaches the metadata store through the
- * process that started it (supervisor.ts), and never outlives that one. On SIGTERM it stops in order, and is then started
- * again if the others go on.
+ * The process of one of the brokers that `ottla start --brokers 3` starts. It reaches the metadata store through the supervisor
+ * (supervisor.ts), and never outlives it. On SIGTERM it shuts down cleanly, and is restarted if the other brokers keep running.
  */
 import { deferred } from '@ottla/base'
 import { isDebugged, parentChannel } from '@ottla/base/child-processes'
@@ -46,13 +45,13 @@ async function run({ name, options: given, log, serviceNames, sharesStore, broke
   try {
     logger.info(`Stopping: ${await Promise.race([stopped.promise, broker.failed])}`, { event: 'server.stopping' })
   } finally {
-    // First the services: their open requests would delay the shutdown of the broker.
+    // Stop the services first: their open requests would delay the shutdown of the broker.
     await host[Symbol.asyncDispose]()
     await broker[Symbol.asyncDispose]()
   }
 }
 
-/** Why the broker ended by itself; null if it was stopped. */
+/** Why the broker failed; null if it was stopped. */
 async function outcome(): Promise<Explanation | null> {
   const start = await started.promise
   try {
@@ -71,7 +70,7 @@ channel.listen((received) => {
   if (message.type === 'count') return traffic.tellOwn()
   if (message.type === 'all-traffic') return traffic.learnAll(message.traffic)
   if (message.type === 'start') return started.resolve(message)
-  // Without effect if the broker has been started.
+  // Has no effect once the broker has been started.
   started.resolve(null)
   stopped.resolve('the cluster is shutting down')
 })

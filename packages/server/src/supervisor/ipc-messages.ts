@@ -1,7 +1,4 @@
-/**
- * What a broker in a process of its own (broker-main.ts) and the process that started it (supervisor.ts) say to each
- * other. All of it is plain data, as JSON.
- */
+/** The messages between a broker process (broker-main.ts) and its supervisor (supervisor.ts). All of them are plain JSON data. */
 
 import type { LogLevel } from '@ottla/base/logging'
 import type { StartOptions } from '@ottla/broker/options'
@@ -15,9 +12,9 @@ export interface LogSettings {
   readonly format: 'json' | 'human'
 }
 
-/** What a broker tells when it serves. */
+/** What a broker reports once it is serving. */
 export interface BrokerReady {
-  /** HOST:PORT, as clients are told it. */
+  /** The advertised HOST:PORT. */
   readonly bootstrap: string
   readonly port: number
   readonly httpPort: number | null
@@ -32,7 +29,7 @@ export interface StartBroker {
   readonly log: LogSettings
   /** The services that the broker's process hosts. */
   readonly serviceNames: readonly string[]
-  /** Whether the metadata store is that of the process that started the broker. */
+  /** Whether the broker uses the supervisor's metadata store. */
   readonly sharesStore: boolean
   /** How many brokers share the memory of the container or machine. */
   readonly brokers: number
@@ -42,19 +39,19 @@ export type ToBroker =
   | StartBroker
   | { readonly type: 'stop' }
   | { readonly type: 'store'; readonly reply: StoreReply }
-  /** Answer with `alive`. */
+  /** The response is `alive`. */
   | { readonly type: 'ping' }
-  /** Answer with `traffic`. */
+  /** The response is `traffic`. */
   | { readonly type: 'count' }
-  /** That of all brokers, after `count-all`. */
+  /** The total traffic of all brokers, in response to `count-all`. */
   | { readonly type: 'all-traffic'; readonly traffic: Traffic }
 
 export type FromBroker =
   | { readonly type: 'ready'; readonly ready: BrokerReady }
   | { readonly type: 'store'; readonly question: StoreRequest }
-  /** `isDebugged`: a debugger may stop this process at any time. */
+  /** `isDebugged`: a debugger may pause this process at any time. */
   | { readonly type: 'alive'; readonly isDebugged: boolean }
   | { readonly type: 'traffic'; readonly traffic: Traffic }
   | { readonly type: 'count-all' }
-  /** The last message. Null: the broker was stopped. */
+  /** The last message. The failure is null if the broker was stopped. */
   | { readonly type: 'ended'; readonly why: Explanation | null }

@@ -26,7 +26,7 @@ function keep() {
   return { time, children, broker, logger }
 }
 
-test('a broker that ends is started again on its port: at once, and with longer pauses if it does not last', async () => {
+test('restarts an exited broker on its port: immediately, and with backoff if it keeps exiting', async () => {
   const { time, children, broker } = keep()
   await time.settle()
   children.all[0]!.tells({ type: 'ready', ready: READY })
@@ -53,7 +53,7 @@ test('a broker that ends is started again on its port: at once, and with longer 
   assert.equal(children.all.at(-1)!.told.at(-1)?.type, 'stop', 'no other process is started')
 })
 
-test('a broker that cannot start is not tried again, and its reason is told', async () => {
+test('does not restart a broker that fails its first start, and reports the reason', async () => {
   const { time, children, broker } = keep()
   await time.settle()
   children.all[0]!.tells({ type: 'ended', why: { text: 'The port is taken', exitCode: 1 } })
@@ -63,7 +63,7 @@ test('a broker that cannot start is not tried again, and its reason is told', as
   assert.equal(children.all.length, 1)
 })
 
-test('of a process that ends without a reason the start tells its name', async () => {
+test('names the process if it exits during startup without a reason', async () => {
   const { time, children, broker } = keep()
   await time.settle()
   children.all[0]!.ends('SIGKILL')
@@ -79,7 +79,7 @@ test('a process that does not stop is killed', async () => {
   await disposed
 })
 
-test('a process that hangs is killed and replaced, but not one that a debugger holds', async () => {
+test('kills and replaces an unresponsive process, but not one that a debugger has paused', async () => {
   const { time, children, broker } = keep()
   await time.settle()
   const [first] = children.all
@@ -117,7 +117,7 @@ test('no process is killed for a pause of the whole machine, however long', asyn
   broker.stop()
 })
 
-test('while a hanging process cannot be ended, no other one uses its directory', async () => {
+test('starts no other process on the directory while a hung process cannot be killed', async () => {
   const { time, children, broker, logger } = keep()
   await time.settle()
   const [first] = children.all

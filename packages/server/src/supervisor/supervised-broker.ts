@@ -1,6 +1,6 @@
 /**
- * A broker in a process of its own (broker-main.ts), for as long as it is wanted: when its process ends, another one is started
- * on the same ports. A process that hangs is killed (watchdog.ts). Also answers what the broker asks of the metadata store.
+ * Keeps one broker process (broker-main.ts) running until shutdown: when the process exits, another is started on the same ports. An
+ * unresponsive process is killed (watchdog.ts). Also serves the broker's requests to the metadata store.
  */
 
 import { type Deferred, deferred } from '@ottla/base'
@@ -16,7 +16,7 @@ import type { BrokerReady, FromBroker, LogSettings, ToBroker } from './ipc-messa
 import { Watchdog } from './watchdog.ts'
 
 export interface SupervisedBrokerOptions {
-  /** For logs, `ps` and `top`: the name of its directory. */
+  /** The name of the broker's directory, shown in logs, `ps` and `top`. */
   readonly name: string
   /** Plain data, without `ports`. */
   readonly options: StartOptions
@@ -25,27 +25,27 @@ export interface SupervisedBrokerOptions {
   readonly serviceNames: readonly string[]
   /** How many brokers share the memory of the container or machine. */
   readonly brokers: number
-  /** The process is started at once, and the broker in it after this. */
+  /** The process starts immediately; the broker in it starts after this has resolved. */
   readonly mayStart: Promise<void>
-  /** Outlives this broker. Null: the broker opens a store by itself. */
+  /** Outlives this broker. Null if the broker opens its own store. */
   readonly store: MetadataStore | null
   readonly children: ChildProcesses
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger
-  /** The traffic of all brokers, for the services of this one. */
+  /** Returns the traffic of all brokers, for this broker's services. */
   readonly countAll: () => Promise<Traffic>
-  /** Called when a process that was started again has ended before its broker served. */
+  /** Called when a restarted process has exited before its broker was ready. */
   readonly onFailedStart: (why: Explanation) => void
 }
 
-/** How long a broker may take to stop. Then its process is killed, which loses no acknowledged record. */
+/** The shutdown timeout of a broker. After it the process is killed, which loses no acknowledged record. */
 const STOP_MS_MAX = 60_000
-/** A broker that has run for this long is started again at once; otherwise after a pause, which doubles each time. */
+/** A broker that has run for this long is restarted immediately; otherwise after an exponential backoff. */
 const STEADY_MS = 10_000
 const PAUSE_MS_MIN = 250
 const PAUSE_MS_MAX = 10_000
-/** A broker that has not told its traffic by then is not counted. */
+/** A broker that does not report its traffic within this time is not counted. */
 const COUNT_MS_MAX = 1_000
 
 export class SupervisedBroker implements AsyncDisposable {
@@ -54,9 +54,9 @@ export class SupervisedBroker implements AsyncDisposable {
   readonly #stopping = new AbortController()
   readonly #ended: Promise<void>
   #child: ChildProcess | null = null
-  /** What the first process told when it served. */
+  /** What the first process reported when it became ready. */
   #place: BrokerReady | null = null
-  /** Whether the broker of the present or last process has served. */
+  /** Whether the broker in the current or most recent process became ready. */
   #hasServed = false
   #failedStarts = 0
   #counting: Deferred<Traffic | null> | null = null
@@ -67,17 +67,17 @@ export class SupervisedBroker implements AsyncDisposable {
     this.#ended = this.#supervise()
   }
 
-  /** Resolves when the broker serves. Rejects with BrokerProcessError if its first process ends before that. */
+  /** Resolves when the broker is ready. Rejects with BrokerProcessError if its first process exits before that. */
   get ready(): Promise<BrokerReady> {
     return this.#ready.promise
   }
 
-  /** How many processes have ended, one after the other, before the broker served. */
+  /** The number of consecutive processes that exited before the broker was ready. */
   get failedStarts(): number {
     return this.#failedStarts
   }
 
-  /** Null if the broker does not answer. */
+  /** Returns null if the broker does not respond. */
   async traffic(): Promise<Traffic | null> {
     if (!this.#hasServed) return null
     if (this.#counting !== null) return await this.#counting.promise
@@ -93,7 +93,7 @@ export class SupervisedBroker implements AsyncDisposable {
     }
   }
 
-  /** Tells the broker to stop. No other process is started. */
+  /** Asks the broker to shut down. It is not restarted. */
   stop(): void {
     if (this.#stopping.signal.aborted) return
     this.#stopping.abort()
@@ -131,14 +131,14 @@ export class SupervisedBroker implements AsyncDisposable {
     }
   }
 
-  /** One process, from its start to its end. */
+  /** Runs one process until it exits. */
   async #run(): Promise<Explanation> {
     const { name, store, timers, logger, children, mayStart } = this.#options
     const child = children.start(new URL('./broker-main.ts', import.meta.url), name)
     this.#child = child
     logger.info('Started broker process', { event: 'supervisor.broker-started', process: name, pid: child.pid })
     const reply = (reply: StoreReply): void => child.channel.post({ type: 'store', reply } satisfies ToBroker)
-    // Disposed when the process has ended: the broker's session in the store ends then, and the next process can have one.
+    // Disposed when the process has exited. That ends the broker's session in the store, so the next process can open one.
     await using server = store === null ? null : new StoreServer({ store, timers, reply })
     const ping = (): void => child.channel.post({ type: 'ping' } satisfies ToBroker)
     using watchdog = new Watchdog({ name, child, ping, timers, logger })
@@ -187,13 +187,13 @@ export class SupervisedBroker implements AsyncDisposable {
     }
   }
 
-  /** Clients know the ports, also if the system has chosen them. */
+  /** Clients know the ports, even if the operating system chose them. */
   #startOptions(): StartOptions {
     const { options } = this.#options
     if (this.#place === null) return options
     const { port, bootstrap, httpPort } = this.#place
     const http = options.http === undefined ? {} : { http: { ...options.http, port: httpPort! } }
-    // Several listeners, or some with TLS or a login, have their ports in the settings.
+    // With several listeners, TLS or SASL, the ports are in the settings.
     if (options.settings?.['listeners'] !== undefined) return { ...options, ...http }
     return { ...options, port, advertise: bootstrap, ...http }
   }

@@ -23,7 +23,7 @@ async function startTwo(disk = new MemoryDisk()) {
   return { time, children, stopping, starting }
 }
 
-test('brokers that were asked to stop together with the first process are not started again', async () => {
+test('does not restart brokers that were signalled together with the supervisor', async () => {
   const { time, children, stopping, starting } = await startTwo()
   for (const child of children.all) child.tells({ type: 'ready', ready: READY })
   const cluster = await starting
@@ -34,7 +34,7 @@ test('brokers that were asked to stop together with the first process are not st
   await cluster[Symbol.asyncDispose]()
 })
 
-test('the first process ends when none of the brokers can start again, and not while one serves', async () => {
+test('the supervisor exits when no broker can restart, but not while one is serving', async () => {
   const { time, children, starting } = await startTwo()
   for (const child of children.all) child.tells({ type: 'ready', ready: READY })
   const cluster = await starting
@@ -48,7 +48,7 @@ test('the first process ends when none of the brokers can start again, and not w
       await time.run(10_000)
     }
   }
-  // Each process of the second broker ends.
+  // Every process of the second broker exits.
   await endFrom(1)
   assert.equal(isFailed, false)
   children.all[0]!.ends('exit code 1')
@@ -61,7 +61,7 @@ test('the first process ends when none of the brokers can start again, and not w
   await disposed
 })
 
-test('the traffic of all brokers is counted for the console, without that of a broker that does not answer', async () => {
+test('sums the traffic of all brokers for the console, excluding an unresponsive broker', async () => {
   const { time, children, stopping, starting } = await startTwo()
   for (const child of children.all) child.tells({ type: 'ready', ready: READY })
   const cluster = await starting
@@ -82,7 +82,7 @@ test('the traffic of all brokers is counted for the console, without that of a b
   await cluster[Symbol.asyncDispose]()
 })
 
-test('a start ends when this process is asked to stop, with its reason and not with that of a broker', async () => {
+test('a stop request aborts startup with its own reason, not with that of a broker', async () => {
   const { time, children, stopping, starting } = await startTwo()
   children.all[0]!.tells({ type: 'ready', ready: READY })
   await time.settle()
@@ -96,7 +96,7 @@ test('a start ends when this process is asked to stop, with its reason and not w
   await assert.rejects(starting, (error) => error === stopping.signal.reason)
 })
 
-test('brokers that are a cluster already start at the same time, and those of a new one after the first', async () => {
+test('starts the brokers of an existing cluster concurrently, and those of a new one after the first', async () => {
   const started = async (disk: MemoryDisk) => {
     const { children, stopping, starting } = await startTwo(disk)
     const counted = children.all.filter(({ told }) => told[0]?.type === 'start').length

@@ -1,8 +1,7 @@
 /**
- * Several brokers on one machine, each in a process of its own (`ottla start --brokers 3`), so that they use as many cores. This
- * process serves no clients. It owns the metadata store, which the brokers reach through their channels; with etcd they reach
- * that by themselves. If this process dies, the brokers
- * end too: what they have acknowledged is on the disk, and the next start finds it.
+ * Runs several brokers on one machine, each in its own process (`ottla start --brokers 3`), so that they use as many cores. This process
+ * serves no clients. It owns the metadata store, which the brokers reach over IPC; with etcd they connect directly. If this process dies,
+ * the brokers exit too: what they have acknowledged is on disk, and is recovered at the next startup.
  */
 
 import { aborted, deferred } from '@ottla/base'
@@ -26,32 +25,32 @@ import type { BrokerReady, LogSettings } from './ipc-messages.ts'
 import { SupervisedBroker } from './supervised-broker.ts'
 
 export interface SupervisorOptions extends LocalClusterOptions {
-  /** For the processes of the brokers. This process uses `ports.logger`. */
+  /** For the broker processes. This process uses `ports.logger`. */
   readonly log: LogSettings
   readonly serviceNames: readonly string[]
   readonly children: ChildProcesses
   /**
-   * Aborts when this process is asked to stop: then the brokers stop too, also while they start. The terminal and systemd ask all
-   * processes at the same time, and a broker that has stopped because of that must not be started again.
+   * Aborts when this process is asked to stop; the brokers then stop too, even during startup. A terminal and systemd signal all processes
+   * at once, and a broker that has stopped for that reason must not be restarted.
    */
   readonly stopping: AbortSignal
 }
 
-/** If no broker serves, and each has failed to start so often, this process ends, so that whatever started it can help. */
+/** If no broker is serving, and each has failed to start this many times, this process exits so that its service manager can react. */
 const FAILED_STARTS_MAX = 3
 
 export class Supervisor implements AsyncDisposable {
-  /** What each broker told when it served first. */
+  /** What each broker reported when it first became ready. */
   readonly brokers: readonly BrokerReady[]
   /** Rejects with BrokerProcessError when no broker can start any more. Never resolves. */
   readonly failed: Promise<never>
-  /** What all brokers that answer have moved since they started. */
+  /** The bytes that all responding brokers have received and sent since they started. */
   readonly traffic: () => Promise<Traffic>
   readonly #stack: AsyncDisposableStack
 
   /**
-   * Resolves when all brokers serve. Rejects with BrokerProcessError, with the reason of `stopping`, or as LocalCluster does. Nothing
-   * is left running then.
+   * Resolves when all brokers are ready. Rejects with BrokerProcessError, with the reason of `stopping`, or as LocalCluster does, leaving
+   * nothing running.
    */
   static async start({ log, serviceNames, children, stopping, ...given }: SupervisorOptions): Promise<Supervisor> {
     const options = withListenersOfFiles(given)
@@ -83,8 +82,8 @@ export class Supervisor implements AsyncDisposable {
         countAll,
         onFailedStart,
       }
-      // The first broker formats a new cluster, which the others join. Their processes load the code meanwhile. Later all start at
-      // once: each may have much to recover, and a partition whose leader comes late gets another one.
+      // The first broker formats a new cluster, which the others then join; their processes load the code meanwhile. On later startups all
+      // start at once: each may have a long recovery, and a partition whose leader starts late elects another one.
       const formatted = deferred<void>()
       if (isFormatted(options)) formatted.resolve()
       const supervised: readonly SupervisedBroker[] = Array.from({ length: count }, (_, index) => {
@@ -124,7 +123,7 @@ export class Supervisor implements AsyncDisposable {
     return this.brokers.map(({ bootstrap }) => bootstrap).join(',')
   }
 
-  /** Stops all brokers at the same time. */
+  /** Stops all brokers concurrently. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#stack.disposeAsync()
   }

@@ -1,10 +1,10 @@
-/** Counts the traffic of a broker in a process of its own, and asks for that of all brokers, for the services of this one. */
+/** Counts the traffic of a broker process, and fetches the total of all brokers for this broker's services. */
 
 import { type Deferred, deferred } from '@ottla/base'
 import type { Traffic } from '@ottla/service/host'
 import type { FromBroker } from './ipc-messages.ts'
 
-/** A broker, as far as its bytes are counted. */
+/** The part of a broker that counts bytes. */
 export interface CountedBroker {
   partitions(): Iterable<{ readonly traffic: { readonly inBytes: number; readonly outBytes: number } }>
 }
@@ -22,12 +22,12 @@ export class TrafficCounts {
     this.#brokers.push(broker)
   }
 
-  /** For the process that has started this one. */
+  /** Returns this broker's traffic, for the supervisor. */
   tellOwn(): void {
     this.#tell({ type: 'traffic', traffic: trafficOf(this.#brokers) })
   }
 
-  /** The process that has started this one asks all brokers, and always answers. */
+  /** The supervisor queries all brokers, and always responds. */
   readonly all = async (): Promise<Traffic> => {
     if (this.#asked === null) {
       this.#asked = deferred()

@@ -1,11 +1,11 @@
 /**
- * Kills the process of a broker that hangs, in an endless loop for example, so that another one takes its place. Without that its
- * partitions with one replica would have no leader permanently.
+ * Kills a broker process that hangs, in an infinite loop for example, so that it is restarted. Otherwise its partitions with a single
+ * replica would stay offline permanently.
  *
- * The process is pinged every few seconds. Unanswered pings count, not the time: so no process is killed because
- * this one was busy, or because the whole machine was paused. A process that a debugger may hold is left alone.
+ * The process is pinged every few seconds. The watchdog counts missed pings rather than elapsed time, so no process is killed because the
+ * supervisor was busy or the whole machine was paused. A process that a debugger may have paused is not killed.
  *
- * The kernel does not end a process that waits for a disk. Its directory is still in use then, so its place stays empty.
+ * The kernel cannot kill a process that is blocked on disk I/O. Its directory is then still in use, so it is not replaced.
  */
 
 import type { ChildProcess } from '@ottla/base/child-processes'
@@ -13,9 +13,9 @@ import type { Logger } from '@ottla/base/logging'
 import type { Timer, Timers } from '@ottla/base/time'
 
 const PING_INTERVAL_MS = 5_000
-/** A minute. The cluster has given the leaderships of the broker to others long before. */
+/** One minute. The cluster has moved the broker's leaderships to other brokers long before. */
 const UNANSWERED_MAX = 12
-/** A killed process that is still there after so many more pings waits for a disk. */
+/** A killed process that still exists after this many further pings is blocked on disk I/O. */
 const UNENDED_MAX = 2
 
 export interface WatchdogOptions {
@@ -37,18 +37,18 @@ export class Watchdog implements Disposable {
     this.#options = options
   }
 
-  /** The process has sent a message. It is watched from the first one on: until then it loads its code. */
+  /** Called when the process has sent a message. Monitoring begins with the first one: until then the process is loading its code. */
   received(): void {
     this.#unanswered = 0
     if (this.#timer === null) this.#pingLater()
   }
 
-  /** The answer to `ping`. `isDebugged`: a debugger may stop the process at any time. */
+  /** Called with the response to `ping`. `isDebugged`: a debugger may pause the process at any time. */
   answered({ isDebugged }: { isDebugged: boolean }): void {
     this.#isDebugged = isDebugged
   }
 
-  /** The process has ended. */
+  /** Called when the process has exited. */
   [Symbol.dispose](): void {
     this.#timer?.cancel()
   }

@@ -1,4 +1,4 @@
-/** Broker processes without a broker, whose messages and ends the test decides. */
+/** Fake broker processes, whose messages and exits the test controls. */
 import { deferred } from '@ottla/base'
 import type { ChildProcess, ChildProcesses } from '@ottla/base/child-processes'
 import type { BrokerReady, FromBroker, ToBroker } from '../supervisor/ipc-messages.ts'
@@ -17,10 +17,10 @@ export class FakeChildren implements ChildProcesses {
 
 class FakeChild implements ChildProcess {
   readonly pid = 1
-  /** It gives no sign of life. */
+  /** The process does not respond to pings. */
   hangs = false
   isDebugged = false
-  /** It waits for a disk, so that nothing ends it. */
+  /** The process is blocked on disk I/O, so it cannot be killed. */
   isUnkillable = false
   readonly #ended = deferred<string>()
   readonly ended = this.#ended.promise

@@ -1,4 +1,4 @@
-/** For tests/compat/console.test.ts, which runs it in a page: the texts that differ too little from what is behind them. */
+/** For tests/compat/console.test.ts, which runs it in a page: finds the texts with too little contrast against their background. */
 export function paleTexts(): string[] {
   const canvas = Object.assign(document.createElement('canvas'), { width: 1, height: 1 })
   const context = canvas.getContext('2d', { willReadFrequently: true })!
@@ -9,7 +9,7 @@ export function paleTexts(): string[] {
     })
     return 0.2126 * r! + 0.7152 * g! + 0.0722 * b!
   }
-  /** The colours one over the other, the lowest first. */
+  /** Composites the colours, the bottom one first. */
   const mixed = (colors: readonly string[]): readonly number[] => {
     for (const color of colors) {
       context.fillStyle = color

@@ -1,4 +1,4 @@
-/** Who may do what: access control lists, users and quotas. */
+/** The routes for ACLs, users and quotas. */
 import { listAcls, listQuotas, listUserCredentials, type QuotaEntity } from '@ottla/client/admin'
 import type { AclEntry, QuotaEntry, UserEntry } from '../../api.ts'
 import type { Route } from './route.ts'
@@ -48,7 +48,7 @@ export const ACCESS_ROUTES: readonly Route[] = [
 
 const WORDS = { user: 'user', 'client-id': 'client id', ip: 'address' } as const
 
-/** As `user alice, client id report`. */
+/** For example `user alice, client id report`. */
 function textOf(entity: QuotaEntity): string {
   const types = Object.keys(WORDS) as (keyof typeof WORDS)[]
   return types

@@ -37,7 +37,7 @@ test('a group shows its lag in records and seconds', async () => {
   await alterGroupOffsets(client, 'billing', { offsets: [at(0, 2), at(1, 5)] })
   const [summary] = await console.get<GroupSummary[]>('/groups')
   const { lagSeconds, ...rest } = summary!
-  // Its one commit was a moment ago. But nobody reads.
+  // The group's only commit was a moment ago, but it has no consumer.
   const verdict = 'stopped'
   assert.deepEqual(rest, { name: 'billing', state: 'Empty', protocol: 'classic', members: 0, lag: 3, verdict })
   assert.ok(lagSeconds! >= 3_480 && lagSeconds! < 3_600, `${lagSeconds}`)
@@ -52,7 +52,7 @@ test('a group shows its lag in records and seconds', async () => {
   assert.deepEqual(await console.get<TopicGroup[]>('/topics/orders/groups'), [{ name: 'billing', lag: 3 }])
 })
 
-test('the group that is furthest behind is found among many, a hundred at a time', async () => {
+test('finds the group with the highest lag among many, a hundred at a time', async () => {
   await using opened = await open()
   const { client, console } = opened
   const names = Array.from({ length: 150 }, (_, i) => `g${String(i).padStart(3, '0')}`)
@@ -68,7 +68,7 @@ test('the group that is furthest behind is found among many, a hundred at a time
   assert.deepEqual([known.total, known.behind], [150, 100])
 })
 
-test('a group that has read everything keeps up, though marks and aborted records of transactions follow', async () => {
+test('a group that has consumed everything is fine, although transaction markers and aborted records follow', async () => {
   await using opened = await open()
   const { client, console } = opened
   await createTopics(client, [{ name: 'paid', partitions: 1 }])
@@ -92,7 +92,7 @@ test('a group that has read everything keeps up, though marks and aborted record
   assert.equal((await paid(99)).verdict, 'fine')
 })
 
-test('the history is there at the first look', async () => {
+test('the lag history is available on the first request', async () => {
   await using opened = await open()
   const { client, console } = opened
   await alterGroupOffsets(client, 'billing', { offsets: [at(0, 2)] })
@@ -101,7 +101,7 @@ test('the history is there at the first look', async () => {
   assert.deepEqual(partitions[0]!.lag, [null, null, null, null, null, 3])
 })
 
-test('offsets move only after a plan that says from where to where, and not while the group has members', async () => {
+test('resets offsets only after a plan with old and new offsets, and not while the group has members', async () => {
   await using opened = await open()
   const { client, console, nowMs } = opened
   await alterGroupOffsets(client, 'billing', { offsets: [at(0, 2)] })
@@ -134,7 +134,7 @@ test('offsets move only after a plan that says from where to where, and not whil
   assert.deepEqual([memberList.length, offsets[0]!.memberId], [1, memberList[0]!.id])
 })
 
-test('what was shown is what is done, or nothing if the group has committed since', async () => {
+test('applies exactly the previewed plan, or nothing if the group has committed since', async () => {
   await using opened = await open()
   const { client, console } = opened
   await alterGroupOffsets(client, 'billing', { offsets: [at(0, 2)] })
@@ -154,7 +154,7 @@ test('what was shown is what is done, or nothing if the group has committed sinc
   }
 })
 
-test('a move that names no place is refused', async () => {
+test('rejects a reset without a target', async () => {
   await using opened = await open()
   for (const body of [{}, { to: {} }, { to: { offset: 1.5 } }, { partition: 1, to: { at: 'end' } }]) {
     assert.equal((await opened.console.ask('/api/v1/groups/billing/offsets/plan', { body })).status, 400)

@@ -1,4 +1,4 @@
-/** Consumer groups: list, members and lag, deletion, and moving their offsets. */
+/** The routes for consumer groups: list, members and lag, deletion, and offset resets. */
 import { deleteGroups } from '@ottla/client/admin'
 import { countJobs, groupSettings, retryDeadJobs } from '@ottla/client/queue'
 import { describe, FIGURES_MAX, figures, GROUP_MS_MAX, lagHistory, summaries } from '@ottla/insight/groups'

@@ -21,7 +21,7 @@ interface Description {
   readonly components: { readonly schemas: Schemas }
 }
 
-/** What is wrong with the value; null if it fits. Only what the schemas of api.ts use. */
+/** Returns why the value violates the schema; null if it is valid. Supports only what the schemas of api.ts use. */
 function misfit(value: unknown, schema: Schema, schemas: Schemas): string | null {
   const said = (what: string): string => `${JSON.stringify(value)?.slice(0, 200)} is ${what}`
   const { $ref, anyOf, allOf, items, type } = schema as SchemaParts
@@ -44,7 +44,7 @@ function misfit(value: unknown, schema: Schema, schemas: Schemas): string | null
 }
 
 function objectMisfit(value: unknown, schema: Schema, schemas: Schemas): string | null {
-  if (typeof value !== 'object' || value === null) return `${value} is no object`
+  if (typeof value !== 'object' || value === null) return `${value} is not an object`
   const {
     required = [],
     properties = {},
@@ -58,7 +58,7 @@ function objectMisfit(value: unknown, schema: Schema, schemas: Schemas): string 
   if (missing.length > 0) return `${missing} is missing`
   for (const [name, one] of Object.entries(value)) {
     const wanted = properties[name] ?? additionalProperties
-    if (wanted === undefined) return `${name} is in no schema`
+    if (wanted === undefined) return `${name} is not in the schema`
     const found = misfit(one, wanted, schemas)
     if (found !== null) return `${name}: ${found}`
   }
@@ -77,7 +77,7 @@ function merged(parts: readonly Schema[], schemas: Schemas): Schema {
   }
 }
 
-test('the description has every route, and every type that it names', () => {
+test('the description contains every route, and every type that it refers to', () => {
   const text = JSON.stringify(openApi(ROUTES))
   const { paths, components } = JSON.parse(text) as Description
   for (const { method, path } of ROUTES) assert.ok(paths[path]?.[method.toLowerCase()], `${method} ${path}`)
@@ -88,7 +88,7 @@ test('the description has every route, and every type that it names', () => {
     assert.ok(name! in components.schemas, `${name}`)
 })
 
-test('the answers are as described', async () => {
+test('the responses match the description', async () => {
   await using broker = await Broker.start({
     storage: 'memory',
     port: 0,

@@ -1,4 +1,4 @@
-/** Describes the API in OpenAPI's form, from its routes and the schemas of its types. */
+/** Generates the OpenAPI description of the API from its routes and the schemas of its types. */
 import { VERSION } from '@ottla/base'
 import type { Route } from './route.ts'
 import schemas from './schemas.json' with { type: 'json' }
@@ -14,7 +14,7 @@ export function openApi(routes: readonly Route[]): Json {
       version: VERSION,
       description: 'Scripts can do everything that the console does, with the permissions of the authenticated user.',
     },
-    // Relative to this description, so that it is right behind a proxy too.
+    // Relative to this description, so that it is also correct behind a proxy.
     servers: [{ url: './' }],
     paths: Object.fromEntries([...paths].map(([path, some]) => [path, Object.fromEntries(some.map(operation))])),
     components: {
@@ -50,7 +50,7 @@ function operation(route: Route): [string, Json] {
   ]
 }
 
-/** `type` is a name of api.ts, with `[]` for a list. */
+/** `type` is a name in api.ts, with `[]` for an array. */
 function content(type: string, mediaType = 'application/json'): Json {
   const reference = { $ref: `#/components/schemas/${type.replace('[]', '')}` }
   const schema = type.endsWith('[]') ? { type: 'array', items: reference } : reference

@@ -68,7 +68,7 @@ async function open(records: readonly ProducerRecord[], masks: MaskRules = { hid
 
 const JSON_USER = '{ "id": 9223372036854775807, "email": "a@b.c" }'
 
-test('records with a schema are shown as people read them, and found by what is shown', async () => {
+test('decodes records with a schema, and searches the decoded text', async () => {
   const json = Buffer.concat([Buffer.from([0, 0, 0, 0, 9]), Buffer.from('{"id":5}')])
   await using opened = await open([
     { key: KEY_BYTES, value: USER_BYTES },
@@ -97,7 +97,7 @@ test('records with a schema are shown as people read them, and found by what is 
   assert.deepEqual(await found('value=nothing'), [])
 })
 
-test('keys of Java that are whole numbers are shown and found as numbers, also if they begin like a schema', async () => {
+test('shows and finds Java integer keys as numbers, even if they begin like a schema id', async () => {
   const keyOf = (value: bigint): Buffer => {
     const key = Buffer.alloc(8)
     key.writeBigInt64BE(value)
@@ -113,7 +113,7 @@ test('keys of Java that are whole numbers are shown and found as numbers, also i
   assert.deepEqual(await opened.found('exactKey=42'), [0])
 })
 
-test('where a masked value does not fit its schema, the reason has no part of it', async () => {
+test('the reason why a masked value does not match its schema contains no part of the value', async () => {
   const value = Buffer.concat([Buffer.from([0, 0, 0, 0, 3]), Buffer.from('hunter2')])
   await using opened = await open([{ value }], { hidden: ['password'], shown: [] })
   const [row] = await opened.search('')
@@ -121,7 +121,7 @@ test('where a masked value does not fit its schema, the reason has no part of it
   assert.doesNotMatch(JSON.stringify(row), /hunter/)
 })
 
-test('masked fields are in no answer, and no search finds them', async () => {
+test('masked fields appear in no response, and match no search', async () => {
   const records = [
     { key: 'a@b.c', value: JSON_USER, headers: [{ key: 'email', value: 'a@b.c' }] },
     { key: KEY_BYTES, value: USER_BYTES },
@@ -154,7 +154,7 @@ test('masked fields are in no answer, and no search finds them', async () => {
   assert.deepEqual(await found('field=id=9223372036854775807'), [0, 1])
 })
 
-test('a schema that a header tells is used for the bytes, which have nothing before the value', async () => {
+test('decodes an unprefixed value with the schema that a header specifies', async () => {
   const header = (hex: string) => [{ key: '__value_schema_id', value: Buffer.from(hex, 'hex') }]
   const email = Buffer.concat([Buffer.from([10, 5]), Buffer.from('a@b.c')])
   await using one = await open([
@@ -174,7 +174,7 @@ test('a schema that a header tells is used for the bytes, which have nothing bef
   assert.equal((await one.found('value=9223372036854775807')).length, 2)
 })
 
-test('a list has few of thousands of headers, and says how many more there are', async () => {
+test('a list contains a few of thousands of headers, and the number of omitted ones', async () => {
   const reader = new RecordReader(new Schemas(null), null)
   const rowOf = async (headers: ProducerRecord['headers'], options = {}): Promise<RecordRow> => {
     const bytes = headers!.map(({ key, value }) => ({ key, value: Buffer.from(value ?? '') }))

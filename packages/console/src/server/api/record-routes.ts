@@ -1,4 +1,4 @@
-/** Records of a topic: search, one record, and sending one. */
+/** The routes for the records of a topic: search, get and produce. */
 
 import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
@@ -34,7 +34,7 @@ const FIELDS_MAX = 50
 /** A new topic takes a moment to reach all brokers. */
 const TOPIC_MS_MAX = 1_000
 
-/** What both routes of a search understand. */
+/** The query parameters of both search routes. */
 const SEARCH_QUERY = {
   from: 'newest (default), oldest, time:MS or offset:N',
   partition: 'A partition; may be repeated. Default: all',
@@ -135,14 +135,14 @@ async function* searchLines(
   )
 }
 
-/** Each record is looked through for each of them. */
+/** Every record is scanned once for each of them. */
 function fewOf(query: URLSearchParams, name: string): string[] {
   const all = query.getAll(name)
   if (all.length > FIELDS_MAX) throw new HttpError(400, `"${name}" may be specified at most ${FIELDS_MAX} times`)
   return all
 }
 
-/** Partitions without a leader cannot be read, and do not hold up the others. */
+/** Partitions without a leader cannot be read, and must not block the others. */
 async function ledPartitions(client: Client, name: string): Promise<{ led: number[]; count: number }> {
   const [topic] = await describeTopics(client, [name])
   orThrow(topic)
@@ -153,7 +153,7 @@ async function ledPartitions(client: Client, name: string): Promise<{ led: numbe
   }
 }
 
-/** An error after the first line is told in the last one, with a cursor: the broker may come back. */
+/** An error after the first line is reported in the last line, with a cursor, because the broker may recover. */
 async function* found(client: Client, options: SearchOptions): AsyncGenerator<RecordLine, void, void> {
   const search = new Search(client, options)
   try {
@@ -165,8 +165,8 @@ async function* found(client: Client, options: SearchOptions): AsyncGenerator<Re
 }
 
 /**
- * Java's clients put all records of a key into this partition. Others compute it in another way, and keys with a schema have other bytes
- * than the text. So if nothing is there, the other partitions are read at once.
+ * Java's partitioner puts all records of a key into this partition. Other clients use other partitioners, and the bytes of a key with a
+ * schema differ from its text. So if nothing is found there, the other partitions are read immediately.
  */
 async function* searchByKey(
   client: Client,
@@ -204,7 +204,7 @@ async function readOne(
   { client, signal, reader }: ApiContext,
   { topic, partition, offset }: { topic: string; partition: number; offset: number },
 ): Promise<RecordRow> {
-  // A client waits for a topic or a partition that may be new. A link leads to old ones.
+  // A client waits for a topic or a partition that may be new, but a link refers to existing ones.
   const { count } = await ledPartitions(client, topic)
   const partitions = partition < count ? [partition] : []
   const [end] = (await planOf(client, topic, { partitions, from: 'oldest', signal })).ranges
@@ -224,7 +224,7 @@ async function readOne(
 
 async function send(client: Client, topic: string, body: Readonly<Record<string, unknown>>): Promise<RecordPlace> {
   const partition = wholeIn(body, 'partition')
-  // Taken as null, it would delete what the key has.
+  // Treated as null, a missing value would be a tombstone for the key.
   if (body['value'] === undefined) throw new HttpError(400, '"value" is missing; use null for a tombstone')
   const headers = body['headers'] ?? []
   if (!Array.isArray(headers)) throw new HttpError(400, '"headers" must be an array')
@@ -237,7 +237,7 @@ async function send(client: Client, topic: string, body: Readonly<Record<string,
       return { key: textIn(one, 'name'), value: bytesOf(one['value'] ?? null, 'header') }
     }),
   }
-  // A producer would create the topic, and nobody would look for the record at a name with a mistake.
+  // A producer would auto-create the topic, and the record would be lost under a mistyped name.
   await client.metadata.find(topic, { timeoutMs: TOPIC_MS_MAX, autoCreate: false })
   await using producer = new Producer(client)
   const place = await producer.send(topic, record)
@@ -252,7 +252,7 @@ function bytesOf(value: unknown, what: string): Buffer | null {
   throw new HttpError(400, `The ${what} must be null, { "text": … } or { "base64": … }`)
 }
 
-/** Node leaves out what is no base64, and other bytes would be stored. */
+/** Node skips invalid base64 characters, so different bytes would be stored. */
 function decoded(base64: string, what: string): Buffer {
   const text = base64.replaceAll(/\s/g, '')
   const isWhole = /^[\w+/-]*={0,2}$/.test(text) && text.replace(/=+$/, '').length % 4 !== 1

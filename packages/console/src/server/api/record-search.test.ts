@@ -44,14 +44,14 @@ async function send(client: Client, records: readonly ProducerRecord[]): Promise
   await Promise.all(records.map((record) => producer.send('t', record)))
 }
 
-/** Record i is i seconds old after the start. The partitions change in no order. */
+/** Record i has a timestamp i seconds after the start. The partitions alternate irregularly. */
 function spread(count: number, partitions: number): ProducerRecord[] {
   return Array.from({ length: count }, (_, i) => {
     return { partition: (i * 7 + (i >> 3)) % partitions, value: `${i}`, timestampMs: START_MS + i * 1_000 }
   })
 }
 
-test('a search keeps of large records only what it shows', async () => {
+test('a search buffers only the displayed part of large records', async () => {
   await using opened = await open()
   const { client } = opened
   const [count, bytes] = [40, 500_000]
@@ -73,7 +73,7 @@ test('a search keeps of large records only what it shows', async () => {
   let shown = 0
   for await (const line of search.lines()) {
     if (line.type !== 'record' || ++shown > 1) continue
-    // The other records are found, and wait as they will be shown.
+    // The other records match, and are buffered in their displayed form.
     assert.equal(made, count)
     const buffers = new Set(await held.left())
     const heldBytes = buffers.values().reduce((sum, { byteLength }) => sum + byteLength, 0)
@@ -82,7 +82,7 @@ test('a search keeps of large records only what it shows', async () => {
   assert.equal(shown, count)
 })
 
-test('a batch with many records holds up no other request of the console', async () => {
+test('a batch with many records does not block other requests of the console', async () => {
   await using opened = await open()
   const { client } = opened
   const reader = new RecordReader(new Schemas(null), null)
@@ -103,16 +103,16 @@ test('a batch with many records holds up no other request of the console', async
   await using producer = new Producer(client, { compression: 'zstd', batchBytesMax: 2 ** 25 })
   await Promise.all(Array.from({ length: count }, () => producer.send('t', { value: '{"id":"y","text":"x"}' })))
   for await (const line of live) if (line.type === 'progress' && line.read === count) break
-  assert.ok(most < count / 2, `The live view has looked at ${most} records in a turn`)
+  assert.ok(most < count / 2, `The live view examined ${most} records in one event loop turn`)
   most = 0
   const plan = await planOf(client, 't', { partitions: [0], from: 'oldest' })
   const lines = await Array.fromAsync(new Search(client, { ...shared, plan, limit: 1 }).lines())
   assert.equal((lines.at(-1) as SearchEnd).read, count)
-  assert.ok(most < count / 2, `The search has looked at ${most} records in a turn`)
+  assert.ok(most < count / 2, `The search examined ${most} records in one event loop turn`)
 })
 
 for (const from of ['newest', 'oldest']) {
-  test(`pages of the ${from} records are in the order of time over all partitions, each record once`, async () => {
+  test(`pages of the ${from} records are in timestamp order across all partitions, without duplicates`, async () => {
     await using opened = await open(5)
     await send(opened.client, spread(1_000, 5))
     const values: string[] = []
@@ -129,7 +129,7 @@ for (const from of ['newest', 'oldest']) {
   })
 }
 
-test('a search goes on from a cursor in the body, as an address has no room for thousands of partitions', async () => {
+test('resumes a search from a cursor in the body, because thousands of partitions do not fit in a URL', async () => {
   await using opened = await open(5)
   await send(opened.client, spread(10, 5))
   const query = 'from=oldest&limit=1'
@@ -145,7 +145,7 @@ test('a search goes on from a cursor in the body, as an address has no room for 
   assert.deepEqual([status, JSON.parse(text).message], [400, 'The cursor has more partitions than "t"'])
 })
 
-test('a search finds what is rare, and tells that all was read', async () => {
+test('a search finds a rare record, and reports that it is complete', async () => {
   await using opened = await open(3)
   await send(opened.client, spread(3_000, 3))
   const { values, end } = await opened.search('search=777')
@@ -153,7 +153,7 @@ test('a search finds what is rare, and tells that all was read', async () => {
   assert.deepEqual([end.reason, end.read, end.cursor], ['complete', 3_000, null])
 })
 
-test('a search that was stopped goes on from the last progress that it told', async () => {
+test('a stopped search resumes from its last reported progress', async () => {
   await using opened = await open(3)
   await send(opened.client, spread(3_000, 3))
   const lines = await opened.console.lines<RecordLine>('/topics/t/records?search=99&limit=1000')
@@ -165,7 +165,7 @@ test('a search that was stopped goes on from the last progress that it told', as
   assert.deepEqual([...shown, ...rest.values], valuesOf(lines))
 })
 
-test('key, value, header, field and exact key each find their own', async () => {
+test('the key, value, header, field and exact key filters each match only their part', async () => {
   await using opened = await open(4)
   await send(opened.client, [
     { key: 'red', value: '{"id":9223372036854775807}', headers: [{ key: 'trace', value: 'blue' }] },
@@ -190,7 +190,7 @@ test('key, value, header, field and exact key each find their own', async () => 
   assert.deepEqual([found.rows.length, found.end.reason, found.end.read], [1, 'complete', 4])
 })
 
-test('it begins at a time or an offset', async () => {
+test('a search starts at a timestamp or an offset', async () => {
   await using opened = await open(2)
   await send(opened.client, spread(100, 2))
   assert.deepEqual((await opened.search(`from=time:${START_MS + 95_500}`)).values, ['96', '97', '98', '99'])
@@ -205,7 +205,7 @@ test('it begins at a time or an offset', async () => {
   )
 })
 
-test('a search ends behind the marks of transactions, and in an empty topic', async () => {
+test('a search terminates after transaction markers, and in an empty topic', async () => {
   await using opened = await open(1)
   assert.equal((await opened.search('')).end.reason, 'complete')
   await using producer = new Producer(opened.client, { transactionalId: 'x' })
@@ -242,7 +242,7 @@ for (const newerBefore of [0, 3_000]) {
   })
 }
 
-test('a record from the future does not push other partitions out of the list', async () => {
+test('a record with a future timestamp does not push other partitions out of the list', async () => {
   await using opened = await open(2)
   const [own, other] = [0, 1].map((partition) =>
     Array.from({ length: 100 }, (_, i) => {
@@ -258,7 +258,7 @@ test('a record from the future does not push other partitions out of the list', 
   assert.deepEqual(oldest.slice(-3), ['1 5', '0 6', '1 6'])
 })
 
-test('records of transactions that were aborted or are open say so, in lists and alone', async () => {
+test('marks records of aborted and open transactions, in lists and individually', async () => {
   await using opened = await open(1)
   const { client, console } = opened
   await using producer = new Producer(client, { transactionalId: 'x' })
@@ -301,7 +301,7 @@ test('records of transactions that were aborted or are open say so, in lists and
   assert.deepEqual((await fates('search=open'))[0], ['open', undefined])
 })
 
-test('a search goes on where records were deleted, and ends at the end that it began with', async () => {
+test('a search continues past deleted records, and stops at its initial end offsets', async () => {
   await using opened = await open(1)
   await send(opened.client, spread(300, 1))
   const first = await opened.search('from=oldest&limit=10')
@@ -312,7 +312,7 @@ test('a search goes on where records were deleted, and ends at the end that it b
   assert.deepEqual([values.length, values[0], values.at(-1), end.reason], [50, '250', '299', 'complete'])
 })
 
-test('a cursor from a topic that was longer ends at the end that is there now', { timeout: 20_000 }, async () => {
+test('a cursor from a formerly longer topic stops at the current end offset', { timeout: 20_000 }, async () => {
   await using opened = await open(1)
   await send(opened.client, spread(10, 1))
   for (const order of ['o', 'n']) {
@@ -327,7 +327,7 @@ test('a partition that is named twice is searched once', async () => {
   assert.deepEqual((await opened.search('partition=0&partition=0')).values, ['2', '1', '0'])
 })
 
-test('a search by key that was stopped still leads to the other partitions', async () => {
+test('a stopped search by key can still continue with the other partitions', async () => {
   await using opened = await open(4)
   const own = partitionForKey(Buffer.from('red'), 4)
   await send(opened.client, [
@@ -340,7 +340,7 @@ test('a search by key that was stopped still leads to the other partitions', asy
   assert.deepEqual(values.toSorted(), ['elsewhere', 'here'])
 })
 
-test('a search that has failed goes on from there', async () => {
+test('a failed search resumes where it failed', async () => {
   await using opened = await open(1)
   const all = spread(1_200, 1)
   for (const start of [0, 400, 800]) await send(opened.client, all.slice(start, start + 400))
@@ -369,7 +369,7 @@ test('a search that has failed goes on from there', async () => {
   assert.deepEqual([...values, ...rest.values], all.map(({ value }) => value).reverse())
 })
 
-test('looking makes no group and commits no offset', async () => {
+test('browsing creates no group and commits no offset', async () => {
   await using opened = await open(2)
   await send(opened.client, spread(10, 2))
   await opened.search('search=1')
@@ -378,7 +378,7 @@ test('looking makes no group and commits no offset', async () => {
   assert.deepEqual(await listGroups(opened.client), [])
 })
 
-test('a single record has all of its bytes, and what is not there is a 404', async () => {
+test('returns a single record untruncated, and 404 for a missing one', async () => {
   await using opened = await open()
   const value = 'x'.repeat(10_000)
   await send(opened.client, [{ value }])
@@ -387,7 +387,7 @@ test('a single record has all of its bytes, and what is not there is a 404', asy
   assert.equal((await opened.console.ask('/api/v1/topics/t/records/0/1')).status, 404)
 })
 
-test('of many records that are opened at once each gets its turn, also after some that are not there', async () => {
+test('serves every one of many concurrently opened records, even after requests for missing ones', async () => {
   await using opened = await open()
   await send(opened.client, spread(20, 1))
   const statusOf = async (offset: number) => (await opened.console.ask(`/api/v1/topics/t/records/0/${offset}`)).status
@@ -398,7 +398,7 @@ test('of many records that are opened at once each gets its turn, also after som
   )
 })
 
-test('the live view shows what arrives, and ends when the browser leaves', async () => {
+test('the live view streams new records, and ends when the browser disconnects', async () => {
   await using opened = await open(2)
   await send(opened.client, spread(10, 2))
   const leaving = new AbortController()
@@ -419,7 +419,7 @@ test('the live view shows what arrives, and ends when the browser leaves', async
   await assert.rejects(waiting)
 })
 
-test('a live view that has failed says why', async () => {
+test('a failed live view reports the error', async () => {
   await using opened = await open()
   const { client } = opened
   const reader = new RecordReader(new Schemas(null), null)
@@ -433,7 +433,7 @@ test('a live view that has failed says why', async () => {
   assert.match(message!, /disposed/)
 })
 
-test('what cannot be searched for is refused', async () => {
+test('rejects invalid search parameters', async () => {
   await using opened = await open()
   const long = 'a.'.repeat(10_000)
   const many = 'column=a&'.repeat(1_000)

@@ -1,4 +1,4 @@
-/** What a route of the API is, and what its handler gets. */
+/** The type of an API route, and the context of its handler. */
 import type { Semaphore } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import type { ClusterMemory } from '@ottla/insight/cluster'
@@ -6,21 +6,21 @@ import type { RecordReader } from '@ottla/insight/records'
 import { HttpError, type ServiceContext } from '@ottla/service'
 
 export interface ApiContext {
-  /** Logged in as the caller, so the brokers decide what the caller may do. */
+  /** Authenticated as the caller, so the brokers authorize each operation. */
   readonly client: Client
   readonly memory: ClusterMemory
   readonly user: string | null
   readonly readOnly: boolean
   readonly reader: RecordReader
-  /** For records that are opened. */
+  /** For records that are opened individually. */
   readonly opening: Semaphore
   readonly traffic: ServiceContext['traffic']
-  /** Aborts when the browser has left. */
+  /** Aborts when the browser has disconnected. */
   readonly signal: AbortSignal
 }
 
 export interface ApiCall {
-  /** The named parts of the path, decoded. */
+  /** The decoded path parameters. */
   readonly part: (name: string) => string
   readonly query: URLSearchParams
   /** The parsed JSON of the request; null without a body. */
@@ -29,20 +29,20 @@ export interface ApiCall {
 
 export interface Route {
   readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
-  /** As `/topics/{name}`. */
+  /** For example `/topics/{name}`. */
   readonly path: string
   readonly summary: string
-  /** The type in api.ts of the request's body and of the answer, with `[]` for a list. */
+  /** The types in api.ts of the request body and of the response, with `[]` for an array. */
   readonly takes?: string
   readonly gives?: string
   readonly query?: Readonly<Record<string, string>>
   /** False for a POST that changes nothing. */
   readonly changes?: false
-  /** Resolves with the value to send as JSON; undefined for none; a stream of lines for JSON lines. */
+  /** Resolves with the value to send as JSON, undefined for no body, or a stream of lines for JSON Lines. */
   readonly answer: (call: ApiCall, context: ApiContext) => Promise<unknown> | AsyncIterable<string>
 }
 
-/** Only a type that was checked: throws HttpError if the body is no object. */
+/** Throws HttpError if the body is not an object. */
 export function objectOf(body: unknown): Readonly<Record<string, unknown>> {
   if (typeof body !== 'object' || body === null || Array.isArray(body))
     throw new HttpError(400, 'The body must be a JSON object')
@@ -65,7 +65,7 @@ export function wholeIn(body: Readonly<Record<string, unknown>>, name: string): 
   return value
 }
 
-/** A number of the path or the query. */
+/** Parses a non-negative integer from the path or the query. */
 export function wholeOf(text: string, what: string): number {
   if (!/^\d{1,16}$/.test(text)) throw new HttpError(400, `${what} must be a non-negative integer, not "${text}"`)
   return Number(text)

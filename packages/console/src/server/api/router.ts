@@ -1,4 +1,4 @@
-/** Has the list of all routes of the API, and adds them to the service: each is called with its context, and returns JSON. */
+/** Lists all routes of the API, and adds them to the service: each is called with its context, and returns JSON. */
 import { Semaphore } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { ClusterMemory } from '@ottla/insight/cluster'
@@ -12,7 +12,7 @@ import type { ApiCall, ApiContext, Route } from './route.ts'
 import { TOPIC_ROUTES } from './topic-routes.ts'
 
 export const API = '/api/v1'
-/** At a time, for all users. Each takes several times the memory of its record, and others wait. */
+/** The concurrency limit across all users. Each request takes several times the memory of its record; further requests wait. */
 const OPENED_RECORDS_MAX = 8
 
 export const ROUTES: readonly Route[] = [
@@ -35,7 +35,7 @@ export function addApi(
   shared: Pick<ApiContext, 'reader' | 'readOnly' | 'traffic'>,
 ): void {
   const opening = new Semaphore({ permitsMax: OPENED_RECORDS_MAX })
-  // Each user has a client of their own, so no user gets what was cached for another.
+  // Each user has a separate client, so no user gets what was cached for another.
   const memories = new WeakMap<Client, ClusterMemory>()
   for (const [path, same] of Map.groupBy(ROUTES, (route) => route.path)) {
     // An empty name matches too: the brokers decide which names are valid.
@@ -57,7 +57,7 @@ export function addApi(
   })
 }
 
-/** Chooses among the routes of one path. */
+/** Selects among the routes of one path. */
 function routeFor(
   same: readonly Route[],
   { method, path, readOnly }: { method: string; path: string; readOnly: boolean },
@@ -76,7 +76,7 @@ function routeFor(
 async function respond(route: Route, call: ApiCall, context: ApiContext): Promise<Response> {
   const answer = route.answer(call, context)
   if (Symbol.asyncIterator in answer) return await streamResponse(answer, 'application/x-ndjson')
-  // A change that has failed may be carried out in part, or later.
+  // A failed change may have been applied partially, or may be applied later.
   const value = await answer.finally(() => {
     if (route.method !== 'GET') context.memory.forget()
   })

@@ -1,4 +1,4 @@
-/** Topics: list, figures, partitions, settings, and changes of them. */
+/** The routes for topics: list, statistics, partitions, settings, and changes to them. */
 import {
   type ConfigEntry,
   type ConfigResource,
