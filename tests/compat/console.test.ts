@@ -121,10 +121,10 @@ describe('the console', available, () => {
     const asked: string[] = []
     await page.route(/\/api\/v1\//, async (route) => {
       asked.push(route.request().url())
-      await route.fulfill({ status: 401, json: { message: 'Log in with a user of the cluster' } })
+      await route.fulfill({ status: 401, json: { message: 'Log in as a user of the cluster' } })
     })
     for (let i = 0; i < 12; i++) await page.clock.runFor(10_000)
-    await page.getByText('Log in with a user of the cluster').first().waitFor()
+    await page.getByText('Log in as a user of the cluster').first().waitFor()
     assert.ok(asked.length > 0)
     assert.deepEqual(asked, [...new Set(asked)])
     await page.context().close()

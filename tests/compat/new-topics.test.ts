@@ -58,7 +58,7 @@ test('a single replica on a multi-machine cluster causes a warning with the comm
   assert.deepEqual(await replicasOf('single'), [3, 3])
   assert.match(await ottla(['topic', 'alter', 'single', '-r', '2']), /Nothing was changed: add --execute/)
   assert.match(await ottla(['topic', 'alter', 'single', '-r', '4'], { code: 1 }), /only 3 brokers/)
-  assert.match(await ottla(['topic', 'alter', 'single', '-r', '2', '-s', 'a=b'], { code: 2 }), /Give either/)
+  assert.match(await ottla(['topic', 'alter', 'single', '-r', '2', '-s', 'a=b'], { code: 2 }), /Specify either/)
   assert.match(await ottla(['topic', 'alter', 'single', '-s', 'a=b', '--execute'], { code: 2 }), /need --replication/)
   assert.match(await ottla(['topic', 'alter', 'none', '-r', '2'], { code: 4 }), /"none"/)
 })

@@ -272,7 +272,7 @@ function killBrokers(cluster: BrokerProcess): () => void {
       await sleep(KILL_EVERY_MS)
       const name = `broker-${(i % 3) + 1}`
       const started = cluster.logLines.findLast(
-        (line) => line.includes('in a process of its own') && line.includes(name),
+        (line) => line.includes('Started broker process') && line.includes(name),
       )
       const pid = Number(/"pid":(\d+)/.exec(started ?? '')?.[1])
       if (!stop.signal.aborted && pid > 0) process.kill(pid, 'SIGKILL')

@@ -56,7 +56,7 @@ test('an ACL that can match nothing is rejected with the intended form, but can 
   assert.match(await add(2, '--allow', 'read', '-t', '*', '--prefix'), /without --prefix/)
   assert.match(await add(2, '--allow', 'read', '-t', 'a,b'), /repeat --topic/)
   assert.match(await add(2, '--allow', 'read', '-t', 'zoë'), /invalid for a topic/)
-  assert.match(await add(2, '--allow', 'read', '-t', 't', '--host', 'app1.example.com'), /no address/)
+  assert.match(await add(2, '--allow', 'read', '-t', 't', '--host', 'app1.example.com'), /expected an IP address/)
   assert.match(await ottla(['acl', 'add', 'user:test', '--allow', 'read', '-t', 't'], { code: 2 }), /use User:test/)
   // A group may have any name.
   assert.match(await add(0, '--allow', 'read', '-g', 'bill*'), /bill\*[\s\S]*Perhaps you mean.*--group bill --prefix/)

@@ -105,7 +105,7 @@ test('altering a link changes only the given settings, and rejects an address wi
 test('a link with an unreachable source, without a name, or with a duplicate name is rejected immediately', async () => {
   const from = ['--from', source!.bootstrap, '--topics', '*']
   await here(['link', 'create', 'twice', ...from])
-  assert.match(await here(['link', 'create', 'twice', ...from], { code: 2 }), /The link "twice" exists/)
+  assert.match(await here(['link', 'create', 'twice', ...from], { code: 2 }), /The link "twice" already exists/)
   const nowhere = ['link', 'create', 'other', '--from', '127.0.0.1:1', '--topics', '*']
   assert.match(await here(nowhere, { code: 3 }), /Cannot reach any broker/)
   assert.match(await here(['link', 'describe', 'none'], { code: 2 }), /There is no link "none"/)
