@@ -39,7 +39,7 @@ export function parseOffsetsFile(text: string, groupId: string): GivenOffset[] {
     const groups = [...new Set(given.map(({ group }) => `"${group}"`))].join(', ')
     throw new NotFoundError(`The file has no offsets for group "${groupId}", only for ${groups}`)
   }
-  refuseRepetition(mine)
+  rejectDuplicates(mine)
   return mine.map(({ topic, partition, offset, times }) => {
     return { topic, partition, offset, ...(times !== null && { times }) }
   })
@@ -85,7 +85,7 @@ function wholeAt(line: number, text: string): number {
   }
 }
 
-function refuseRepetition(
+function rejectDuplicates(
   offsets: readonly (Pick<GivenOffset, 'topic' | 'partition'> & { readonly line: number })[],
 ): void {
   const lines = new Map<string, number>()

@@ -93,8 +93,8 @@ export class CallerClients implements AsyncDisposable {
   }
 
   #begin(key: string, user: User): Entry {
-    if (user.login !== null) this.#refuseManyLogins(user.caller)
-    if (this.#entries.size >= USERS_MAX) this.#makeRoom()
+    if (user.login !== null) this.#limitPendingAuthentications(user.caller)
+    if (this.#entries.size >= USERS_MAX) this.#evictIdleClient()
     const state = { requests: 0, idle: null, age: null, isLoginOld: false, checking: null }
     const entry: Entry = { user, mechanism: null, client: null, ...state }
     this.#entries.set(key, entry)
@@ -102,7 +102,7 @@ export class CallerClients implements AsyncDisposable {
     return entry
   }
 
-  #refuseManyLogins(caller: ForwardedCaller | null): void {
+  #limitPendingAuthentications(caller: ForwardedCaller | null): void {
     const block = (one: ForwardedCaller | null): string | null => one && blockOf(one.address)
     const isNew = ({ user, mechanism }: Entry): boolean =>
       user.login !== null && mechanism === null && block(user.caller) === block(caller)
@@ -110,7 +110,7 @@ export class CallerClients implements AsyncDisposable {
     throw new HttpError(429, `${NEW_LOGINS_MAX} authentications from this address are already in progress: try again`)
   }
 
-  #makeRoom(): void {
+  #evictIdleClient(): void {
     const left = this.#entries.entries().find(([, { requests }]) => requests === 0)
     if (left === undefined)
       throw new HttpError(503, `The ${this.#service} has reached its limit of ${USERS_MAX} users: try again later`)

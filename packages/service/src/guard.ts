@@ -45,9 +45,9 @@ export function rulesAt(
 /** Returns the credentials to use with the brokers; null on a cluster without SASL. Throws HttpError. */
 export function guard(request: ServiceRequest, rules: AccessRules): Login | null {
   const { name, token, cluster } = rules
-  refuseOtherSites(request)
+  rejectCrossSite(request)
   if (request.caller != null && request.caller.principal !== null) return null
-  refuseWithoutCertificate(rules)
+  rejectWithoutCertificate(rules)
   if (cluster.lacksPasswords === true) {
     const advice = 'add SCRAM-SHA-512 to sasl.enabled.mechanisms'
     throw new HttpError(403, `The ${name} supports none of the brokers' SASL mechanisms: ${advice}`)
@@ -66,9 +66,9 @@ export function guard(request: ServiceRequest, rules: AccessRules): Login | null
     const advice = `set ${name}.token, enable SASL on the cluster, or open it at 127.0.0.1 on the broker's machine`
     throw new HttpError(403, `The ${name} requires authentication for remote access: ${advice}`)
   }
-  refuseForwarded(request.headers, name)
-  refuseHiddenProxy(request, name)
-  refuseForeignHost(request.headers['host'] ?? '', name)
+  rejectForwarded(request.headers, name)
+  rejectHiddenProxy(request, name)
+  rejectForeignHost(request.headers['host'] ?? '', name)
   return null
 }
 
@@ -77,7 +77,7 @@ export function isTokenGiven({ headers }: ServiceRequest, { token, cluster }: Ac
   return token !== null && cluster.mechanisms.length === 0 && headers['authorization'] !== undefined
 }
 
-function refuseOtherSites({ headers, method, body }: ServiceRequest): void {
+function rejectCrossSite({ headers, method, body }: ServiceRequest): void {
   const site = headers['sec-fetch-site']
   // A link from another site to a page is allowed: the browser navigates, and the other site cannot read the response.
   const isNavigation = headers['sec-fetch-mode'] === 'navigate' && headers['sec-fetch-dest'] === 'document'
@@ -96,14 +96,14 @@ function refuseOtherSites({ headers, method, body }: ServiceRequest): void {
 }
 
 /** A password alone must not give access to a listener that also requires a certificate. */
-function refuseWithoutCertificate({ cluster: { lacksCertificate, bootstrap } }: AccessRules): void {
+function rejectWithoutCertificate({ cluster: { lacksCertificate, bootstrap } }: AccessRules): void {
   if (lacksCertificate !== true) return
   const place = `https://${bootstrap.split(',')[0]}`
   throw new HttpError(403, `The brokers require a client certificate: open ${place} in a browser that has one`)
 }
 
 /** A local proxy makes every caller appear local. Many proxies add a header that identifies the original client or the proxy. */
-function refuseForwarded(headers: ServiceRequest['headers'], service: string): void {
+function rejectForwarded(headers: ServiceRequest['headers'], service: string): void {
   const forwarded = (headers['forwarded'] ?? '').matchAll(/\bfor="?([^",;]+)/gi).map(([, caller]) => caller)
   const callers = [headers['x-forwarded-for'], headers['x-real-ip'], ...forwarded].join(',').split(',')
   const foreign = callers.map((caller) => caller.trim()).find((caller) => caller !== '' && !THIS_MACHINE.test(caller))
@@ -120,7 +120,7 @@ function refuseForwarded(headers: ServiceRequest['headers'], service: string): v
  * Other proxies put the broker's address into the Host header, and add no header. But a browser reports the origin of its page. Other
  * callers behind such a proxy do not, so this check only shows the operator early that the proxy needs the token.
  */
-function refuseHiddenProxy({ headers, url }: ServiceRequest, service: string): void {
+function rejectHiddenProxy({ headers, url }: ServiceRequest, service: string): void {
   const site = headers['sec-fetch-site']
   const page = headers['origin'] ?? headers['referer']
   const isFromOwnPage = site === 'same-origin' || (site === undefined && url.startsWith('/api/'))
@@ -128,7 +128,7 @@ function refuseHiddenProxy({ headers, url }: ServiceRequest, service: string): v
   throw new HttpError(403, `The request came through a proxy for ${hostOf(page)}: set ${service}.token to allow this`)
 }
 
-function refuseForeignHost(host: string, service: string): void {
+function rejectForeignHost(host: string, service: string): void {
   const name = host.replace(/:\d+$/, '')
   if (LOCAL_NAME.test(name)) return
   const advice = `open it by its address or as localhost; for a proxy set ${service}.token`

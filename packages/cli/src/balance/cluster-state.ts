@@ -6,7 +6,7 @@ export interface BalancedBroker {
   /** The advertised host: brokers without a rack that have the same host are treated as one machine. Absent if unknown. */
   readonly host?: string
   /** How many bytes may be copied to the broker, excluding the reserve. Undefined, meaning no limit, if the broker does not report it. */
-  readonly roomBytes?: number
+  readonly freeBytes?: number
 }
 
 export interface BalancedPartition {

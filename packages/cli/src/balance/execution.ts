@@ -31,7 +31,7 @@ const STRAY_MS_MAX = 5_000
 /** While all moves are waiting for missing brokers or for a leader, polling backs off. */
 const STUCK_INTERVAL_MS_MAX = 30_000
 /** Long enough for a broker restart. After it the command reports what the moves are waiting for, and after OUTAGE_MS_MAX the run fails. */
-const STUCK_TOLD_MS = 60_000
+const STUCK_REPORT_MS = 60_000
 /** How long the end of a run waits for missing brokers, to remove their throttle. */
 const GONE_MS_MAX = 60_000
 
@@ -193,10 +193,10 @@ export class Execution {
       this.#stuckMs = 0
       return
     }
-    const wasTold = this.#stuckMs >= STUCK_TOLD_MS
+    const wasReported = this.#stuckMs >= STUCK_REPORT_MS
     this.#stuckMs += pauseMs
     if (this.#stuckMs >= OUTAGE_MS_MAX) throw stuck
-    if (!wasTold && this.#stuckMs >= STUCK_TOLD_MS) this.#options.onTrouble(stuck)
+    if (!wasReported && this.#stuckMs >= STUCK_REPORT_MS) this.#options.onTrouble(stuck)
   }
 
   /** Returns the moves that are no longer in progress and have reached their target. Throws if others were cancelled. */

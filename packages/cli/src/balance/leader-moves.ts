@@ -116,7 +116,7 @@ class LeaderMoves {
     const { from, to, gainMax } = pair
     if (led.length === 0) return false
     const range = this.#rangeOf(pair)
-    const room = this.#placement.roomOf(to)
+    const room = this.#placement.capacityOf(to)
     const alone = this.#fitting(led, { ...range, most: Math.min(range.most, room) }, { countMin: 1, countMax: 1 })
     if (alone.length > 0) {
       this.#move(alone, pair)

@@ -90,7 +90,7 @@ export class Placement {
   }
 
   /** The total weight that may still be copied to this broker. */
-  roomOf(id: number): number {
+  capacityOf(id: number): number {
     return this.#holders.get(id)!.room
   }
 
@@ -133,10 +133,11 @@ export class Placement {
    * Moves a replica off a broker: to the broker with which the partition is in the most racks, and among these to the least
    * loaded. Returns false if no broker can take it.
    */
-  moveAway(index: number, from: number): boolean {
+  moveOffBroker(index: number, from: number): boolean {
     let best: { holder: Holder; racks: number } | null = null
     for (const holder of this.#holders.values()) {
-      if (holder.id === from || this.replicasOf(index).includes(holder.id) || !this.#hasRoom(index, holder)) continue
+      if (holder.id === from || this.replicasOf(index).includes(holder.id) || !this.#hasCapacity(index, holder))
+        continue
       const racks = this.#racksWith(index, from, holder)
       const isBetter =
         best === null || racks > best.racks || (racks === best.racks && holder.weight < best.holder.weight)
@@ -147,7 +148,7 @@ export class Placement {
   }
 
   /** Among the brokers that lack disk space for the partition, the one that lacks the least. */
-  lackOfRoom(index: number): { readonly broker: number; readonly bytes: number } | null {
+  smallestShortfall(index: number): { readonly broker: number; readonly bytes: number } | null {
     const others = [...this.#holders.values()].filter(({ id }) => !this.replicasOf(index).includes(id))
     const lacks = others.map(({ id, room }) => ({ broker: id, bytes: Math.ceil(this.weightOf(index) - room) }))
     return lacks.sort((a, b) => a.bytes - b.bytes)[0] ?? null
@@ -240,7 +241,7 @@ export class Placement {
 
   #mayMove(index: number, from: Holder, to: Holder): boolean {
     const { replicas, isFixed, away } = this.#partitions[index]!
-    if (isFixed || away > 0 || replicas.includes(to.id) || !this.#hasRoom(index, to)) return false
+    if (isFixed || away > 0 || replicas.includes(to.id) || !this.#hasCapacity(index, to)) return false
     let [isLeft, isNew] = [from.rack !== to.rack, true]
     for (const id of replicas) {
       if (id === from.id) continue
@@ -252,7 +253,7 @@ export class Placement {
   }
 
   /** Replicas that leave the broker do not count as free space: they are deleted only a minute after their move has ended. */
-  #hasRoom(index: number, to: Holder): boolean {
+  #hasCapacity(index: number, to: Holder): boolean {
     const { original, weight } = this.#partitions[index]!
     return original.includes(to.id) || weight <= to.room
   }
@@ -263,7 +264,7 @@ export class Placement {
     // Move the last replica in a shared rack, because the first replica is the preferred leader.
     const doubled = replicas.findLast((id, i) => this.#holders.has(id) && taken.indexOf(taken[i]!) !== i)
     const isFree = Array.from(this.#holders.values()).some(({ rack }) => !taken.includes(rack))
-    return doubled !== undefined && isFree && this.moveAway(index, doubled)
+    return doubled !== undefined && isFree && this.moveOffBroker(index, doubled)
   }
 
   /** The number of racks of the partition if `to` replaces `from`. */
@@ -316,7 +317,7 @@ export class Placement {
   }
 }
 
-function holderOf({ id, rack, host, roomBytes: room = Number.POSITIVE_INFINITY }: BalancedBroker): Holder {
+function holderOf({ id, rack, host, freeBytes: room = Number.POSITIVE_INFINITY }: BalancedBroker): Holder {
   return {
     id,
     rack: rack ?? (host === undefined ? ownRack(id) : `\0${host}`),

@@ -262,9 +262,9 @@ test('no broker receives more than its free space, and an impossible drain fails
       [3, 1],
     ][i % 3]!,
   }))
-  const stateWith = (roomBytes: number): ClusterState => {
+  const stateWith = (freeBytes: number): ClusterState => {
     const state = stateOf([null, null, null], partitions)
-    return { ...state, brokers: state.brokers.map((broker) => ({ ...broker, roomBytes })) }
+    return { ...state, brokers: state.brokers.map((broker) => ({ ...broker, freeBytes })) }
   }
   const { moves } = planBalance(stateWith(2500), { drain: 3 })
   assert.equal(moves.filter(({ bytes }) => bytes > 0).length, 40)
@@ -277,10 +277,10 @@ test('no broker receives more than its free space, and an impossible drain fails
 test('for any cluster no broker receives more bytes than its free space', () => {
   const rooms = fc.array(fc.nat(2000), { minLength: 7, maxLength: 7 })
   fc.assert(
-    fc.property(clusters, rooms, (state, roomBytes) => {
-      const brokers = state.brokers.map((broker, i) => ({ ...broker, roomBytes: roomBytes[i]! }))
+    fc.property(clusters, rooms, (state, freeBytes) => {
+      const brokers = state.brokers.map((broker, i) => ({ ...broker, freeBytes: freeBytes[i]! }))
       const { moves } = planBalance({ ...state, brokers })
-      for (const { id, roomBytes: room } of brokers) {
+      for (const { id, freeBytes: room } of brokers) {
         const copied = moves.filter(({ from, to }) => to.includes(id) && !from.includes(id))
         const bytes = copied.map((move) => move.bytes / move.to.filter((one) => !move.from.includes(one)).length)
         assert.ok(bytes.reduce((sum, one) => sum + one, 0) <= room, `broker ${id}`)

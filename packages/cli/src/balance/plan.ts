@@ -93,8 +93,8 @@ function drain(placement: Placement, { partitions }: ClusterState, drained: numb
   )
   for (const { index } of held.sort((a, b) => b.bytes - a.bytes || a.index - b.index)) {
     const { topic, partition, replicas, inSync = [] } = partitions[index]!
-    if (placement.moveAway(index, drained) || inSync.some((id) => id !== drained)) continue
-    const lack = placement.lackOfRoom(index)
+    if (placement.moveOffBroker(index, drained) || inSync.some((id) => id !== drained)) continue
+    const lack = placement.smallestShortfall(index)
     const help =
       inSync.length > 0
         ? 'try again when another replica is in sync'

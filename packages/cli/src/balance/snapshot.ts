@@ -46,10 +46,10 @@ export async function readCluster(client: Client, options: { readonly signal: Ab
       return isInternal ? { ...described, inSync: isr } : described
     }),
   )
-  const rooms = roomsOf(directories)
+  const rooms = freeBytesByBroker(directories)
   const known = brokers.map(({ nodeId: id, rack, host }): BalancedBroker => {
-    const roomBytes = rooms.get(id)
-    return roomBytes === undefined ? { id, rack, host } : { id, rack, host, roomBytes }
+    const freeBytes = rooms.get(id)
+    return freeBytes === undefined ? { id, rack, host } : { id, rack, host, freeBytes }
   })
   return { state: { brokers: known, partitions }, running }
 }
@@ -64,7 +64,7 @@ const NO_ROOM = -1
  * How many bytes may be copied to each broker that reports the free space of its disks. A broker puts the same number of
  * replicas into each log directory that is not cordoned, so the fullest of these limits all.
  */
-function roomsOf(directories: readonly LogDirectory[]): Map<number, number> {
+function freeBytesByBroker(directories: readonly LogDirectory[]): Map<number, number> {
   const usable = directories.filter(
     ({ error, usableBytes, totalBytes }) => error === null && usableBytes >= 0 && totalBytes >= 0,
   )

@@ -27,7 +27,7 @@ export interface ResourceOptions extends BrokerOptions {
   readonly json?: boolean
 }
 
-export interface RightsOptions extends ResourceOptions {
+export interface PermissionOptions extends ResourceOptions {
   readonly allow?: string
   readonly deny?: string
   readonly host?: string
@@ -65,14 +65,14 @@ export async function list(
   await show(context, found, options)
 }
 
-export async function add(context: CommandContext, principal: string, options: RightsOptions): Promise<void> {
+export async function add(context: CommandContext, principal: string, options: PermissionOptions): Promise<void> {
   const resources = resourcesOf(options)
-  const rights = rightsOf(options)
+  const permissions = permissionsOf(options)
   if (resources.length === 0)
     throw new UsageError('Specify a resource: --topic, --group, --transactional-id or --cluster')
-  if (rights.length === 0) throw new UsageError('Specify an operation: --allow or --deny OPERATION')
+  if (permissions.length === 0) throw new UsageError('Specify an operation: --allow or --deny OPERATION')
   const whom = { principal: principalOf(principal), host: options.host ?? '*' }
-  const acls = resources.flatMap((resource) => rights.map((right) => checked({ ...whom, ...resource, ...right })))
+  const acls = resources.flatMap((resource) => permissions.map((right) => checked({ ...whom, ...resource, ...right })))
   const notes = new Set(acls.map(checkedAcl).filter((note) => note !== null))
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
@@ -86,12 +86,12 @@ export async function add(context: CommandContext, principal: string, options: R
 export async function remove(
   context: CommandContext,
   principal: string,
-  options: RightsOptions & { readonly dryRun?: boolean },
+  options: PermissionOptions & { readonly dryRun?: boolean },
 ): Promise<void> {
-  const [resources, rights] = [resourcesOf(options), rightsOf(options)]
+  const [resources, permissions] = [resourcesOf(options), permissionsOf(options)]
   const whom = { principal: principalOf(principal), ...(options.host !== undefined && { host: options.host }) }
   const queries: AclQuery[] = (resources.length === 0 ? [{}] : resources).flatMap((resource) =>
-    (rights.length === 0 ? [{}] : rights).map((right) => ({ ...whom, ...resource, ...right })),
+    (permissions.length === 0 ? [{}] : permissions).map((right) => ({ ...whom, ...resource, ...right })),
   )
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
@@ -126,7 +126,7 @@ function resourcesOf(options: ResourceOptions): Resource[] {
   ]
 }
 
-function rightsOf({ allow, deny }: RightsOptions): Right[] {
+function permissionsOf({ allow, deny }: PermissionOptions): Right[] {
   const all = Object.values(OPERATIONS).flat()
   const right = (permission: Acl['permission'], text = ''): Right[] =>
     text === ''

@@ -157,11 +157,11 @@ async function show(
   ])
   if (moves.length > 0) await print(context, `\n${table(['TOPIC', 'PARTITION', 'FROM', 'TO', 'TO COPY'], rows)}`)
   const there = new Set(snapshot.state.brokers.map(({ id }) => id))
-  const away = after.map(({ broker }) => broker).filter((id) => id !== drained && !there.has(id))
-  if (away.length > 0)
+  const offline = after.map(({ broker }) => broker).filter((id) => id !== drained && !there.has(id))
+  if (offline.length > 0)
     await print(
       context,
-      `Brokers that are not running: ${away.join(', ')}. Their partitions stay unchanged. To move them: ottla cluster drain ${away[0]} --execute\n`,
+      `Brokers that are not running: ${offline.join(', ')}. Their partitions stay unchanged. To move them: ottla cluster drain ${offline[0]} --execute\n`,
     )
   if (plan.kept > 0)
     await print(
@@ -173,16 +173,16 @@ async function show(
       context,
       `These partitions have no leader, so they stay on broker ${drained}: ${plan.leaderless.map(keyOf).join(', ')}.\n`,
     )
-  const untold = snapshot.state.brokers.filter(({ roomBytes }) => roomBytes === undefined).map(({ id }) => id)
-  if (moves.length > 0 && untold.length > 0)
+  const unreported = snapshot.state.brokers.filter(({ freeBytes }) => freeBytes === undefined).map(({ id }) => id)
+  if (moves.length > 0 && unreported.length > 0)
     await print(
       context,
-      `These brokers do not report their free disk space, so the plan ignores it: ${untold.join(', ')}.\n`,
+      `These brokers do not report their free disk space, so the plan ignores it: ${unreported.join(', ')}.\n`,
     )
   if (snapshot.running.length > 0)
     await print(context, `${countOf(snapshot.running.length, 'move')} already running.\n`)
   if (moves.length === 0)
-    await print(context, `No moves are needed${away.length > 0 ? '' : ': the brokers are balanced'}.\n`)
+    await print(context, `No moves are needed${offline.length > 0 ? '' : ': the brokers are balanced'}.\n`)
   else await print(context, `${sumText(moves)}.\n`)
   if (!execute && moves.length > 0)
     await print(

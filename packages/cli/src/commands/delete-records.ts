@@ -82,13 +82,13 @@ async function planOf(
     const begins = Math.max(bounds.began, wanted < 0 ? bounds.ends : wanted)
     return { topic: row.topic, partition: row.partition, ...bounds, begins }
   })
-  if (position.kind === 'time') refuseFuture(deletions, position.timeMs, clock.wallMs())
-  refuseBeyondEnd(deletions)
+  if (position.kind === 'time') rejectFuture(deletions, position.timeMs, clock.wallMs())
+  rejectBeyondEnd(deletions)
   return { deletions, errors: [...beginnings.errors, ...ends.errors, ...found.errors] }
 }
 
 /** A wrong year would empty the topic. */
-function refuseFuture(deletions: readonly Deletion[], timeMs: number, nowMs: number): void {
+function rejectFuture(deletions: readonly Deletion[], timeMs: number, nowMs: number): void {
   if (timeMs <= nowMs + CLOCK_DIFFERENCE_MS_MAX) return
   if (!deletions.some(({ began, begins, ends }) => begins === ends && began < ends)) return
   throw new UsageError(
@@ -96,7 +96,7 @@ function refuseFuture(deletions: readonly Deletion[], timeMs: number, nowMs: num
   )
 }
 
-function refuseBeyondEnd(deletions: readonly Deletion[]): void {
+function rejectBeyondEnd(deletions: readonly Deletion[]): void {
   const beyond = deletions.filter(({ begins, ends }) => begins > ends)
   if (beyond.length === 0) return
   const places = beyond.map(({ partition, ends }) => `partition ${partition} ends at ${ends}`).join(', ')

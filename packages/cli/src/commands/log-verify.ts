@@ -21,10 +21,10 @@ export async function verify(
   const totals = { partitions: 0, segments: 0, batches: 0, bytes: 0, damages: 0, rebuilt: 0, notes: 0 }
   for (const path of paths) {
     const findings: Finding[] = []
-    let untold = 0
+    let omitted = 0
     const report = (finding: Finding): void => {
       if (findings.length < WAITING_FINDINGS_MAX) findings.push(finding)
-      else untold++
+      else omitted++
       if (finding.severity === 'damage') totals.damages++
       else if (finding.severity === 'rebuilt') totals.rebuilt++
       else totals.notes++
@@ -34,7 +34,7 @@ export async function verify(
     context.signal.throwIfAborted()
     for (const key of ['partitions', 'segments', 'batches', 'bytes'] as const) totals[key] += verified[key]
     for (const finding of findings) await print(context, options.json ? `${JSON.stringify(finding)}\n` : text(finding))
-    if (untold > 0) await print(context, `and ${untold} more\n`)
+    if (omitted > 0) await print(context, `and ${omitted} more\n`)
   }
   await print(context, options.json ? `${JSON.stringify({ summary: totals })}\n` : summary(totals))
   if (totals.damages > 0)

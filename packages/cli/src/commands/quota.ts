@@ -68,7 +68,7 @@ export async function set(context: CommandContext, options: LimitOptions): Promi
     throw new UsageError('Specify a quota: --produce, --fetch, --cpu, --partitions or --connections')
   }
   // A quota that an earlier command set for an invalid entity can still be removed.
-  if (Object.values(values).some((value) => value !== null)) refuseNobody(options)
+  if (Object.values(values).some((value) => value !== null)) rejectInvalidEntity(options)
   const isOfAddress = (name: string): boolean => name === 'connection_creation_rate'
   if (Object.keys(values).some((name) => isOfAddress(name) !== (entity.ip !== undefined))) {
     throw new UsageError('--connections applies only to addresses; the other quotas apply to users and client ids')
@@ -88,7 +88,7 @@ export async function set(context: CommandContext, options: LimitOptions): Promi
 }
 
 /** Words for the default entity, and the ACL form of a principal, would be treated as literal names that match no client. */
-function refuseNobody({ user, clientId, address }: EntityOptions): void {
+function rejectInvalidEntity({ user, clientId, address }: EntityOptions): void {
   const isDefault = (name: string | undefined): boolean => name === '<default>' || name === '*'
   if (isDefault(user))
     throw new UsageError(`"${user}" is not a user name: for the default user quota, use --every-user`)

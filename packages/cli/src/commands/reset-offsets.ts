@@ -51,7 +51,7 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
   checkSelection(options)
   const fromFile = options.fromFile === undefined ? null : await readFile(context, options.fromFile, groupId)
   await using client = await context.openClient(options.bootstrap)
-  const isNew = await refuseMembers(client, groupId, context.signal)
+  const isNew = await rejectMembers(client, groupId, context.signal)
   const { signal } = context
   const committed = await listGroupOffsets(client, groupId, { signal })
   const current = new Map(committed.map((row) => [partitionKey(row), row.offset]))
@@ -109,7 +109,7 @@ async function readFile(context: CommandContext, path: string, groupId: string):
 }
 
 /** Returns whether the group does not exist yet. */
-async function refuseMembers(client: Client, groupId: string, signal: AbortSignal): Promise<boolean> {
+async function rejectMembers(client: Client, groupId: string, signal: AbortSignal): Promise<boolean> {
   const [group] = await describeGroups(client, [groupId], { signal })
   const error = group?.error ?? null
   // Offsets may be set for a group that does not exist yet.

@@ -54,7 +54,7 @@ test('reducing the replication factor keeps the preferred leader, distinct hosts
 })
 
 test('a broker without free space gets no replica, and too few brokers are an error', () => {
-  const brokers = [broker(1), broker(2, { roomBytes: 150 }), broker(3)]
+  const brokers = [broker(1), broker(2, { freeBytes: 150 }), broker(3)]
   assert.deepEqual(planned(brokers, [[1], [1]], { count: 2 }), [
     [1, 2],
     [1, 3],

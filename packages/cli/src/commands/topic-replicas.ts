@@ -41,7 +41,7 @@ export function planReplicaCount(
 ): PlannedReplicas[] {
   const running = new Map(
     brokers.map((broker): [number, Candidate] => {
-      return [broker.id, { broker, weight: 0, roomBytes: broker.roomBytes ?? Number.POSITIVE_INFINITY }]
+      return [broker.id, { broker, weight: 0, freeBytes: broker.freeBytes ?? Number.POSITIVE_INFINITY }]
     }),
   )
   for (const { replicas, bytes } of partitions) {
@@ -57,7 +57,7 @@ export function planReplicaCount(
       for (const id of replicas.filter((id) => !partition.replicas.includes(id))) {
         const candidate = running.get(id)!
         candidate.weight += weightOf(partition.bytes)
-        candidate.roomBytes -= partition.bytes
+        candidate.freeBytes -= partition.bytes
       }
       return { topic, partition: partition.partition, replicas }
     })
@@ -67,7 +67,7 @@ interface Candidate {
   readonly broker: BalancedBroker
   /** The size of the broker's replicas, plus one byte for each, so that empty partitions are spread too. */
   weight: number
-  roomBytes: number
+  freeBytes: number
 }
 
 interface Choice {
@@ -83,7 +83,7 @@ function chosen({ topic, partition, replicas: existing, bytes }: BalancedPartiti
   const { running, count } = choice
   const kept = count < existing.length ? take([], existing, choice) : existing
   const others = Array.from(running.values())
-    .filter(({ broker, roomBytes }) => !existing.includes(broker.id) && roomBytes >= bytes)
+    .filter(({ broker, freeBytes }) => !existing.includes(broker.id) && freeBytes >= bytes)
     .sort((a, b) => a.weight - b.weight || a.broker.id - b.broker.id)
     .map(({ broker }) => broker.id)
   const replicas = take(kept, others, choice)

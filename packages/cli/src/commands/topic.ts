@@ -87,7 +87,7 @@ export async function create(context: CommandContext, names: readonly string[], 
       await print(context, `Created topic ${name}${size}\n`)
     }
   }
-  tellSingleCopies(context, client, done)
+  warnAboutSingleReplicas(context, client, done)
   for (const name of names) {
     const topic = existed.get(name)
     const told = options.ifNotExists === true && topic !== undefined ? difference(topic, options) : null
@@ -110,7 +110,7 @@ async function modelled(
 }
 
 /** Brokers on one host fail together, so more replicas would help little there. */
-function tellSingleCopies(
+function warnAboutSingleReplicas(
   { streams }: CommandContext,
   client: Client,
   created: readonly Pick<CreatedTopic, 'name' | 'replicationFactor'>[],

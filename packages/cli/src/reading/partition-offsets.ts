@@ -34,8 +34,8 @@ export async function offsetsWherePossible(
     { signal },
   )
   const missing = queries.filter((query) => !isLed(query))
-  const untold = missing.map(
+  const leaderErrors = missing.map(
     ({ topic, partition }) => new CommandError(`Partition "${topic}-${partition}" has no leader`),
   )
-  return { answers: results.flat(), errors: [...untold, ...errors] }
+  return { answers: results.flat(), errors: [...leaderErrors, ...errors] }
 }

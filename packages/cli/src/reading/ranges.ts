@@ -48,7 +48,7 @@ export async function rangesOf(
   if (until === null)
     return places.map((place, index) => ({ ...place, from: starts[index]!, until: Number.POSITIVE_INFINITY }))
   const stops = await look(until)
-  if (from.kind === 'offset' && until.kind === 'end') refuseBeyondEnd(from.offset, stops)
+  if (from.kind === 'offset' && until.kind === 'end') rejectBeyondEnd(from.offset, stops)
   return places.map((place, index) => ({ ...place, from: starts[index]!, until: stops[index]! }))
 }
 
@@ -73,7 +73,7 @@ async function offsetsAt(
 }
 
 /** An offset beyond the end of every partition was probably meant as a timestamp, or for another topic. */
-function refuseBeyondEnd(offset: number, ends: readonly number[]): void {
+function rejectBeyondEnd(offset: number, ends: readonly number[]): void {
   const last = Math.max(...ends)
   if (ends.length === 0 || offset <= last) return
   throw new CommandError(

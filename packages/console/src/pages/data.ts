@@ -54,7 +54,7 @@ export function useData<T>(path: string | null, everyMs = 0): Loaded<T> {
     const load = async (): Promise<void> => {
       let againMs = everyMs
       try {
-        const data = await patiently<T>(path, { signal: leaving.signal, onSilence: () => fail(noAnswer()) })
+        const data = await fetchWithTimeout<T>(path, { signal: leaving.signal, onSlowResponse: () => fail(noAnswer()) })
         keep(answers, path, data)
         setAnswer({ path, data, failure: null, atMs: nowMs() })
       } catch (error) {
@@ -82,15 +82,15 @@ export function useData<T>(path: string | null, everyMs = 0): Loaded<T> {
   }
 }
 
-interface Patience {
+interface TimeoutOptions {
   readonly signal: AbortSignal
-  readonly onSilence: () => void
+  readonly onSlowResponse: () => void
 }
 
 /** A stalled broker keeps its connections open, so the browser would wait indefinitely. */
-async function patiently<T>(path: string, { signal, onSilence }: Patience): Promise<T> {
+async function fetchWithTimeout<T>(path: string, { signal, onSlowResponse }: TimeoutOptions): Promise<T> {
   const late = new AbortController()
-  const cancels = [after(SILENT_MS, onSilence), after(REQUEST_MS_MAX, () => late.abort())]
+  const cancels = [after(SILENT_MS, onSlowResponse), after(REQUEST_MS_MAX, () => late.abort())]
   try {
     return await askJson<T>(path, { signal: AbortSignal.any([signal, late.signal]) })
   } catch (error) {
@@ -125,14 +125,14 @@ export function whenVisible(ms: number, action: () => void): () => void {
 }
 
 /** Whether the page has been hidden for this time. False as soon as it is visible. */
-export function useAway(ms: number): boolean {
-  const [isAway, setAway] = useState(false)
+export function useHidden(ms: number): boolean {
+  const [isLongHidden, setLongHidden] = useState(false)
   useEffect(() => {
     let cancel = () => {}
     const changed = (): void => {
       cancel()
-      if (document.hidden) cancel = after(ms, () => setAway(true))
-      else setAway(false)
+      if (document.hidden) cancel = after(ms, () => setLongHidden(true))
+      else setLongHidden(false)
     }
     changed()
     document.addEventListener('visibilitychange', changed)
@@ -141,7 +141,7 @@ export function useAway(ms: number): boolean {
       document.removeEventListener('visibilitychange', changed)
     }
   }, [ms])
-  return isAway
+  return isLongHidden
 }
 
 /** Whether a condition has held for this time. */

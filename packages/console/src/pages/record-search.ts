@@ -4,7 +4,7 @@ import type { RecordLine, RecordRow, SearchEnd, SearchProgress } from '../api.ts
 import { askLines, askRecords, HttpError, noAnswer } from './api-client.ts'
 import { after } from './browser.ts'
 import { apiPath } from './console-context.ts'
-import { useAway, whenVisible } from './data.ts'
+import { useHidden, whenVisible } from './data.ts'
 import { placeName } from './record-query.ts'
 
 export interface SearchState {
@@ -217,12 +217,12 @@ export function useLiveView(topic: string, query: string | null): LiveView {
 
 /** Whether the view was closed while hidden, and has not become visible or been resumed since. */
 function useClosing(isPaused: boolean): boolean {
-  const isAway = useAway(HIDDEN_MS_MAX)
+  const isLongHidden = useHidden(HIDDEN_MS_MAX)
   const [isClosed, setClosed] = useState(false)
   useEffect(() => {
-    if (isAway) setClosed(true)
+    if (isLongHidden) setClosed(true)
     else if (!isPaused) setClosed(false)
-  }, [isAway, isPaused])
+  }, [isLongHidden, isPaused])
   return isClosed
 }
 

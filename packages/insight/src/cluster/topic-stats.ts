@@ -4,7 +4,7 @@ import { type Client, listOffsets } from '@ottla/client'
 import { describeConfigs, describeTopics, type TopicDescription } from '@ottla/client/admin'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import type { Access } from '../cluster-memory.ts'
-import { patiently } from '../records/read-timeout.ts'
+import { withReadTimeout } from '../records/read-timeout.ts'
 import type { TopicFigures } from '../views.ts'
 import { ANSWER_MS_MAX, logDirectories } from './log-directories.ts'
 
@@ -138,7 +138,7 @@ async function lastRecordTimes({ client, memory }: Access, partitions: readonly 
     const assignments = some.map(({ topic, partition, end }) => ({ topic, partition, from: end - 1, until: end }))
     const options = { assignments, onOutOfRange: 'end', partitionBytesMax: 65_536 } as const
     await using consumer = await AssignedConsumer.open(client, options)
-    for await (const batch of patiently(consumer)) {
+    for await (const batch of withReadTimeout(consumer)) {
       const last = batch.records().at(-1)
       if (last !== undefined) found.set(`${batch.partition} ${batch.topic}`, last.timestampMs)
     }

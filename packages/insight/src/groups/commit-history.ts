@@ -12,8 +12,8 @@ import { decodeKey, decodeVersioned, keyTypeOf } from '@ottla/protocol'
 import { partitionOfKey } from '@ottla/protocol/persisted/key-partition.ts'
 import { OffsetCommitKey, OffsetCommitValue } from '@ottla/protocol/persisted/offsets-and-groups.ts'
 import { dropOldest } from '../drop-oldest.ts'
-import { patiently } from '../records/read-timeout.ts'
-import { isRefusal } from '../records/readable-topics.ts'
+import { withReadTimeout } from '../records/read-timeout.ts'
+import { isDenied } from '../records/readable-topics.ts'
 
 export interface Commit {
   readonly atMs: number
@@ -52,7 +52,7 @@ export class CommitHistory {
       await reading
     } catch (error) {
       // The user may describe the topic, but not read it.
-      if (isRefusal(error)) return null
+      if (isDenied(error)) return null
       throw error
     }
     return new Map(groups.map((group) => [group, this.#groups.get(group) ?? new Map()]))
@@ -73,7 +73,7 @@ export class CommitHistory {
     })
     if (assignments.length === 0) return
     await using consumer = await AssignedConsumer.open(client, { assignments, onOutOfRange: 'beginning' })
-    for await (const batch of patiently(consumer)) {
+    for await (const batch of withReadTimeout(consumer)) {
       for (const { key, value, timestampMs } of batch.records()) this.#take(key, value, timestampMs)
       // If the read fails, the next one resumes here.
       this.#next.set(batch.partition, batch.nextOffset)

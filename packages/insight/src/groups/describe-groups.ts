@@ -103,7 +103,7 @@ function summaryOf(
   const lag = known.length === 0 ? null : known.reduce((sum, one) => sum + one, 0)
   const shrinking = shrinkingOf(lags)
   const verdict = groupVerdict(verdicts, shrinking)
-  const isTold = verdict === 'catching-up' && lag !== null && shrinking !== null && shrinking > 0
+  const isEstimable = verdict === 'catching-up' && lag !== null && shrinking !== null && shrinking > 0
   return {
     name,
     state,
@@ -112,7 +112,7 @@ function summaryOf(
     lag,
     lagSeconds: waiting.length === 0 ? null : Math.round(Math.max(...waiting) / 1000),
     verdict,
-    ...(isTold ? { caughtUpSeconds: Math.round(lag / shrinking / 1000) } : {}),
+    ...(isEstimable ? { caughtUpSeconds: Math.round(lag / shrinking / 1000) } : {}),
   }
 }
 

@@ -2,7 +2,7 @@
 import { type Client, type Isolation, listOffsets } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { dropOldest } from '../drop-oldest.ts'
-import { patiently } from '../records/read-timeout.ts'
+import { withReadTimeout } from '../records/read-timeout.ts'
 import type { ReadableTopics } from '../records/readable-topics.ts'
 
 export interface Place {
@@ -96,7 +96,7 @@ export class RecordTimes {
     const assignments = open.map(({ place: { topic, partition }, from, until }) => ({ topic, partition, from, until }))
     const bounds = { fetchBytesMax: FETCH_BYTES_MAX, partitionBytesMax: PARTITION_BYTES_MAX, isolation }
     await using consumer = await AssignedConsumer.open(client, { assignments, onOutOfRange: 'beginning', ...bounds })
-    for await (const batch of patiently(consumer)) {
+    for await (const batch of withReadTimeout(consumer)) {
       const partition = `${batch.partition} ${batch.topic}`
       const place = waiting.get(partition)
       const first = place === undefined ? undefined : batch.records()[0]

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { aborted } from '@ottla/base'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import type { FetchedBatch } from '@ottla/client/consumer'
-import { patiently } from './read-timeout.ts'
+import { withReadTimeout } from './read-timeout.ts'
 
 test('a read times out when no more records arrive, but not while its caller is slow', async () => {
   const time = new FakeTime()
@@ -15,7 +15,7 @@ test('a read times out when no more records arrive, but not while its caller is 
       throw signal!.reason
     },
   }
-  const batches = patiently(consumer, { timers: time })
+  const batches = withReadTimeout(consumer, { timers: time })
   assert.equal((await batches.next()).value, batch)
   time.advance(3_600_000)
   const next = batches.next()

@@ -15,7 +15,7 @@ interface Bounds {
 }
 
 /** Yields the consumer's batches. Rejects with RequestTimeoutError if none arrives for 30 seconds. */
-export async function* patiently(
+export async function* withReadTimeout(
   consumer: Pick<AssignedConsumer, 'batches'>,
   { signal, timers = systemTimers }: Bounds = {},
 ): AsyncGenerator<FetchedBatch, void, void> {

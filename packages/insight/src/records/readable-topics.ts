@@ -25,7 +25,7 @@ export class ReadableTopics {
     try {
       await read(open)
     } catch (error) {
-      if (!isRefusal(error)) throw error
+      if (!isDenied(error)) throw error
       const topics = [...new Set(open.map(({ topic }) => topic))]
       if (topics.length === 1) {
         this.#refused.set(topics[0]!, this.#clock.monotonicMs() + LEFT_OUT_MS)
@@ -47,6 +47,6 @@ export class ReadableTopics {
   }
 }
 
-export function isRefusal(error: unknown): boolean {
+export function isDenied(error: unknown): boolean {
   return error instanceof ProtocolError && error.error === 'TOPIC_AUTHORIZATION_FAILED'
 }

@@ -12,7 +12,7 @@ import { isLogAppendTime, RecordCursor, recordsSection } from '@ottla/protocol/r
 import type { RecordLine, SearchEnd } from '../views.ts'
 import { newestUnread } from './arrival.ts'
 import { type FoundRecord, PartitionScan } from './partition-scan.ts'
-import { patiently } from './read-timeout.ts'
+import { withReadTimeout } from './read-timeout.ts'
 import type { RecordFilter } from './record-filter.ts'
 import type { RecordReader } from './record-reader.ts'
 import { cursorOf, type Range, type SearchPlan } from './search-ranges.ts'
@@ -167,7 +167,7 @@ export class Search {
       { signal },
     )
     const positions = new Map(consumer.positions.map((position) => [position.partition, position]))
-    for await (const batch of patiently(consumer, { signal })) {
+    for await (const batch of withReadTimeout(consumer, { signal })) {
       // A batch may begin with records that were deleted.
       await this.#take(batch, {
         scan: scans.get(batch.partition)!,

@@ -67,7 +67,7 @@ channel.listen((received) => {
   const message = received as ToBroker
   if (message.type === 'store') return store.handle(message.reply)
   if (message.type === 'ping') return void isDebugged().then((is) => tell({ type: 'alive', isDebugged: is }))
-  if (message.type === 'count') return traffic.tellOwn()
+  if (message.type === 'count') return traffic.reportOwn()
   if (message.type === 'all-traffic') return traffic.learnAll(message.traffic)
   if (message.type === 'start') return started.resolve(message)
   // Has no effect once the broker has been started.

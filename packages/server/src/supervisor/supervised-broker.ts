@@ -150,7 +150,7 @@ export class SupervisedBroker implements AsyncDisposable {
       else if (message.type === 'store') server?.handle(message.question)
       else if (message.type === 'ready') this.#serves(message.ready)
       else if (message.type === 'traffic') this.#counting?.resolve(message.traffic)
-      else if (message.type === 'count-all') void this.#tellTraffic()
+      else if (message.type === 'count-all') void this.#reportTraffic()
       else why = message.why
     })
     await Promise.race([mayStart, child.ended])
@@ -159,7 +159,7 @@ export class SupervisedBroker implements AsyncDisposable {
     return why ?? { text: `The process of ${name} exited with ${how}`, exitCode: 1 }
   }
 
-  async #tellTraffic(): Promise<void> {
+  async #reportTraffic(): Promise<void> {
     this.#post({ type: 'all-traffic', traffic: await this.#options.countAll() })
   }
 

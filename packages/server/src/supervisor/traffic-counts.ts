@@ -23,7 +23,7 @@ export class TrafficCounts {
   }
 
   /** Returns this broker's traffic, for the supervisor. */
-  tellOwn(): void {
+  reportOwn(): void {
     this.#tell({ type: 'traffic', traffic: trafficOf(this.#brokers) })
   }
 

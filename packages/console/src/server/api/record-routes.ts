@@ -12,7 +12,6 @@ import {
   fromOf,
   liveLines,
   pathOf,
-  patiently,
   planFrom,
   planOf,
   planOfCursor,
@@ -22,6 +21,7 @@ import {
   type SearchPlan,
   stableOffsets,
   transactionOf,
+  withReadTimeout,
 } from '@ottla/insight/records'
 import { partitionForKey } from '@ottla/protocol/records'
 import { HttpError, orThrow } from '@ottla/service'
@@ -213,7 +213,7 @@ async function readOne(
     const assignments = [{ topic, partition, from: offset, until: offset + 1 }]
     const options = { assignments, onOutOfRange: 'end', ...(offset < stable ? BEFORE_STABLE : BEHIND_STABLE) } as const
     await using consumer = await AssignedConsumer.open(client, options, { signal })
-    for await (const batch of patiently(consumer, { signal })) {
+    for await (const batch of withReadTimeout(consumer, { signal })) {
       const [record] = batch.records()
       if (record !== undefined)
         return await reader.rowOf({ ...record, ...transactionOf(batch, stable) }, { isWhole: true })
