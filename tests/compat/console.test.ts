@@ -453,7 +453,11 @@ describe('the console', available, () => {
     await page.getByRole('dialog').getByRole('button', { name: 'Delete', exact: true }).click()
     await page.getByText('1 record. End of results.').waitFor()
     await page.getByRole('link', { name: 'Settings' }).click()
-    await page.getByRole('listitem').filter({ hasText: 'Segments are deleted' }).getByRole('button').click()
+    await page
+      .getByRole('listitem')
+      .filter({ hasText: 'A segment is deleted when its newest record' })
+      .getByRole('button')
+      .click()
     await page.getByRole('dialog').getByLabel('Value').fill('2h')
     await page.getByText('ottla topic alter grown --set retention.ms=7200000').waitFor()
     await page.getByRole('dialog').getByRole('button', { name: 'Save' }).click()

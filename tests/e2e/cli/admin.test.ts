@@ -210,7 +210,10 @@ test('a probable typo causes a warning, although the command succeeds', async ()
   assert.match(await ottla(reset), /^2262-01-01 is in the future: the group skips every record/)
   const resetTo = ['group', 'reset-offsets', 'far', '--topic', 'typed', '--to']
   assert.match(await ottla(resetTo.with(2, 'fra').concat('5')), /^Group "fra" does not exist\. .*\nTOPIC/)
-  assert.match(await ottla([...resetTo, '1797890000']), /^The group skips all .*: typed:0 at 10\nFor a timestamp, .*\nTOPIC/)
+  assert.match(
+    await ottla([...resetTo, '1797890000']),
+    /^The group skips all .*: typed:0 at 10\nFor a timestamp, .*\nTOPIC/,
+  )
   assert.match(await ottla([...resetTo, '10']), /^TOPIC/)
   await ottla(['topic', 'alter', 'typed', '--set', 'min.insync.replicas=2'])
   assert.match(await ottla(['topic', 'list', '--under-min-isr']), /^TOPIC.*\ntyped +0 +1 +1 +1\ntyped +1 +1 +1 +1\n$/)

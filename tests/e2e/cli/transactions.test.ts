@@ -165,8 +165,7 @@ test('consume --json --follow waits for open transactions, says so, and marks wh
   await leaveOpen('followed')
   const waiting = deferred<void>()
   const onOutput = (text: string): void => {
-    if (text.includes('Waiting for open transactions to end, at these offsets: followed:0 0\n'))
-      waiting.resolve()
+    if (text.includes('Waiting for open transactions to end, at these offsets: followed:0 0\n')) waiting.resolve()
   }
   const following = ottla(['consume', 'followed', '--json', '-f', '-n', '2'], { isHasty: true, onOutput })
   await Promise.race([waiting.promise, following])
@@ -251,7 +250,10 @@ test('no transaction is reported as certainly hanging while a coordinator is una
   broker.on(DescribeProducers, () => OPEN)
   const { said, exitCode } = run(['transaction', 'find-hanging', '--topic', 't'], { time, open })
   assert.equal(await settled(time, exitCode, 1000), 1)
-  assert.match(said(), /Cannot determine which transactions are hanging: partition "__transaction_state-0" has no leader/)
+  assert.match(
+    said(),
+    /Cannot determine which transactions are hanging: partition "__transaction_state-0" has no leader/,
+  )
 })
 
 test('an abort is reported only if the partition confirms it, even after a lost response or without a leader', async () => {

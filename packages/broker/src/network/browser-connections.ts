@@ -13,9 +13,9 @@ export const BROWSER_CONNECTIONS_MAX = 1000
 
 /** The response body if there is no console. */
 export const NO_CONSOLE =
-  'This port is for Kafka clients. The console for the browser is part of `ottla start`, unless --no-console is set.\n'
+  'This port is for Kafka clients. The web console is part of `ottla start`, unless --no-console is set.\n'
 export const ONLY_FOR_BROKERS =
-  'This port is for brokers only (inter.broker.listener.name). The console for the browser is where clients connect.\n'
+  'This port is for brokers only (inter.broker.listener.name). The web console is where clients connect.\n'
 
 export interface BrowserConnection {
   readonly socket: Socket
