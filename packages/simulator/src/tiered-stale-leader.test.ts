@@ -4,10 +4,11 @@ import { test } from 'node:test'
 import { alterPartitionReassignments, electLeaders, incrementalAlterConfigs, listOffsets } from '@ottla/client/admin'
 import type { PartitionImage } from '@ottla/metadata'
 import { RemoteLogError } from '@ottla/storage'
+import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
-import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { manifestIn, numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 
 type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
@@ -199,4 +200,22 @@ test('a leader from a backup that predates tiering keeps its new records when ti
     await time.run(120_000)
   }
   assert.deepEqual(await w.read(), ['0', '1', 'new5', 'new6', 'new7'])
+})
+
+test('a new replica waits while the manifest is lost, so that it has the epochs of the uploaded records', async () => {
+  await using w = await tieredFixture({ replicas: [3], settings: SETTINGS })
+  const { cluster, client } = w
+  const { time } = cluster
+  await w.put(9)
+  await time.untilTrue(() => w.held(3).log.logStartOffset > 0)
+  await time.run(5000)
+  const { keyOf } = (await manifestIn(cluster))!
+  await time.until(cluster.objects.delete([keyOf(MANIFEST_NAME)]))
+  await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [2] }]))
+  await time.run(10_000)
+  assert.deepEqual(w.state().isr, [3])
+  // A leader verifies its manifest every ten minutes.
+  await time.run(610_000)
+  assert.equal(w.state().leader, 2)
+  assert.deepEqual(await w.read(), numbers(9))
 })

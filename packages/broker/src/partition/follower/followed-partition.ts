@@ -55,7 +55,10 @@ export interface SharedEnd extends LeaderHistory {
 }
 
 export interface LeaderRange extends LeaderHistory {
+  /** Of the leader's local log. */
   readonly startOffset: number
+  /** Whether the partition has records below `startOffset`, which are only in tiered storage. Default: false. */
+  readonly hasTieredRecords?: boolean
   readonly endOffset: number
 }
 

@@ -18,6 +18,7 @@ import {
   checkCrc,
   nextBatchAt,
 } from '@ottla/protocol/records'
+import { RemoteLogError } from '@ottla/storage'
 import type { History } from '../remote/remote-records.ts'
 import type { RemovedTombstones } from '../storage/removed-tombstones.ts'
 import { unlessFailing } from '../storage/unless-failing.ts'
@@ -162,7 +163,7 @@ export class FollowerRole implements FollowingLog {
     })
   }
 
-  resetTo({ startOffset, endOffset, recoveredEpoch = -1 }: LeaderRange): Promise<void> {
+  resetTo({ startOffset, hasTieredRecords = false, endOffset, recoveredEpoch = -1 }: LeaderRange): Promise<void> {
     return this.#alone(async () => {
       const { log, leaderEpoch } = this.#host
       const isForeign = log.leaderEpochs.latestEpoch > leaderEpoch
@@ -180,7 +181,7 @@ export class FollowerRole implements FollowingLog {
           : 'A replica is fetching its partition from the start because the leader has removed the records that it needs next. No action is needed',
         startOffset,
       )
-      return this.#beginAt(startOffset)
+      return this.#beginAt(startOffset, { needsHistory: hasTieredRecords })
     })
   }
 
@@ -219,10 +220,16 @@ export class FollowerRole implements FollowingLog {
   }
 
   /** With tiered storage the log starts at the end of an uploaded segment, which may be slightly after `offset`. */
-  async #beginAt(offset: number): Promise<void> {
+  async #beginAt(offset: number, { needsHistory = false } = {}): Promise<void> {
     const asked = this.#host.historyBelow(offset)
     const history = asked && (await asked)
     if (asked !== null && !this.#host.follows(this)) return
+    // As in Kafka. Without the leader epochs, this replica could never rebuild a lost manifest; without the producers, it accepts duplicates.
+    if (needsHistory && history === null) {
+      throw new RemoteLogError(
+        `The manifest does not list the segment before offset ${offset}, which the leader has uploaded`,
+      )
+    }
     this.#host.probes?.reach('follower.restarting-log')
     await this.#host.log.changes.truncateFullyAndStartAt(history?.startOffset ?? offset, history)
     this.#host.truncated()

@@ -19,7 +19,7 @@ import { errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
-import type { FollowedPartition } from './followed-partition.ts'
+import type { FollowedPartition, LeaderRange } from './followed-partition.ts'
 import { type FetchBytes, type Followed, FollowedSet, type FollowedSetOptions } from './followed-set.ts'
 import type { SessionEntry } from './replica-session.ts'
 
@@ -328,17 +328,19 @@ export class ReplicaFetcher implements AsyncDisposable {
   async #resetToLeader(partition: FollowedPartition, recoveredEpoch: number): Promise<void> {
     const { leaderEpoch } = partition
     this.#resetCount++
-    const [startOffset, endOffset] = await this.#leaderOffsets(partition).finally(() => this.#resetCount--)
+    const range = await this.#leaderOffsets(partition).finally(() => this.#resetCount--)
     // The partition may follow another leader by now, to which these offsets do not apply.
     const isFollowed = this.#followed.get(partition)?.partition === partition
     if (!isFollowed || partition.leaderEpoch !== leaderEpoch) return
-    await partition.followerRole.resetTo({ startOffset, endOffset, recoveredEpoch })
+    await partition.followerRole.resetTo({ ...range, recoveredEpoch })
   }
 
-  async #leaderOffsets(partition: FollowedPartition): Promise<[start: number, end: number]> {
+  async #leaderOffsets(partition: FollowedPartition): Promise<LeaderRange> {
     // This broker's metadata may not show the tiering yet. It would then mistake its log start offset for the partition's.
     const earliest = partition.isTiered ? EARLIEST_LOCAL : EARLIEST
-    return [await this.#listOffset(partition, earliest), await this.#listOffset(partition, LATEST)]
+    const startOffset = await this.#listOffset(partition, earliest)
+    const hasTieredRecords = earliest === EARLIEST_LOCAL && (await this.#listOffset(partition, EARLIEST)) < startOffset
+    return { startOffset, hasTieredRecords, endOffset: await this.#listOffset(partition, LATEST) }
   }
 
   async #listOffset(partition: FollowedPartition, timestamp: number): Promise<number> {
