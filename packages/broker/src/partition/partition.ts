@@ -111,6 +111,8 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly #followerWork: FollowerWork = { inFlight: null, recoveredEpoch: null }
   /** Whether the log was intact when it was opened, and the replica has been in the ISR or the ELR since. */
   #isIntact: boolean
+  /** Unless the topic was new when the log was opened, its files may be from a backup. So may the leader epoch. */
+  readonly #mayBeRestored: boolean
   readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']
   readonly #truncatedRecords: TruncatedRecords
 
@@ -157,8 +159,8 @@ export class Partition implements FollowedPartition, TieredPartition {
     const known = Math.max(options.highWatermark ?? 0, log.logStartOffset)
     this.#highWatermark = new HighWatermark(log, isAlone ? log.logEndOffset : Math.min(known, log.logEndOffset))
     this.logStart.openTiers(options.remoteStartOffset ?? null)
-    // Unless the topic is new, these files may be from a backup. So may the leader epoch.
-    if (options.isReopened || this.leaderEpoch > 0 || log.logEndOffset > 0) this.remote?.comparison.doubt()
+    this.#mayBeRestored = options.isReopened === true || this.leaderEpoch > 0 || log.logEndOffset > 0
+    if (this.#mayBeRestored) this.remote?.comparison.doubt()
     this.#takeRole()
   }
 
@@ -425,15 +427,20 @@ export class Partition implements FollowedPartition, TieredPartition {
     if (this.#follower !== null) this.#cluster.logStartMoved(this)
   }
 
-  configure(rules: PartitionRules, settings: LogOptions['settings']): void {
+  /** `isEpochOver`: the image with these rules has a later leader epoch, which `update` applies next. */
+  configure(rules: PartitionRules, settings: LogOptions['settings'], { isEpochOver = false } = {}): void {
     const before = this.#rules
     this.#rules = rules
     this.#log.configure(settings)
     this.logStart.rulesChanged(before)
     // The image that enables tiering may be the first in a long time.
     if (before.remote === null && this.isTiered) {
-      // Unless the topic was tiered before, this leader's records are not in the manifest, even if restored metadata repeat its epoch.
-      this.#prepareComparison(before.deletesRemote ? undefined : this.#leader?.epochStartOffset)
+      // A backup may predate tiering.
+      if (this.#mayBeRestored) this.remote?.comparison.doubt()
+      // This leader's records are not in the manifest, even if restored metadata repeat its epoch, unless the topic was tiered before or a
+      // later leader has uploaded them.
+      const mayBeUploaded = before.deletesRemote || isEpochOver
+      this.#prepareComparison(mayBeUploaded ? undefined : this.#leader?.epochStartOffset)
     }
     this.#leader?.configure(rules)
   }

@@ -252,18 +252,31 @@ export class Partitions implements AsyncDisposable {
     }
   }
 
-  /** Tiering is enabled first: an election may commit the log's tail, and the comparison needs the high watermark from before. */
+  /**
+   * Tiering is enabled before a new leader epoch: an election may commit the log's tail, and the comparison needs the high watermark from
+   * before. The other settings must wait, because a deposed leader would commit its tail under a lower `min.insync.replicas`.
+   */
   #applyImage(held: Held, topic: TopicImage, image: PartitionImage): void {
-    if (!held.partition.isTiered && this.#settings.rules(topic).remote !== null) this.#configure(held, topic)
-    held.partition.update(image)
+    const { partition } = held
+    const { remote, isDiskless, deletesRemote } = this.#settings.rules(topic)
+    if (!partition.isTiered && remote !== null && image.leaderEpoch > partition.leaderEpoch) {
+      const rules = { ...partition.rules, remote, isDiskless, deletesRemote }
+      partition.configure(rules, { ...partition.log.settings, isTiered: true }, { isEpochOver: true })
+      this.#saveRemoteStart(held)
+    }
+    partition.update(image)
   }
 
-  #configure({ partition, directory: { checkpoints }, segmentJitter }: Held, topic: TopicImage): void {
+  #configure(held: Held, topic: TopicImage): void {
+    const { partition, segmentJitter } = held
     const wasTiered = partition.isTiered
     partition.configure(this.#settings.rules(topic), this.#settings.log(topic, segmentJitter))
-    if (wasTiered || !partition.isTiered) return
-    // Another replica may upload older records. After a crash, the offsets between them and this log would be treated as a gap.
-    checkpoints.noteRemoteStart({ topic: topic.name, partition: partition.index }, partition.logStartOffset)
+    if (!wasTiered && partition.isTiered) this.#saveRemoteStart(held)
+  }
+
+  /** Another replica may upload older records. After a crash, the offsets between them and this log would be treated as a gap. */
+  #saveRemoteStart({ partition, directory: { checkpoints } }: Held): void {
+    checkpoints.noteRemoteStart({ topic: partition.topicName, partition: partition.index }, partition.logStartOffset)
     // The periodic checkpoint retries, and logs the error.
     checkpoints.remoteStarts.flush().catch(() => undefined)
   }
