@@ -311,7 +311,7 @@ export const english = {
     behind: 'Falling behind',
     stuck: 'Stuck',
     stopped: 'Stopped',
-    ahead: 'Offset out of range',
+    ahead: 'Out of range',
   },
   verdictSentences: {
     fine: 'The group is keeping up with new records, or is less than a minute behind.',
