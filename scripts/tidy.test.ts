@@ -301,3 +301,22 @@ describe('sizes', () => {
     ])
   })
 })
+
+describe('wording', () => {
+  test('a word that is never the right term is reported with its line, in comments and strings', () => {
+    const text = "// The log is opened anew.\nexport const a = 'A time-out'\n// It is deleted for good.\n"
+    assert.deepEqual(broken('packages/base/src/a.ts', text), ['1 wording', '2 wording', '3 wording'])
+    assert.deepEqual(broken('packages/base/src/a.ts', '// A renewal, for good reasons.\n'), [])
+  })
+
+  test('a log line of the product needs an event', () => {
+    const calls = [
+      "logger.info('Started')",
+      "this.#logger.warn('Failed', { error })",
+      "logger.info('Started', { event: 'broker.started' })",
+      'logger.warn(message, fields)',
+    ].join('\n')
+    assert.deepEqual(broken('packages/broker/src/a.ts', calls), ['1 wording', '2 wording'])
+    assert.deepEqual(broken('packages/broker/src/a.test.ts', calls), [])
+  })
+})

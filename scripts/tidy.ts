@@ -3,7 +3,8 @@
  * Node lacks, sizes, and whether the reference is current. Prints each finding as `file:line: rule: message`, with exit code 1,
  * or else the sizes. Each rule has a file `tidy-….ts`; the reference has reference.ts.
  */
-import { dirname } from 'node:path'
+import { globSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { referenceFindings } from './reference.ts'
 import { bindingFindings } from './tidy-bindings.ts'
@@ -13,19 +14,24 @@ import { layerFindings } from './tidy-layers.ts'
 import { purityFindings } from './tidy-purity.ts'
 import { sizeReport } from './tidy-sizes.ts'
 import { type Finding, readProject, type SourceUnit } from './tidy-source.ts'
+import { termFindings, wordingFindings } from './tidy-wording.ts'
 
 export function tidyFindings(units: readonly SourceUnit[]): Finding[] {
-  const findings = [layerFindings, cycleFindings, purityFindings, bindingFindings, globalFindings].flatMap((rule) =>
-    rule(units),
-  )
+  const rules = [layerFindings, cycleFindings, purityFindings, bindingFindings, globalFindings, wordingFindings]
+  const findings = rules.flatMap((rule) => rule(units))
   return [...findings, ...sizeReport(units).findings].sort(
     (left, right) => left.path.localeCompare(right.path) || left.line - right.line,
   )
 }
 
+function pageFindings(root: string): Finding[] {
+  const pages = globSync('**/*.md', { cwd: root, exclude: ['**/node_modules', 'dist'] })
+  return pages.flatMap((page) => termFindings(page, readFileSync(join(root, page), 'utf8')))
+}
+
 async function main(root: string): Promise<number> {
   const units = readProject(root)
-  const findings = [...tidyFindings(units), ...(await referenceFindings(units, root))]
+  const findings = [...tidyFindings(units), ...pageFindings(root), ...(await referenceFindings(units, root))]
   if (findings.length === 0) console.log(sizeReport(units).text)
   for (const { path, line, rule, message } of findings) console.error(`${path}:${line}: ${rule}: ${message}`)
   return findings.length === 0 ? 0 : 1

@@ -8,21 +8,21 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: Broker {{ $labels.instance }} does not answer
+          summary: Broker {{ $labels.instance }} is unreachable
           action: Look into its log, and start it again. Its partitions are served by other replicas meanwhile.
       - alert: OttlaLeaderless
         expr: max(ottla_leaderless_partitions) > 0
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "{{ $value }} partitions have no leader: nobody can read or write there"
+          summary: "{{ $value }} partitions are offline: they have no leader"
           action: Start the brokers that have their replicas. The console names the partitions.
       - alert: OttlaUnderMinIsr
         expr: ottla_under_min_isr_partitions > 0
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "{{ $value }} partitions refuse records with acks=all, as too few replicas are in sync"
+          summary: "{{ $value }} partitions are under min ISR, and reject writes with acks=all"
           action: Start the brokers that are missing.
       - alert: OttlaLogFailed
         expr: ottla_offline_partitions > 0
@@ -35,7 +35,7 @@ groups:
         expr: increase(ottla_log_sync_failures_total[5m]) > 0
         labels: { severity: page }
         annotations:
-          summary: The disk of {{ $labels.instance }} did not take what was written
+          summary: The disk of {{ $labels.instance }} has failed a write
           action: Look at the disk. The broker has taken the log offline.
       - alert: OttlaControllers
         expr: sum(ottla_active_controller) != 1
@@ -48,7 +48,7 @@ groups:
         expr: increase(ottla_unclean_elections_total[5m]) > 0
         labels: { severity: page }
         annotations:
-          summary: A replica leads that was not in sync, so acknowledged records may be lost
+          summary: An unclean leader election has occurred, so acknowledged records may be lost
           action: Find the topics in the controller's log, and send the missing records again.
       - alert: OttlaCommittedRecordsTruncated
         expr: ottla_truncated_records_bytes{reason=~"committed|possibly-committed"} > 0
@@ -61,7 +61,7 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $value }} partitions that {{ $labels.instance }} leads have replicas that are behind"
+          summary: "{{ $value }} partitions that {{ $labels.instance }} leads are under-replicated"
           action: Look at the brokers that are missing or slow.
       - alert: OttlaJournalFull
         expr: rate(ottla_journal_full_seconds_total[5m]) > 0.05
@@ -103,28 +103,28 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "Group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} late"
+          summary: "Group {{ $labels.consumergroup }} lags by {{ $value | humanizeDuration }}"
           action: Start more members, or find out why they are slow.
       - alert: OttlaGroupVeryLate
         expr: ottla_group_lag_seconds > 900
         for: 5m
         labels: { severity: page }
         annotations:
-          summary: "Group {{ $labels.consumergroup }} is {{ $value | humanizeDuration }} late"
+          summary: "Group {{ $labels.consumergroup }} lags by {{ $value | humanizeDuration }}"
           action: Start more members, or find out why they are slow.
       - alert: OttlaLoginsRefused
         expr: increase(ottla_authentications_total{outcome="refused"}[5m]) > 20
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} has refused {{ $value | humanize }} logins in 5 minutes"
+          summary: "{{ $labels.instance }} had {{ $value | humanize }} failed authentications in 5 minutes"
           action: Its log names the users and addresses. A program has a wrong password or certificate, or somebody tries passwords.
       - alert: OttlaBrokerBusy
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(ottla_event_loop_delay_milliseconds_bucket[5m]))) > 100
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.instance }} is near its limit: its event loop is {{ $value | humanize }} ms late"
+          summary: "{{ $labels.instance }} is near its limit: its event loop delay is {{ $value | humanize }} ms"
           action: Move leaders to other brokers (ottla cluster balance), or add one.
       - alert: OttlaBackgroundTaskFailing
         expr: ottla_background_task_failures > 0
@@ -138,12 +138,12 @@ groups:
         for: 1m
         labels: { severity: ticket }
         annotations:
-          summary: The copy of {{ $labels.topic }} from another cluster has stopped in {{ $value }} partitions
+          summary: The mirror topic {{ $labels.topic }} has stopped in {{ $value }} partitions
           action: See "ottla link describe {{ $labels.link }}".
       - alert: OttlaMirrorLate
         expr: ottla_mirror_lag_seconds > 300
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: The copy of {{ $labels.topic }} from another cluster is {{ $value | humanizeDuration }} late
+          summary: The mirror topic {{ $labels.topic }} lags by {{ $value | humanizeDuration }}
           action: Look at the network to the source, and whether a broker here is near its limit.

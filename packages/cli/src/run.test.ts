@@ -91,7 +91,7 @@ test('validates the options of cluster subcommands, and accepts --bootstrap befo
     [['cluster', 'drain'], 2, /missing required argument/],
     [['cluster', 'balance', '--throttle', '10MB'], 2, /needs --execute/],
     [['cluster', 'plan', '--bootstrap', 'nobody:1'], 3, /nobody:1/],
-    [['cluster', '--bootstrap', 'somebody:2'], 3, /somebody:2/],
+    [['cluster', '--bootstrap', 'missing:2'], 3, /missing:2/],
     [['cluster', '--bootstrap', 'before:3', 'balance', '--execute'], 3, /before:3/],
     [['cluster', '--bootstrap', 'before:3', 'drain', '1', '--bootstrap', 'behind:4'], 3, /behind:4/],
   ]

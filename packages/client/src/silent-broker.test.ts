@@ -58,13 +58,13 @@ for (const bootstrap of ['second:9092', 'broker:9092,second:9092', 'broker:9092'
     const { time, first, log, state, producer } = await fixture(bootstrap)
     await settled(time, producer.send('t', { value: 'before' }))
     first.standStill()
-    const sending = producer.send('t', { value: 'under way' })
+    const sending = producer.send('t', { value: 'in flight' })
     await time.run(2 * NOTICED_MS)
-    assert.deepEqual(log.values, ['before', 'under way'], 'it had taken the batch')
+    assert.deepEqual(log.values, ['before', 'in flight'], 'it had taken the batch')
     Object.assign(state, { leaderId: 2, listed: [2] })
     await settled(time, sending, NOTICED_MS)
     await settled(time, producer.send('t', { value: 'after' }))
-    assert.deepEqual(log.values, ['before', 'under way', 'after'])
+    assert.deepEqual(log.values, ['before', 'in flight', 'after'])
   })
 }
 
@@ -72,12 +72,12 @@ test('a batch with acks 0 that its leader does not read goes to the next leader'
   const { time, network, log, state, producer } = await fixture('second:9092', { acks: 0 })
   await settled(time, producer.send('t', { value: 'before' }))
   network.cut('client', 'broker')
-  const sending = producer.send('t', { value: 'under way' })
+  const sending = producer.send('t', { value: 'in flight' })
   await time.run(NOTICED_MS)
   Object.assign(state, { leaderId: 2, listed: [2] })
   await settled(time, sending, NOTICED_MS)
   await time.settle()
-  assert.deepEqual(log.values, ['before', 'under way'])
+  assert.deepEqual(log.values, ['before', 'in flight'])
 })
 
 test('an unanswered connection attempt is aborted when its broker leaves the cluster', async () => {

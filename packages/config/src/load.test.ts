@@ -240,7 +240,7 @@ const REFUSED: readonly (readonly [settings: { [key: string]: string }, told: Re
   [{ 'max.connections': '0' }, /no client could connect/],
   [{ 'max.connections.per.ip': '0' }, /no client could connect/],
   [{ 'max.connections.per.ip': '0', 'max.connections.per.ip.overrides': 'a.host:5' }, /without an address/],
-  [{ 'max.connections.per.ip.overrides': 'somebody' }, /items like 10\.0\.0\.1:100/],
+  [{ 'max.connections.per.ip.overrides': 'no-count' }, /items like 10\.0\.0\.1:100/],
   [{ 'max.connections.per.ip.overrides': '10.0.0.0/8:5' }, /items like 10\.0\.0\.1:100/],
   [{ 'max.connections.per.ip.overrides': '10.0.0.1:2147483648' }, /items like 10\.0\.0\.1:100/],
   [{ 'group.consumer.session.timeout.ms': '1000' }, /group\.consumer\.min\.session\.timeout\.ms/],

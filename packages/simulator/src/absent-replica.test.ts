@@ -24,7 +24,7 @@ function beginsAnew(cluster: SimulatedCluster, id: number): boolean {
 
 for (const [name, awayDays] of [
   ['a replica that misses a deletion for less than three days gets it when it is back', 2],
-  ['a replica that misses a deletion for longer copies the partition anew', 4],
+  ['a replica that misses a deletion for longer copies the partition again', 4],
 ] as const) {
   test(name, async () => {
     const settings = { 'log.cleaner.backoff.ms': '5000' }

@@ -47,7 +47,7 @@ async function fixture(options: { seed: string; configs?: { [key: string]: strin
 }
 
 test('records acknowledged with acks=all are on every replica, regardless of the leader', async () => {
-  await using w = await fixture({ seed: 'whoever leads', configs: { 'min.insync.replicas': '1' } })
+  await using w = await fixture({ seed: 'any leader', configs: { 'min.insync.replicas': '1' } })
   await w.produce('a', 'b')
   assert.deepEqual(await w.state(), { leader: 1, isr: [1, 2, 3], leaderEpoch: 0 })
   await w.cluster.stopBroker(1)

@@ -101,7 +101,7 @@ test('a failed log that lost records above its checkpoint is not elected after i
 })
 
 test('a broker with a permanently failed disk loses only its leaderships', async () => {
-  await using w = await fixture('for good')
+  await using w = await fixture('permanent failure')
   await w.send('a')
   w.failSync(1)
   // Every attempt to reopen the log fails.

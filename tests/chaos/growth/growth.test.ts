@@ -39,7 +39,7 @@ async function interruptedBalance(client: Client, bootstrap: string): Promise<st
   const args = ['cluster', 'balance', '--execute', '--throttle', '10', '--bootstrap', bootstrap]
   const child = spawn(OTTLA, args, { stdio: ['ignore', 'ignore', 'pipe'], timeout: 30_000 })
   const said = text(child.stderr)
-  await waitUntil('moves are under way', async () => {
+  await waitUntil('moves are in progress', async () => {
     const running = await listPartitionReassignments(client)
     return running.length > 0 ? { found: true } : { missing: 'none has begun' }
   })

@@ -45,7 +45,7 @@ function isMap(value: unknown): value is ReadonlyMap<unknown, unknown> {
 }
 
 test('an incrementally updated image equals one built from the documents', () => {
-  forImages('images', (image, _before, metadata) => assert.deepEqual(plain(image), plain(metadata.anew)))
+  forImages('images', (image, _before, metadata) => assert.deepEqual(plain(image), plain(metadata.rebuilt)))
 })
 
 test('the changed topics are those that differ', () => {
@@ -80,16 +80,16 @@ test('authorization decisions match those of a freshly started broker', () => {
   const known = new AclAuthorizer(options, new MemoryLogger())
   forImages('access', (image, _before, metadata) => {
     known.publish(image.acls)
-    const anew = new AclAuthorizer(options, new MemoryLogger())
-    anew.publish(metadata.anew.acls)
+    const rebuilt = new AclAuthorizer(options, new MemoryLogger())
+    rebuilt.publish(metadata.rebuilt.acls)
     for (const address of ['10.0.0.1', '10.0.0.2']) {
       const client = { principal: 'User:a', address }
       for (const type of ['topic', 'group'] as const) {
         for (const name of ['a', 'ab', 'abc', 'b']) {
-          assert.equal(known.rules.allowed(client, type, name), anew.rules.allowed(client, type, name))
+          assert.equal(known.rules.allowed(client, type, name), rebuilt.rules.allowed(client, type, name))
         }
         const isAllowed = known.rules.allowsSomewhere(client, 'write', type)
-        assert.equal(isAllowed, anew.rules.allowsSomewhere(client, 'write', type))
+        assert.equal(isAllowed, rebuilt.rules.allowsSomewhere(client, 'write', type))
       }
     }
   })
@@ -102,14 +102,14 @@ test('quotas match those of a freshly started broker', () => {
   const config = brokerConfig()
   let nowMs = 0
   forImages('quotas', (image, _before, metadata) => {
-    const [anew, rates] = [new ClientQuotas({ windows }), new ConnectionRates(() => '10.0.0.3')]
-    const { quotas } = metadata.anew
+    const [rebuilt, rates] = [new ClientQuotas({ windows }), new ConnectionRates(() => '10.0.0.3')]
+    const { quotas } = metadata.rebuilt
     known.publish(image.quotas)
-    anew.publish(quotas)
+    rebuilt.publish(quotas)
     for (const name of ['producer_byte_rate', 'consumer_byte_rate'] as const) {
       for (const user of ['a', 'b']) {
         for (const clientId of ['c', 'd', '']) {
-          assert.deepEqual(known.limitOf(name, { user, clientId }), anew.limitOf(name, { user, clientId }))
+          assert.deepEqual(known.limitOf(name, { user, clientId }), rebuilt.limitOf(name, { user, clientId }))
         }
       }
     }

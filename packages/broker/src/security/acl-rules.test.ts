@@ -135,11 +135,11 @@ test('incrementally updated rules match rules built from scratch', () => {
         acls = [...acls.filter((one) => !removed.includes(one)), ...add]
         rules = rules.with({ added: add, removed })
       }
-      const anew = new AclRules(acls, STRICT)
+      const rebuilt = new AclRules(acls, STRICT)
       for (const name of [...NAMES, 'abcd']) {
-        assert.equal(rules.allowed(client, 'topic', name), anew.allowed(client, 'topic', name), name)
+        assert.equal(rules.allowed(client, 'topic', name), rebuilt.allowed(client, 'topic', name), name)
       }
-      assert.equal(rules.allowsSomewhere(client, 'write', 'topic'), anew.allowsSomewhere(client, 'write', 'topic'))
+      assert.equal(rules.allowsSomewhere(client, 'write', 'topic'), rebuilt.allowsSomewhere(client, 'write', 'topic'))
     }),
     { numRuns: 1000 },
   )

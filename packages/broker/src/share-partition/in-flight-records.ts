@@ -391,7 +391,7 @@ export class InFlightRecords {
       .sort((a, b) => a.firstOffset - b.firstOffset)
     const count = this.#finished.count + sizeOf(finishing) - (startOffset - this.startOffset)
     this.#write = { startOffset, finished }
-    this.#spans.changeAll((span) => (span.storing === 'due' ? { ...span, storing: 'under way' } : span))
+    this.#spans.changeAll((span) => (span.storing === 'due' ? { ...span, storing: 'in flight' } : span))
     return { startOffset, batches, deliveryCompleteCount: Math.min(count, COUNT_MAX) }
   }
 
@@ -400,11 +400,11 @@ export class InFlightRecords {
     assert(this.#write !== null, 'endWrite follows beginWrite')
     this.#storedStart = isStored ? this.#write.startOffset : Number.NaN
     if (isStored)
-      this.#finished.add(this.#spans.all.filter((span) => span.storing === 'under way' && isFinishing(span)))
+      this.#finished.add(this.#spans.all.filter((span) => span.storing === 'in flight' && isFinishing(span)))
     else this.#finished.addUnsaved(this.#write.finished)
     this.#write = null
     this.#spans.changeAll((span) =>
-      span.storing !== 'under way' ? span : isStored ? asStored(span) : asNotStored(span),
+      span.storing !== 'in flight' ? span : isStored ? asStored(span) : asNotStored(span),
     )
     if (!isStored) this.expire(nowMs, rules)
     this.#dropFinished()

@@ -22,7 +22,7 @@ export interface Delivery {
   /** Whether a consumer's rejection is the reason for archiving the record. */
   readonly isRejected: boolean
   /** Whether the current or next state has to be stored, or is being written. */
-  readonly storing: 'nothing' | 'due' | 'under way'
+  readonly storing: 'nothing' | 'due' | 'in flight'
   /** For available records: a lower bound on their due times, in wall ms. -Infinity if unknown, and in the other states. */
   readonly dueMs: number
 }

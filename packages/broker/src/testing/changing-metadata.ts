@@ -44,7 +44,7 @@ export class ChangingMetadata {
   }
 
   /** The image rebuilt from the documents alone, as at broker startup. */
-  get anew(): MetadataImage {
+  get rebuilt(): MetadataImage {
     const entries = [...this.#documents.values()].toSorted((a, b) => (a.key < b.key ? -1 : 1))
     return imageOf({ revision: this.#image.revision, entries })
   }
@@ -60,7 +60,7 @@ export class ChangingMetadata {
     }
     for (let left = 1 + this.#random.below(CHANGES_MAX); left > 0; left--) this.#change(put)
     this.#image = applyRevision(this.#image, revision, [...changes.values()])
-    if (this.#random.below(20) === 0) this.#image = this.anew
+    if (this.#random.below(20) === 0) this.#image = this.rebuilt
     return this.#image
   }
 
@@ -135,7 +135,7 @@ export class ChangingMetadata {
 
   /** The topic according to its documents, including the changes of this revision. */
   #topic(name: string) {
-    return this.anew.topicsByName.get(name)
+    return this.rebuilt.topicsByName.get(name)
   }
 
   #replicas(epoch: number): Omit<PartitionImage, 'index'> {

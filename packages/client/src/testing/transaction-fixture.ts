@@ -49,7 +49,7 @@ export class FakeTransactionalId {
 
   init(given: { producerId: number; producerEpoch: number }): { error: ErrorName; producerId: number; epoch: number } {
     const refused = (error: ErrorName) => ({ error, producerId: -1, epoch: -1 })
-    if (this.#isForgotten) return this.#anew()
+    if (this.#isForgotten) return this.#initialize()
     if (given.producerId >= 0 && given.producerId !== this.producerId) return refused('PRODUCER_FENCED')
     if (this.state === 'Ongoing') {
       this.epoch++
@@ -153,7 +153,7 @@ export class FakeTransactionalId {
     this.epoch = isNew ? 0 : this.epoch + 1
   }
 
-  #anew() {
+  #initialize() {
     this.#isForgotten = false
     this.epoch = 0
     return this.#told()

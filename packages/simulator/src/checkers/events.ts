@@ -65,7 +65,7 @@ export const EVENTS = [
   'minimum altered',
   'reassignment',
   'reassignment completed',
-  'topic made anew',
+  'topic recreated',
   'partitions added',
   'replica added',
   'last replica lost',

@@ -97,7 +97,7 @@ export class RecreatedTopic implements Workload {
     }
     this.#made++
     this.#partitions = 1
-    if (this.#made > 1) events.count('topic made anew')
+    if (this.#made > 1) events.count('topic recreated')
     log(`${RECREATED} is created, number ${this.#made}`)
   }
 
@@ -198,7 +198,7 @@ export function checkRecreated({ records }: FinalLog, written: readonly Written[
   return [
     ...(stale === undefined
       ? []
-      : [`deleted record: "${stale.value}" is in the topic that was made anew, at ${stale.offset}`]),
-    ...(twice === undefined ? [] : [`duplicate: "${twice}" is twice in the topic that was made anew`]),
+      : [`deleted record: "${stale.value}" is in the topic that was recreated, at ${stale.offset}`]),
+    ...(twice === undefined ? [] : [`duplicate: "${twice}" is twice in the topic that was recreated`]),
   ]
 }

@@ -351,14 +351,14 @@ export class Controller implements ControllerClient, AsyncDisposable {
     this.#term = term
     this.#elected.resolve()
     logger.debug('Elected controller', { event: 'controller.elected', controllerEpoch: epoch })
-    const upkeep = [this.#balanceLeaders(ended), this.#removeTokens(ended)].map((work) =>
+    const maintenance = [this.#balanceLeaders(ended), this.#removeTokens(ended)].map((work) =>
       work.catch((error) => this.#failed(error)),
     )
     const reconciling = term.run()
     await aborted(ended)
     this.#term = null
     this.#elected = deferred()
-    await Promise.all([reconciling, ...upkeep])
+    await Promise.all([reconciling, ...maintenance])
     logger.debug('No longer controller', { event: 'controller.resigned', controllerEpoch: epoch })
   }
 

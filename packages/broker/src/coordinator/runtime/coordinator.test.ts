@@ -482,11 +482,11 @@ test('a machine that endlessly retries rejected records is unloaded', async () =
   const fixture = await CoordinatorFixture.open({ configs: { 'max.message.bytes': '1000' } })
   let rejections = 0
   const asked = fixture.submit<string>((_machine, ticket) => {
-    const insist = () => {
+    const tryAgain = () => {
       rejections++
-      return step({ records: [recordOf('a', RANDOM_TEXT)], answers: [answer(ticket, 'done')], rejected: insist })
+      return step({ records: [recordOf('a', RANDOM_TEXT)], answers: [answer(ticket, 'done')], rejected: tryAgain })
     }
-    return insist()
+    return tryAgain()
   })
   await fixture.settle()
   assert.deepEqual([asked.outcome, fixture.coordinator.isLoading(0)], ['UNKNOWN_SERVER_ERROR', true])

@@ -44,7 +44,7 @@ function transaction(parts: Partial<Transaction> = {}): Transaction {
 /** Summarizes a decision: the error, or the next state with its producer id and epoch, and the response to the client. */
 function outcome<Reply>(decision: Decision<Reply>): string {
   if (decision.kind === 'refused') return decision.error
-  if (decision.kind === 'needs producer id' || decision.kind === 'markers under way') return decision.kind
+  if (decision.kind === 'needs producer id' || decision.kind === 'markers in flight') return decision.kind
   const reply = decision.reply as { producerId?: number; epoch?: number; error?: string } | null
   const told = reply === null ? 'ok' : (reply.error ?? `${reply.producerId}/${reply.epoch}`)
   if (decision.kind === 'answered') return told
@@ -161,7 +161,7 @@ test('a new producer bumps the epoch, which fences the previous producer', () =>
     assert.equal(init(present, [OLD_PID, 5]), 'PRODUCER_FENCED')
   }
   assert.equal(init(transaction(), null), 'PrepareAbort 7/6, told CONCURRENT_TRANSACTIONS')
-  assert.equal(init(transaction({ state: 'PrepareCommit' }), null), 'markers under way')
+  assert.equal(init(transaction({ state: 'PrepareCommit' }), null), 'markers in flight')
   const exhausted = transaction({ state: 'Empty', epoch: EPOCH_MAX, lastEpoch: EPOCH_MAX - 1 })
   assert.equal(init(exhausted, null), 'needs producer id')
   assert.equal(init(exhausted, null, NEW_PID), 'Empty 8/0, told 8/0')
@@ -193,7 +193,7 @@ test('partitions are added only for the producer with the latest epoch', () => {
     producerId = PID,
   ) => decideAddPartitions(present, { producerId, epoch, partitions, version: 2 }, context)
   assert.equal(outcome(add(undefined)), 'INVALID_PRODUCER_ID_MAPPING')
-  assert.equal(outcome(add(transaction({ state: 'PrepareCommit' }), undefined, 0, NEW_PID)), 'markers under way')
+  assert.equal(outcome(add(transaction({ state: 'PrepareCommit' }), undefined, 0, NEW_PID)), 'markers in flight')
   assert.equal(outcome(add(transaction(), undefined, 5, NEW_PID)), 'INVALID_PRODUCER_ID_MAPPING')
   for (const epoch of [4, 6]) assert.equal(outcome(add(transaction(), undefined, epoch)), 'PRODUCER_FENCED')
   assert.equal(outcome(add(transaction())), 'ok', 'the transaction already contains the partitions')

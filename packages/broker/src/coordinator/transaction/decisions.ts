@@ -30,7 +30,7 @@ export type Decision<Reply> =
   /** The caller must obtain a new producer id from the controller, and retry. */
   | { readonly kind: 'needs producer id' }
   /** The markers of the previous transaction are being written. The caller waits for them, and retries. */
-  | { readonly kind: 'markers under way' }
+  | { readonly kind: 'markers in flight' }
   | { readonly kind: 'answered'; readonly reply: Reply }
   /** The response or error is sent once the new state is replicated. */
   | { readonly kind: 'changed'; readonly next: Transaction; readonly reply: Reply | { readonly error: ErrorName } }
@@ -74,7 +74,7 @@ export function decideInitProducerId(
     }
     return { kind: 'changed', next, reply: identityOf(next) }
   }
-  if (isPrepared(present)) return { kind: 'markers under way' }
+  if (isPrepared(present)) return { kind: 'markers in flight' }
   if (expected !== null && !isKnown(present, expected)) return rejected('PRODUCER_FENCED')
   if (present.state === 'Ongoing') return fenceAndAbort(present, expected, context)
   return nextProducer(present, { timeoutMs, expected }, context)
@@ -173,7 +173,7 @@ export function decideAddPartitions(
 ): Decision<null> {
   if (present === undefined) return rejected('INVALID_PRODUCER_ID_MAPPING')
   // This check precedes that of the producer id, because the client already has the next id if the epochs were exhausted.
-  if (isPrepared(present)) return { kind: 'markers under way' }
+  if (isPrepared(present)) return { kind: 'markers in flight' }
   if (producerId !== present.producerId) return rejected('INVALID_PRODUCER_ID_MAPPING')
   if (!isOwned(present, { producerId, epoch })) return rejected('PRODUCER_FENCED')
   const isOngoing = present.state === 'Ongoing'

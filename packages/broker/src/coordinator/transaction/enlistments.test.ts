@@ -74,7 +74,7 @@ test('a producer does not wait for the response to another, and a request contai
 test('while ten requests are in flight, further checks are queued and batched', async () => {
   const { enlistments, rows, answerFirst } = fixture()
   for (let i = 0; i < 10; i++) {
-    void enlistments.ask({ ...QUESTION, transactionalId: `under way ${i}` })
+    void enlistments.ask({ ...QUESTION, transactionalId: `in flight ${i}` })
     await time.settle()
   }
   const asked = ['b', 'c'].map((transactionalId) => enlistments.ask({ ...QUESTION, transactionalId }))

@@ -156,7 +156,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
     let newProducerId: number | null = null
     for (let attempts = 1; ; attempts++) {
       const reply = await this.ask(transactionalId, operation(newProducerId))
-      if (reply !== 'needs producer id' && reply !== 'markers under way') return reply as Reply
+      if (reply !== 'needs producer id' && reply !== 'markers in flight') return reply as Reply
       const isOver = attempts === ATTEMPTS_MAX
       if (isOver) throw new ProtocolError('CONCURRENT_TRANSACTIONS')
       if (reply === 'needs producer id') newProducerId = await this.#options.producerIds.next()

@@ -98,7 +98,7 @@ test('a transaction begins, is prepared, has its markers written and completes, 
   assert.equal(fixture.add(0), null)
   assert.deepEqual(fixture.end(0), { producerId: 9, epoch: 1 })
   assert.equal(fixture.state, 'PrepareCommit 1')
-  assert.equal(fixture.add(1), 'markers under way')
+  assert.equal(fixture.add(1), 'markers in flight')
   assert.deepEqual([...fixture.prepared[0]!.partitions], [['t', new Set([0])]])
   fixture.markersWritten()
   assert.equal(fixture.state, 'CompleteCommit 1')

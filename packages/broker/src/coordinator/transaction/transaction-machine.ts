@@ -73,7 +73,7 @@ export interface TransactionMachineOptions extends WithProbes {
 }
 
 /** What the caller must do before it retries; see `Decision`. */
-export type Undecided = 'needs producer id' | 'markers under way'
+export type Undecided = 'needs producer id' | 'markers in flight'
 
 /**
  * The interval at which a prepared transaction is handed to marker delivery again. The first attempt fails if the decision is not committed
@@ -198,7 +198,7 @@ export class TransactionMachine implements Machine {
       case 'refused':
         return step({ answers: [rejection(ticket, decision.error)] })
       case 'needs producer id':
-      case 'markers under way':
+      case 'markers in flight':
         return step({ answers: [answer(ticket, decision.kind)] })
       case 'answered':
         return step({ answers: [answer(ticket, decision.reply)] })

@@ -67,9 +67,9 @@ test('a follower in a new epoch receives all values again, because it may have i
   await fixture.partition.logStart.advance(1)
   assert.equal((await fetch())!.logStartOffset, 1)
   await fixture.publish({ ...REPLICATED, leaderEpoch: 1, partitionEpoch: 1 })
-  const anew = { namesNone: false, offset: 2, currentLeaderEpoch: 1 }
-  assert.equal((await fetch(anew))!.logStartOffset, 1)
-  assert.equal(await fetch(anew), undefined)
+  const fresh = { namesNone: false, offset: 2, currentLeaderEpoch: 1 }
+  assert.equal((await fetch(fresh))!.logStartOffset, 1)
+  assert.equal(await fetch(fresh), undefined)
 })
 
 test('every change to an idle partition is in the next response', async () => {

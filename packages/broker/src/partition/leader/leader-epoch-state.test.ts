@@ -119,8 +119,8 @@ test('the high watermark does not wait for a restarted or removed follower befor
   assert.equal(joined(20), Infinity, 'its earlier progress is ignored')
   fetched(leader, 3, 500, 510, 30)
   assert.equal(joined(30), 500)
-  const anew = { replicaId: 3, brokerEpoch: 20, logStartOffset: 0, nowMs: 40 }
-  leader.observeFetch({ ...anew, fetchOffset: 510, leaderEndOffset: 900 })
+  const fresh = { replicaId: 3, brokerEpoch: 20, logStartOffset: 0, nowMs: 40 }
+  leader.observeFetch({ ...fresh, fetchOffset: 510, leaderEndOffset: 900 })
   assert.equal(leader.endOfJoiners({ brokers: { eligibleEpoch: () => 20 }, nowMs: 40, lagMaxMs: 1000 }), Infinity)
 })
 

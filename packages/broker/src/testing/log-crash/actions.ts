@@ -76,7 +76,7 @@ export const ACTIONS: readonly Action[] = [
   { name: 'checkpoint', weight: 2, run: checkpoint },
   { name: 'elect', weight: 2, run: elect },
   { name: 'configure', weight: 1, run: configure },
-  { name: 'create anew', weight: 1, run: recreateTopic },
+  { name: 'recreate', weight: 1, run: recreateTopic },
   { name: 'hold syncs', weight: 2, run: holdSyncs },
   { name: 'fail a write', weight: 1, run: (scene) => fail(scene, 'write') },
   { name: 'fail a sync', weight: 1, run: (scene) => fail(scene, 'sync') },
@@ -354,7 +354,7 @@ async function recreateTopic(scene: Scene, model: LogModel): Promise<string> {
   process.publish()
   assert.ok(await process.allOpened(), `${topic.name} is recreated`)
   for (const one of topic.models) assert.equal(process.find(one).logEndOffset, 0, `${one.name} begins empty`)
-  count('topic created anew')
+  count('topic recreated')
   return `${topic.id}${failure}`
 }
 

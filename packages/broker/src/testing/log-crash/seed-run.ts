@@ -170,7 +170,7 @@ class Run {
     const areOpen = process.areAllOpen
     if (!(await process.allOpened())) return await this.#startFailed(process)
     if (!areOpen) this.#count('log came back during the start')
-    if (process.wasCleanlyStopped && this.#ending === 'stopped') this.#count('recovered after an orderly stop')
+    if (process.wasCleanlyStopped && this.#ending === 'stopped') this.#count('recovered after a clean shutdown')
     for (const model of this.#machine.models) {
       const { lostBatches } = await checkRecovered(process, model, this.#ending)
       if (lostBatches > 0) this.#count('unsynced batches lost')

@@ -13,7 +13,7 @@ for (const subscription of [{ topics: ['t', 'later'] }, { pattern: '.*' }])
     const atStart = await settled(time, PartitionsAtStart.ask(await open(), subscription), 10_000)
     assert.notEqual(atStart.startOf(place(1), TOPIC_ID), 'beginning')
     assert.equal(atStart.startOf(place(2), TOPIC_ID), 'beginning')
-    assert.equal(atStart.startOf(place(0), OTHER_ID), 'beginning', 'the topic was made anew')
+    assert.equal(atStart.startOf(place(0), OTHER_ID), 'beginning', 'the topic was recreated')
     assert.equal(atStart.startOf(place(0, 'later'), OTHER_ID), 'beginning')
   })
 
