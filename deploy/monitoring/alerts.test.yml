@@ -30,14 +30,14 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, job: ottla, instance: a }
             exp_annotations:
-              summary: Broker a does not answer
+              summary: Broker a is unreachable
               action: Look into its log, and start it again. Its partitions are served by other replicas meanwhile.
       - eval_time: 3m
         alertname: OttlaLeaderless
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: "5 partitions have no leader: nobody can read or write there"
+              summary: "5 partitions are offline: they have no leader"
               action: Start the brokers that have their replicas. The console names the partitions.
   - name: a group that stands still is stuck, and one that works is not
     interval: 15s
@@ -83,14 +83,14 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, link: old, topic: orders }
             exp_annotations:
-              summary: The copy of orders from another cluster has stopped in 2 partitions
+              summary: The mirror topic orders has stopped in 2 partitions
               action: See "ottla link describe old".
       - eval_time: 6m
         alertname: OttlaMirrorLate
         exp_alerts:
           - exp_labels: { severity: ticket, link: old, topic: bills }
             exp_annotations:
-              summary: The copy of bills from another cluster is 10m 0s late
+              summary: The mirror topic bills lags by 10m 0s
               action: Look at the network to the source, and whether a broker here is near its limit.
   - name: a program that cannot log in is told, and a few wrong passwords are not
     interval: 15s
@@ -104,7 +104,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, instance: a, outcome: refused }
             exp_annotations:
-              summary: "a has refused 100 logins in 5 minutes"
+              summary: "a had 100 failed authentications in 5 minutes"
               action: Its log names the users and addresses. A program has a wrong password or certificate, or somebody tries passwords.
   - name: truncated records alert until their copy is removed, unless the topic allows unclean elections
     interval: 15s
