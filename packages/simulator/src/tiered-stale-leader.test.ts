@@ -1,7 +1,13 @@
 /** Ways in which a log that lacks uploaded records becomes the leader's. In each, it is compared with the manifest before it serves. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { alterPartitionReassignments, electLeaders, incrementalAlterConfigs, listOffsets } from '@ottla/client/admin'
+import {
+  alterPartitionReassignments,
+  deleteRecords,
+  electLeaders,
+  incrementalAlterConfigs,
+  listOffsets,
+} from '@ottla/client/admin'
 import type { PartitionImage } from '@ottla/metadata'
 import { RemoteLogError } from '@ottla/storage'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
@@ -218,4 +224,20 @@ test('a new replica waits while the manifest is lost, so that it has the epochs 
   await time.run(610_000)
   assert.equal(w.state().leader, 2)
   assert.deepEqual(await w.read(), numbers(9))
+})
+
+test('a new replica that leads before its first fetch response keeps the start offset that DeleteRecords has set', async () => {
+  await using w = await tieredFixture({ replicas: [3], configs: { 'local.retention.ms': '100' } })
+  const { cluster, client } = w
+  const { time } = cluster
+  await w.put(7)
+  // The new replica has nothing to fetch, so its first fetch waits.
+  w.held(3).log.roll()
+  await time.untilTrue(() => w.held(3).log.logStartOffset === 7)
+  // The manifest lists the deleted records until the leader's next run.
+  await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 2 }]))
+  await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [2] }]))
+  await time.run(6000)
+  assert.equal(w.state().leader, 2)
+  assert.deepEqual(await w.read(), numbers(7).slice(2))
 })

@@ -57,8 +57,8 @@ export interface SharedEnd extends LeaderHistory {
 export interface LeaderRange extends LeaderHistory {
   /** Of the leader's local log. */
   readonly startOffset: number
-  /** Whether the partition has records below `startOffset`, which are only in tiered storage. Default: false. */
-  readonly hasTieredRecords?: boolean
+  /** The start offset of a tiered partition. Its records below `startOffset` are only in tiered storage. */
+  readonly tieredStartOffset?: number | null
   readonly endOffset: number
 }
 

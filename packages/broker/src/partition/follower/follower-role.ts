@@ -163,7 +163,7 @@ export class FollowerRole implements FollowingLog {
     })
   }
 
-  resetTo({ startOffset, hasTieredRecords = false, endOffset, recoveredEpoch = -1 }: LeaderRange): Promise<void> {
+  resetTo({ startOffset, tieredStartOffset = null, endOffset, recoveredEpoch = -1 }: LeaderRange): Promise<void> {
     return this.#alone(async () => {
       const { log, leaderEpoch } = this.#host
       const isForeign = log.leaderEpochs.latestEpoch > leaderEpoch
@@ -181,7 +181,9 @@ export class FollowerRole implements FollowingLog {
           : 'A replica is fetching its partition from the start because the leader has removed the records that it needs next. No action is needed',
         startOffset,
       )
-      return this.#beginAt(startOffset, { needsHistory: hasTieredRecords })
+      await this.#beginAt(startOffset, { needsHistory: (tieredStartOffset ?? startOffset) < startOffset })
+      // This replica may be elected before its next fetch returns, and the manifest may still list deleted records.
+      if (tieredStartOffset !== null && this.#host.follows(this)) this.#host.leaderStartsAt(tieredStartOffset)
     })
   }
 

@@ -339,8 +339,8 @@ export class ReplicaFetcher implements AsyncDisposable {
     // This broker's metadata may not show the tiering yet. It would then mistake its log start offset for the partition's.
     const earliest = partition.isTiered ? EARLIEST_LOCAL : EARLIEST
     const startOffset = await this.#listOffset(partition, earliest)
-    const hasTieredRecords = earliest === EARLIEST_LOCAL && (await this.#listOffset(partition, EARLIEST)) < startOffset
-    return { startOffset, hasTieredRecords, endOffset: await this.#listOffset(partition, LATEST) }
+    const tieredStartOffset = earliest === EARLIEST_LOCAL ? await this.#listOffset(partition, EARLIEST) : null
+    return { startOffset, tieredStartOffset, endOffset: await this.#listOffset(partition, LATEST) }
   }
 
   async #listOffset(partition: FollowedPartition, timestamp: number): Promise<number> {
