@@ -241,3 +241,33 @@ test('a new replica that leads before its first fetch response keeps the start o
   assert.equal(w.state().leader, 2)
   assert.deepEqual(await w.read(), numbers(7).slice(2))
 })
+
+test('a replica that has lost the start offset in a crash learns it again before it joins the ISR', async () => {
+  await using w = await tieredFixture({
+    replicas: [3],
+    configs: { 'local.retention.ms': '100' },
+    // The manifest lists the deleted records until the leader's next run.
+    settings: { 'remote.log.manager.task.interval.ms': '30000' },
+  })
+  const { cluster, client } = w
+  const { time } = cluster
+  await w.put(7)
+  w.held(3).log.roll()
+  await time.run(35_000)
+  assert.equal(w.held(3).log.logStartOffset, 7)
+  await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 2 }]))
+  await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [3, 2] }]))
+  await time.untilTrue(() => w.held(2)?.knownStartOffset === 2)
+  cluster.crashBroker(2, { power: false })
+  await time.untilTrue(() => !w.state().isr.includes(2))
+  await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [2] }]))
+  // The leader sees the first fetch when the replica is already eligible for the ISR.
+  cluster.pauseBroker(3)
+  await cluster.startBroker(2)
+  await time.run(300)
+  assert.equal(w.held(2).knownStartOffset, null)
+  cluster.continueBroker(3)
+  await time.run(6000)
+  assert.equal(w.state().leader, 2)
+  assert.deepEqual(await w.read(), numbers(7).slice(2))
+})

@@ -392,6 +392,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       get logStartOffset() {
         return start()
       },
+      isStartUnknown: () => this.logStart.isUnknown,
       historyBelow: (offset) => (this.isTiered && offset > 0 ? this.logStart.tiers!.historyBelow(offset) : null),
       leaderStartsAt: (offset) => this.logStart.tiers?.learnStart(offset),
       logger: this.#logger,

@@ -37,6 +37,7 @@ async function fixture(options: { writeCaching?: boolean; rules?: Partial<Follow
     get logStartOffset() {
       return log.logStartOffset
     },
+    isStartUnknown: () => false,
     historyBelow: () => null,
     leaderStartsAt: () => {},
     rules: { compacted: false, isMirror: false, mayLoseRecords: false, ...options.rules },
@@ -257,6 +258,15 @@ test('a log outside of the leader’s range is truncated to the leader’s end, 
   await behind.parts.finished(behind.role.resetTo({ startOffset: 100, endOffset: 120 }))
   assert.deepEqual([behind.log.logStartOffset, behind.log.logEndOffset], [100, 100])
   assert.deepEqual(behind.told, ['checkpoints 0', 'truncated 100'])
+})
+
+test('the start offset that a reset learns is not above the restarted log', async () => {
+  const { parts, host, role } = await fixture()
+  const starts: number[] = []
+  host.leaderStartsAt = (offset) => void starts.push(offset)
+  // The leader has deleted records between the two ListOffsets requests.
+  await parts.finished(role.resetTo({ startOffset: 6, tieredStartOffset: 10, endOffset: 10 }))
+  assert.deepEqual(starts, [6])
 })
 
 test('an empty log whose start lies inside the leader’s first batch begins where that batch does', async () => {

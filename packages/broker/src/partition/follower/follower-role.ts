@@ -30,6 +30,8 @@ export interface FollowerHost extends WithProbes, TruncatingReplica {
   readonly leaderEpoch: number
   /** The partition's start offset. With tiered storage it may be below the local log start offset. */
   readonly logStartOffset: number
+  /** See `Tiers.isStartUnknown`. */
+  isStartUnknown(): boolean
   /**
    * The leader epochs and producer state that a log starting at this offset needs from the object store. Null without tiered storage.
    * Rejects with RemoteLogError.
@@ -83,7 +85,9 @@ export class FollowerRole implements FollowingLog {
 
   /** Requires `isSettled`, so that the log end offset is also the fsynced offset. */
   get fetchPosition(): FetchPosition {
-    const { log, logStartOffset, removedTombstones, rules } = this.#host
+    const { log, removedTombstones, rules } = this.#host
+    // The leader admits a follower to the ISR only if it has the leader's start offset. The local log start offset would pass that check.
+    const logStartOffset = this.#host.isStartUnknown() ? 0 : this.#host.logStartOffset
     const fetchOffset = log.logEndOffset
     const lastFetchedEpoch = fetchOffset > 0 ? log.leaderEpochs.epochAt(fetchOffset - 1) : -1
     const cleanOffset = rules.compacted ? removedTombstones.cleanOffset : -1
@@ -182,8 +186,10 @@ export class FollowerRole implements FollowingLog {
         startOffset,
       )
       await this.#beginAt(startOffset, { needsHistory: (tieredStartOffset ?? startOffset) < startOffset })
-      // This replica may be elected before its next fetch returns, and the manifest may still list deleted records.
-      if (tieredStartOffset !== null && this.#host.follows(this)) this.#host.leaderStartsAt(tieredStartOffset)
+      if (tieredStartOffset === null || !this.#host.follows(this)) return
+      // This replica may be elected before its next fetch returns, and the manifest may still list deleted records. The leader's start may
+      // have passed `startOffset` since that was listed, and must not hide the records that this replica would append as the leader.
+      this.#host.leaderStartsAt(Math.min(tieredStartOffset, log.logStartOffset))
     })
   }
 
