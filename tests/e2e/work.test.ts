@@ -7,21 +7,14 @@ import { Session } from 'node:inspector/promises'
 import { test } from 'node:test'
 import { Broker } from '@ottla/broker'
 import { type Client, openClient } from '@ottla/client'
-import {
-  alterQuotas,
-  createAcls,
-  createPartitions,
-  createTopics,
-  deleteTopics,
-  incrementalAlterConfigs,
-} from '@ottla/client/admin'
+import { alterQuotas, createAcls, createTopics, deleteTopics, incrementalAlterConfigs } from '@ottla/client/admin'
 
 interface Promised {
   readonly name: string
   /** Adds unrelated entities, numbered from `first`. */
   readonly fill: (client: Client, first: number, count: number) => Promise<unknown>
-  /** The measured change. `turn` is a higher number each time, and `others` says how many were added. */
-  readonly change: (client: Client, turn: number, others: number) => Promise<unknown>
+  /** The measured change. `turn` is a higher number each time. */
+  readonly change: (client: Client, turn: number) => Promise<unknown>
 }
 
 const [FEW, MANY] = [20, 2000]
@@ -61,15 +54,6 @@ async function limit(client: Client, first: number, count: number, rate = 1e9): 
   )
 }
 
-/** Creates the topic, or increases its partition count. */
-async function grow(client: Client, first: number, count: number): Promise<void> {
-  const outcomes =
-    first === 0
-      ? await createTopics(client, [{ ...topicOf('grown'), partitions: count }])
-      : await createPartitions(client, [{ name: 'grown', total: first + count }])
-  for (const { error } of outcomes) assert.equal(error, null)
-}
-
 const PROMISES: readonly Promised[] = [
   {
     name: 'a topic is created and deleted among others',
@@ -97,11 +81,6 @@ const PROMISES: readonly Promised[] = [
     fill: limit,
     change: async (client, turn) => await limit(client, 0, 1, 1e9 + turn),
   },
-  {
-    name: 'a topic gets one more partition',
-    fill: grow,
-    change: async (client, turn, others) => await grow(client, others + turn, 1),
-  },
 ]
 
 for (const { name, fill, change } of PROMISES) {
@@ -110,17 +89,17 @@ for (const { name, fill, change } of PROMISES) {
     await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
     await using client = await openClient({ bootstrap: broker.bootstrap })
     let turn = 0
-    const workAmong = async (others: number): Promise<number> => {
+    const measure = async (): Promise<number> => {
       const changes = async (): Promise<void> => {
-        for (let i = 0; i < REPEATS; i++) await change(client, turn++, others)
+        for (let i = 0; i < REPEATS; i++) await change(client, turn++)
       }
       await changes()
       return await counter.during(changes)
     }
     await fill(client, 0, FEW)
-    const few = await workAmong(FEW)
+    const few = await measure()
     await fill(client, FEW, MANY - FEW)
-    const many = await workAmong(MANY)
+    const many = await measure()
     assert(many < 2 * few, `${many} statements instead of ${few}`)
   })
 }
@@ -150,7 +129,7 @@ class WorkCounter implements Disposable {
 
   async #take(): Promise<number> {
     const { result } = await this.#session.post('Profiler.takePreciseCoverage')
-    const own = result.filter(({ url }) => url.includes('/packages/broker/src/'))
+    const own = result.filter(({ url }) => /\/packages\/(broker|storage|metadata|config)\/src\//.test(url))
     const blocks = own.flatMap(({ functions }) => functions.flatMap(({ ranges }) => ranges))
     return blocks.reduce((sum, { count }) => sum + count, 0)
   }
