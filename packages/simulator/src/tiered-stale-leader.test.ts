@@ -271,3 +271,21 @@ test('a replica that has lost the start offset in a crash learns it again before
   assert.equal(w.state().leader, 2)
   assert.deepEqual(await w.read(), numbers(7).slice(2))
 })
+
+test('a new replica whose log is reopened learns the start offset again, although the partition is idle', async () => {
+  await using w = await tieredFixture({ replicas: [3], configs: { 'local.retention.ms': '100' } })
+  const { cluster, client } = w
+  const { time } = cluster
+  await w.put(7)
+  await time.untilTrue(() => w.held(3).log.logStartOffset === 6)
+  await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 2 }]))
+  await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [3, 2] }]))
+  await time.untilTrue(() => w.held(2)?.logEndOffset === 7)
+  // No fetch is sent while the only followed partition is offline, so the leader's session still has it.
+  const failed = w.held(2)
+  cluster.disk(2).failNext({ operation: 'open', code: 'EMFILE' })
+  assert.throws(() => failed.log.roll())
+  await time.run(5000)
+  assert.notEqual(w.held(2), failed)
+  assert.deepEqual([w.state().isr, w.held(2).knownStartOffset, w.held(3).lowWatermark], [[3, 2], 2, 2])
+})

@@ -75,6 +75,8 @@ export class FollowedSet {
   /** Replaces an earlier entry of the same partition. */
   add(partition: FollowedPartition): void {
     this.remove(partition)
+    // A reopened log may lack the start offset that the leader has already sent in this session.
+    if (this.session.told(partition)?.currentLeaderEpoch === partition.leaderEpoch) this.session.rejoin(partition)
     const followed: Followed = { partition, state: 'ready' }
     this.#all.set(keyOf(partition), followed)
     this.#changed.add(followed)

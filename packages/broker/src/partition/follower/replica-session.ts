@@ -35,6 +35,8 @@ export class ReplicaSession {
   #told = new Map<string, SessionEntry>()
   /** Keys of partitions for which `#asked` and `#told` may differ. */
   #changed = new Set<string>()
+  /** Keys of partitions that the next request removes from the session, even if they are fetched. */
+  readonly #rejoining = new Set<string>()
 
   /** The number of partitions that are fetched. */
   get count(): number {
@@ -56,6 +58,16 @@ export class ReplicaSession {
   leaveOut(partition: NamedPartition): void {
     const key = keyOf(partition)
     if (this.#asked.delete(key)) this.#changed.add(key)
+  }
+
+  /**
+   * Makes the leader send the partition's offsets again, which it otherwise does only when they or the leader epoch change. The next
+   * request removes the partition from the session, and a later one adds it.
+   */
+  rejoin(partition: NamedPartition): void {
+    const key = keyOf(partition)
+    this.#rejoining.add(key)
+    this.#changed.add(key)
   }
 
   /** The partition's entry as of the last request; undefined if it was not in the session. */
@@ -84,14 +96,15 @@ export class ReplicaSession {
     const forgotten: SessionEntry[] = []
     for (const key of keys) {
       const [told, entry] = [this.#told.get(key), this.#asked.get(key)]
-      if (entry === undefined) {
+      const isRejoining = this.#rejoining.delete(key)
+      if (entry === undefined || isRejoining) {
         this.#told.delete(key)
         if (told !== undefined) forgotten.push(told)
       } else if (!isSame(told, entry)) {
         this.#told.set(key, entry)
         named.push(entry)
       }
-      this.#changed.delete(key)
+      if (!isRejoining) this.#changed.delete(key)
     }
     const sessionEpoch = this.#epoch
     if (sessionEpoch > 0) this.#epoch = sessionEpoch === FINAL_EPOCH ? 1 : sessionEpoch + 1
@@ -126,6 +139,7 @@ export class ReplicaSession {
 
   #forgetTold(): void {
     this.#told = new Map()
+    this.#rejoining.clear()
     this.#changed = new Set(this.#asked.keys())
   }
 }
