@@ -139,7 +139,9 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       files: [...within('tests/chaos', 'etcd/broker', 'etcd/cluster', 'growth/growth'), 'tests/compat/secrets'],
       cores: 0.5,
     },
-    { files: within('tests/compat', 'console', 'package') },
+    // Chromium aborts its requests when a network interface appears, so the test of hosts must not run beside it.
+    { name: 'browser, hosts', files: ['tests/compat/console', 'tests/chaos/hosts/hosts'] },
+    { files: ['tests/compat/package'] },
     {
       name: 'kills',
       files: [...within('tests/chaos', 'crash/crash', 'secured/secured'), 'tests/compat/transactions/kills'],
@@ -166,7 +168,6 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       name: 'other tools',
       files: [
         ...within('tests/compat', 'cli-top', 'container', 'key-stores', 'kubernetes', 'monitoring', 'sync'),
-        'tests/chaos/hosts/hosts',
         'packages/bench/src/generators',
       ],
       cores: 0.6,
