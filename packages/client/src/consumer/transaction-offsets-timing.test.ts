@@ -261,3 +261,15 @@ test('the context of a late handler commits no records that onLost has discarded
   assert.deepEqual(Object.fromEntries(id.offsets), {})
   assert.match(String(outcome), /lost "t-0"/)
 })
+
+test('onRevoked does not commit the record of a handler that has called leave', async () => {
+  const { time, consumer, id, collected } = await collecting()
+  consumer.pause(places(1))
+  const reading = consumer.forEach(async ({ partition, offset }) => {
+    if (offset === 2) await consumer.leave()
+    else collected.push(`${partition}:${offset}`)
+  })
+  await settled(time, reading, 20_000)
+  assert.equal(id.committed.length, 2)
+  assert.equal(id.offsets.get('g 0'), 2)
+})

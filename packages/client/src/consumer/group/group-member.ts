@@ -258,10 +258,7 @@ export class GroupMember implements CallHost {
     this.partitions.leaveBehind(left)
     // Earlier commits may still be retried. They must end before the next member of the partition commits.
     await this.#commits.underWay
-    // An async handler is marked as processed a few microtasks after it returns. The callback may commit, and must not run in between. Only
-    // a timer has a task of its own: `soon` and `endOfTurn` may resume a handler together with the callback.
-    if (this.#options.onRevoked !== undefined && this.#options.autoCommit === false)
-      await this.#client.ports.timers.sleep(0)
+    await this.#beforeCallbacks()
     await this.#callbacks.call(this.#options.onRevoked, () => left.filter((owned) => owned.revoke()))
     // A transaction of the callback may have taken the offsets, and aborted.
     this.partitions.leaveBehind(left.filter((owned) => this.partitions.has(owned)))
@@ -337,6 +334,9 @@ export class GroupMember implements CallHost {
       if (this.#options.autoCommit !== false) await this.#autoCommit(going, signal)
       await this.#commits.underWay
     })
+    // A handler may have called `leave`. The callbacks are not that handler, so they must not commit its record.
+    this.deliveries.callers.enter({ call: null, isExact: true })
+    await this.#beforeCallbacks()
     // The application still works on a record. Other members get it too.
     const late = new Set(awaited.filter((one) => !one.hasEnded && !one.isBlockedByLeave).map(({ owned }) => owned))
     const isLost = (owned: OwnedPartition): boolean => error instanceof ProcessingTimeoutError || late.has(owned)
@@ -354,6 +354,15 @@ export class GroupMember implements CallHost {
     this.deliveries.callers.disable()
     this.#client.parts.delete(this)
     this.#client.connections.closeLane(this.#lane)
+  }
+
+  /**
+   * An async handler counts as processed some microtasks after it has returned. A callback may commit, so it must not run in between. Only
+   * a timer has a task of its own: `soon` and `endOfTurn` may resume a handler together with the callback.
+   */
+  #beforeCallbacks(): Promise<void> | null {
+    const mayCommit = this.#options.onRevoked !== undefined && this.#options.autoCommit === false
+    return mayCommit ? this.#client.ports.timers.sleep(0) : null
   }
 
   /** Times out after LEAVE_TIMEOUT_MS. */
