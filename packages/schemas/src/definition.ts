@@ -1,0 +1,47 @@
+/** What a schema registry needs to know about a schema of any type: its validity, its stored text, and its compatibility with others. */
+
+export type SchemaType = 'AVRO' | 'JSON' | 'PROTOBUF'
+
+/** A referenced schema. The caller passes the transitive closure, dependencies first. */
+export interface ReferencedSchema {
+  /** The Avro full name, the `$ref`, or the import path. */
+  readonly name: string
+  readonly text: string
+}
+
+/** The schema is invalid or exceeds a bound. The message names the place, the rule and what to change. */
+export class InvalidSchemaError extends Error {
+  override readonly name = 'InvalidSchemaError'
+}
+
+export interface Finding {
+  /** A stable code, such as `TYPE_MISMATCH`. */
+  readonly rule: string
+  /** The place in the schema. */
+  readonly path: string
+  readonly message: string
+  /** A warning does not make the schemas incompatible. */
+  readonly severity: 'error' | 'warning'
+}
+
+export interface CompatibilityOptions {
+  /** STRICT is the default. LENIENT is Confluent's policy that lets open JSON objects gain and lose optional properties. */
+  readonly policy: 'STRICT' | 'LENIENT'
+}
+
+export interface SchemaDefinition {
+  readonly type: SchemaType
+  /** The text to store without normalization, as Confluent prints it. */
+  readonly text: string
+  /** Returns the text to store with normalization. */
+  normalizedText(): string
+  /** Returns a key for lookups. It is equal exactly for schemas that must get one id, if their references are equal too. */
+  identity(): string
+  /** Returns the text for the query parameter `format`, or `text` for a format that the type does not have. */
+  format(name: string): string
+  /**
+   * Returns the reasons why a reader with this schema cannot read data that was written with `writer`, which must have the same type.
+   * The schemas are compatible if no finding is an error. A check that exceeds its bound on work returns an error.
+   */
+  checkCanRead(writer: SchemaDefinition, options: CompatibilityOptions): Finding[]
+}

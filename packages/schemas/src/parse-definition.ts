@@ -1,0 +1,26 @@
+/** The entry point for a schema registry. Clients and starting brokers do not load it. */
+import { InvalidSchemaError, type ReferencedSchema, type SchemaDefinition, type SchemaType } from './definition.ts'
+
+export {
+  type CompatibilityOptions,
+  type Finding,
+  InvalidSchemaError,
+  type ReferencedSchema,
+  type SchemaDefinition,
+  type SchemaType,
+} from './definition.ts'
+
+type Parse = (text: string, references: readonly ReferencedSchema[]) => SchemaDefinition
+
+const PARSERS: Readonly<Partial<Record<SchemaType, Parse>>> = {}
+
+/** Throws InvalidSchemaError if the schema or one of its references is invalid or exceeds a bound. */
+export function parseDefinition(
+  type: SchemaType,
+  text: string,
+  references: readonly ReferencedSchema[] = [],
+): SchemaDefinition {
+  const parse = PARSERS[type]
+  if (parse === undefined) throw new InvalidSchemaError(`The schema type ${type} is not supported`)
+  return parse(text, references)
+}
