@@ -1,11 +1,16 @@
 /** The list of services. README.md shows how to add one. This file is loaded at every startup, so it imports each service lazily. */
 import type { Service } from '@ottla/service'
+import type { AccessPolicy } from '@ottla/service/host'
 
 export interface ServiceEntry {
   /** A noun in lower-case letters. It is the prefix of the settings and metrics, and the argument of `ottla serve`. */
   readonly name: string
   /** The path at which `ottla start` serves it, such as `/registry`. The service at `/` receives all unmatched requests. */
   readonly path: string
+  /** Limits the service to the paths below `path` that match, so that it can share `path` with another service. */
+  readonly only?: RegExp
+  /** Who may use it, and which request bodies it accepts. Default: the console's rules, and JSON. */
+  readonly access?: AccessPolicy
   /** The names of its settings without the prefix, so that a misspelt setting fails startup. Each service also has `token`. */
   readonly settings?: readonly string[]
   readonly load: () => Promise<{ readonly service: Service }>

@@ -34,7 +34,8 @@ export async function serveAlone(
 ): Promise<AsyncDisposable & { readonly port: number }> {
   const entry = entryNamed(name)
   checkSettings(entry, settings)
-  const config = { name, cluster, settings: settingsOf(entry, (setting) => settings[setting] ?? null) }
+  const own = settingsOf(entry, (setting) => settings[setting] ?? null)
+  const config = { name, cluster, access: entry.access, settings: own }
   await using stack = new AsyncDisposableStack()
   const thread = stack.use(new ServiceThread({ config, threads, timers, logger }))
   await thread.load().catch((cause: Error) => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type AccessRules, guard } from './guard.ts'
+import { type AccessRules, guard, rulesAt } from './guard.ts'
 import { HttpError } from './http-error.ts'
 
 const OPEN: AccessRules = {
@@ -130,4 +130,45 @@ test('rejects cross-site requests, except links to a page', () => {
   assert.equal(statusOf(OPEN, { 'content-type': 'text/plain' }, { method: 'POST', body }), 415)
   assert.equal(statusOf(OPEN, { 'content-type': 'application/json' }, { method: 'POST', body }), 200)
   assert.equal(statusOf(OPEN, { 'content-type': 'Application/JSON' }, { method: 'POST', body }), 200)
+})
+
+const FOR_CLIENTS: AccessRules = { ...OPEN, anonymous: 'clients' }
+
+test('a service for all clients admits remote callers, proxies and any host name', () => {
+  const headers = { host: 'kafka1.example.com:9092', 'x-forwarded-for': '192.0.2.7', 'sec-fetch-mode': 'cors' }
+  const request = { method: 'POST', isLocal: false }
+  assert.equal(statusOf(FOR_CLIENTS, headers, request), 200)
+  assert.equal(statusOf({ ...FOR_CLIENTS, token: 'secret' }, headers, request), 401)
+  assert.equal(statusOf({ ...FOR_CLIENTS, cluster: WITH_LOGINS.cluster }, headers, request), 401)
+})
+
+test('a page of another site cannot write to a service for all clients, even after DNS rebinding', () => {
+  const rebound = { host: 'rebound.example:9092', origin: 'http://rebound.example:9092' }
+  for (const method of ['POST', 'PUT', 'DELETE']) {
+    assert.equal(statusOf(FOR_CLIENTS, { origin: 'http://other.example' }, { method }), 403)
+    assert.equal(statusOf(FOR_CLIENTS, rebound, { method }), 403)
+    assert.equal(statusOf(FOR_CLIENTS, { ...rebound, 'sec-fetch-site': 'same-origin' }, { method }), 403)
+    assert.equal(statusOf(FOR_CLIENTS, { origin: 'http://localhost:8092' }, { method }), 200)
+  }
+})
+
+test('a service for all clients is not open at an address that is no client listener', () => {
+  const { cluster } = OPEN
+  const alone = { name: 'sample', settings: {}, access: { anonymous: 'clients' }, cluster } as const
+  const hosted = { ...alone, listeners: { PLAINTEXT: cluster } }
+  const rules = [rulesAt(alone, undefined), rulesAt(hosted, 'PLAINTEXT'), rulesAt(hosted, undefined)]
+  assert.deepEqual(
+    rules.map((one) => statusOf(one, {}, { isLocal: false })),
+    [200, 200, 403],
+  )
+})
+
+test('accepts the media types that the service declares', () => {
+  const post = { method: 'POST', body: Buffer.from('{}') }
+  const listed = { ...OPEN, bodies: ['application/vnd.sample+json'] }
+  assert.equal(statusOf(listed, { 'content-type': 'application/vnd.sample+json; charset=utf-8' }, post), 200)
+  assert.equal(statusOf(listed, { 'content-type': 'application/json' }, post), 415)
+  const form = { 'content-type': 'application/x-www-form-urlencoded' }
+  assert.equal(statusOf({ ...OPEN, bodies: 'any' }, form, post), 200)
+  assert.equal(statusOf({ ...OPEN, bodies: 'any' }, { ...form, origin: 'http://other.example' }, post), 403)
 })

@@ -2,18 +2,19 @@
  * Decides whether to admit a request, before any work is done for it:
  *
  * - On a cluster with SASL the caller presents credentials, which the brokers verify. Otherwise the caller presents the service's token. If
- *   no token is set, only local callers are admitted.
+ *   no token is set, only local callers are admitted, unless the service's policy admits all clients of the listener.
  * - A caller identified by a certificate that a listener has accepted needs nothing else.
  * - If the brokers require client certificates, callers at an address other than a client listener are rejected.
  * - Without SASL or a token, requests that a local proxy forwards for remote callers are rejected, as far as they can be detected.
- * - Without SASL or a token, the Host header must be an IP address or localhost. This prevents DNS rebinding.
- * - Cross-site requests are rejected.
+ * - Without SASL or a token, the Host header must be an IP address or localhost. This prevents DNS rebinding. A service that admits all
+ *   clients applies this rule only to the requests of web pages.
+ * - Cross-site requests are rejected, and so are bodies of a media type that the service has not declared.
  *
  * The brokers authorize an authenticated user, as they do for every client.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { HttpError } from './http-error.ts'
-import type { ClusterAddress, ServiceConfig, ServiceRequest } from './service-config.ts'
+import type { AccessPolicy, ClusterAddress, ServiceConfig, ServiceRequest } from './service-config.ts'
 
 /** `localhost` and its subdomains, or an IP address. An attacker cannot rebind these to this machine. */
 const LOCAL_NAME = /^$|^(?:.+\.)?localhost$|^\d+\.\d+\.\d+\.\d+$|^\[[0-9a-f:.]+\]$/i
@@ -25,27 +26,31 @@ export interface Login {
 }
 
 /** The rules that decide who may use a service at one address. */
-export interface AccessRules {
+export interface AccessRules extends AccessPolicy {
   /** The name of the service. */
   readonly name: string
-  /** Callers must present it, unless the cluster has SASL. If null, only local callers are served. */
+  /** Callers must present it, unless the cluster has SASL. If null, `anonymous` decides who is served. */
   readonly token: string | null
   readonly cluster: ClusterAddress
 }
 
 /** Returns the rules for callers on this Kafka client listener or, without a listener, at another address. */
 export function rulesAt(
-  { name, settings, cluster, listeners }: ServiceConfig,
+  { name, settings, access, cluster, listeners }: ServiceConfig,
   listener: string | undefined,
 ): AccessRules {
   const own = listener === undefined ? undefined : listeners?.[listener]
-  return { name, token: settings['token'] ?? null, cluster: own ?? cluster }
+  // The `--http` address may be reachable from networks that cannot reach any client listener.
+  const isForClients = own !== undefined || listeners === undefined
+  const anonymous = access?.anonymous === 'clients' && isForClients ? 'clients' : 'local'
+  return { ...access, anonymous, name, token: settings['token'] ?? null, cluster: own ?? cluster }
 }
 
 /** Returns the credentials to use with the brokers; null on a cluster without SASL. Throws HttpError. */
 export function guard(request: ServiceRequest, rules: AccessRules): Login | null {
   const { name, token, cluster } = rules
   rejectCrossSite(request)
+  rejectMediaType(request, rules)
   if (request.caller != null && request.caller.principal !== null) return null
   rejectWithoutCertificate(rules)
   if (cluster.lacksPasswords === true) {
@@ -62,13 +67,8 @@ export function guard(request: ServiceRequest, rules: AccessRules): Login | null
     if (given !== undefined && given !== '' && isSame(given, token)) return null
     throw new HttpError(401, `Log in with any user name, and the ${name} token as the password`)
   }
-  if (!request.isLocal) {
-    const advice = `set ${name}.token, enable SASL on the cluster, or open it at 127.0.0.1 on the broker's machine`
-    throw new HttpError(403, `The ${name} requires authentication for remote access: ${advice}`)
-  }
-  rejectForwarded(request.headers, name)
-  rejectHiddenProxy(request, name)
-  rejectForeignHost(request.headers['host'] ?? '', name)
+  if (rules.anonymous === 'clients') rejectReboundPage(request, name)
+  else rejectRemote(request, name)
   return null
 }
 
@@ -77,7 +77,7 @@ export function isTokenGiven({ headers }: ServiceRequest, { token, cluster }: Ac
   return token !== null && cluster.mechanisms.length === 0 && headers['authorization'] !== undefined
 }
 
-function rejectCrossSite({ headers, method, body }: ServiceRequest): void {
+function rejectCrossSite({ headers, method }: ServiceRequest): void {
   const site = headers['sec-fetch-site']
   // A link from another site to a page is allowed: the browser navigates, and the other site cannot read the response.
   const isNavigation = headers['sec-fetch-mode'] === 'navigate' && headers['sec-fetch-dest'] === 'document'
@@ -89,10 +89,32 @@ function rejectCrossSite({ headers, method, body }: ServiceRequest): void {
   if (site === undefined && origin !== undefined && hostOf(origin) !== headers['host']) {
     throw new HttpError(403, `Cross-site requests from ${origin} are not allowed`)
   }
-  // Browsers send other content types cross-site without a preflight request.
-  if (!isSafe && body.length > 0 && !/^application\/json\b/i.test(headers['content-type'] ?? '')) {
-    throw new HttpError(415, 'Send JSON, with the header content-type: application/json')
+}
+
+/** A second defense against cross-site requests: browsers send only forms and plain text without a preflight request. */
+function rejectMediaType({ headers, body }: ServiceRequest, { bodies = ['application/json'] }: AccessRules): void {
+  if (body.length === 0 || bodies === 'any') return
+  const type = (headers['content-type'] ?? '').split(/[;,]/, 1)[0]!.trim().toLowerCase()
+  if (!bodies.includes(type)) throw new HttpError(415, `Send JSON, with the header content-type: ${bodies[0]}`)
+}
+
+function rejectRemote(request: ServiceRequest, service: string): void {
+  if (!request.isLocal) {
+    const advice = `set ${service}.token, enable SASL on the cluster, or open it at 127.0.0.1 on the broker's machine`
+    throw new HttpError(403, `The ${service} requires authentication for remote access: ${advice}`)
   }
+  rejectForwarded(request.headers, service)
+  rejectHiddenProxy(request, service)
+  rejectForeignHost(request.headers['host'] ?? '', service)
+}
+
+/**
+ * After DNS rebinding, a page of another site has the same origin as the service. Browsers send Origin with every method except GET and
+ * HEAD, even to the page's own origin, and a page cannot remove that header. Other HTTP clients do not send it.
+ */
+function rejectReboundPage({ headers }: ServiceRequest, service: string): void {
+  const isFromPage = headers['origin'] !== undefined || headers['sec-fetch-site'] === 'same-origin'
+  if (isFromPage) rejectForeignHost(headers['host'] ?? '', service)
 }
 
 /** A password alone must not give access to a listener that also requires a certificate. */

@@ -4,6 +4,7 @@ export { errorAnswer } from './answers.ts'
 export { guard, isTokenGiven, rulesAt } from './guard.ts'
 export { HttpError } from './http-error.ts'
 export type {
+  AccessPolicy,
   ClusterAddress,
   ForwardedCaller,
   SaslMechanism,

@@ -99,3 +99,8 @@ for (const [kind, respond] of Object.entries({ streamed: streamSSE, buffered: st
     await Promise.allSettled([reading])
   })
 }
+
+test('a parameter can contain an encoded slash, and is decoded once', async () => {
+  await using service = await open(({ routes }) => void routes.get('/a/:name/b', (c) => c.text(c.req.param('name'))))
+  assert.equal((await service.ask('/a/x%2Fy%252F/b')).text, 'x/y%2F')
+})

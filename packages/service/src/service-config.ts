@@ -6,10 +6,22 @@ export interface ServiceConfig {
   readonly name: string
   /** The settings, by name without the prefix. `token` is for the guard. */
   readonly settings: Readonly<Record<string, string>>
+  readonly access?: AccessPolicy | undefined
   /** For callers at an address other than a Kafka client listener. */
   readonly cluster: ClusterAddress
   /** For callers on a Kafka client listener, by listener name. Their clients connect to the same listener, as the same users. */
   readonly listeners?: Readonly<Record<string, ClusterAddress>>
+}
+
+/** What a service declares about its callers. Each default is the strictest choice. guard.ts enforces the policy. */
+export interface AccessPolicy {
+  /**
+   * Who is admitted if the listener has no authentication and the service has no token. `local`, the default, admits callers on this
+   * machine. `clients` admits every caller that can reach a Kafka client listener, or the port of a standalone service.
+   */
+  readonly anonymous?: 'local' | 'clients'
+  /** The media types of request bodies, in lower case. Default: `application/json`. */
+  readonly bodies?: readonly string[] | 'any'
 }
 
 export interface ClusterAddress {

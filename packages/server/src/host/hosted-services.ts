@@ -45,7 +45,7 @@ export class HostedServices implements AsyncDisposable {
     const { config } = configFor(this.#options)
     const settings = settingsOf(service, (name) => (config.isSet(name) ? config.text(name) : null))
     const thread = new ServiceThread({
-      config: { name: service.name, settings, ...addresses },
+      config: { name: service.name, access: service.access, settings, ...addresses },
       threads,
       timers,
       logger: this.#options.ports?.logger ?? new NodeLogger({ clock: systemClock, level: 'error', format: 'human' }),

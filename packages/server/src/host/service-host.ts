@@ -27,14 +27,14 @@ const NOT_SERVING: HttpAnswer = {
 
 export class ServiceHost implements HttpServices, AsyncDisposable {
   readonly #options: StartOptions
-  /** The longest path first. */
+  /** The longest path first. At the same path, a service that takes only some requests comes first. */
   readonly #services: readonly ServiceEntry[]
   #brokers: ServingBrokers | null = null
   #hosted: Promise<HostedServices> | null = null
 
   constructor(options: StartOptions, services: readonly ServiceEntry[]) {
     this.#options = options
-    this.#services = services.toSorted((a, b) => b.path.length - a.path.length)
+    this.#services = services.toSorted((a, b) => b.path.length - a.path.length || Number(!a.only) - Number(!b.only))
   }
 
   /** The options of a broker that passes its HTTP requests to this host. */
@@ -88,14 +88,15 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   }
 }
 
-/** Returns the first service whose path is a prefix of the URL, and the rest of the URL. */
+/** Returns the first service whose path is a prefix of the URL, and the rest of the URL, which is not decoded. */
 function route(services: readonly ServiceEntry[], url: string): { service: ServiceEntry; url: string } | null {
   // Some proxies send an absolute URL.
   const target = url.replace(/^https?:\/\/[^/?]*/i, '')
   for (const service of services) {
-    if (service.path === '/') return { service, url }
-    const rest = target.slice(service.path.length)
-    if (target.startsWith(service.path) && /^([/?]|$)/.test(rest)) return { service, url: rest.replace(/^\/?/, '/') }
+    const isRoot = service.path === '/'
+    const rest = isRoot ? target : target.slice(service.path.length)
+    if (!isRoot && !(target.startsWith(service.path) && /^([/?]|$)/.test(rest))) continue
+    if (service.only?.test(rest.split('?', 1)[0]!) !== false) return { service, url: rest.replace(/^\/?/, '/') }
   }
   return null
 }
