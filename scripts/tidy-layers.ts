@@ -21,6 +21,7 @@ const PRODUCT: Readonly<Record<string, readonly string[]>> = {
   server: ['base', 'protocol', 'metadata', 'config', 'client', 'broker', 'service', 'console'],
   cli: ['base', 'storage', 'config', 'bucket', 'client', 'insight', 'server'],
   nestjs: ['base', 'protocol', 'client'],
+  streams: ['base', 'protocol', 'client'],
   testing: ['base', 'protocol', 'metadata', 'config', 'client', 'broker'],
   ottla: ['protocol', 'schemas', 'config', 'client', 'broker'],
 }

@@ -1,0 +1,2 @@
+/** The module `ottla/streams`: stateful stream processing. */
+export type { Queryable } from './topology.ts'

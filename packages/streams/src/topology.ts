@@ -1,0 +1,172 @@
+/**
+ * The boundary between the operators and whatever drives them: the runtime or the test driver. A compiled topology describes topics and
+ * stores, and creates tasks. A task does no I/O: it receives records, and uses the ports of its context.
+ */
+import type { ConsumerRecord } from '@ottla/client/consumer'
+import type { ProducerRecord } from '@ottla/client/producer'
+import type { RecordBytes } from '@ottla/protocol/records'
+
+export interface Topology {
+  readonly applicationId: string
+  readonly subtopologies: readonly Subtopology[]
+  /** The application's own input and output topics. They must exist. */
+  readonly sourceTopics: readonly string[]
+  readonly sinkTopics: readonly string[]
+  /** Internal topics. A record in them may be deleted once its offset is committed, and not before. */
+  readonly repartitionTopics: readonly string[]
+  readonly stores: readonly StoreDefinition[]
+  /**
+   * Returns the partition count of each source, repartition and changelog topic, given those of the source topics. Throws if topics that
+   * must be co-partitioned have different counts. `existing` may also have internal topics, which keep their count where they can.
+   */
+  partitionCounts(existing: ReadonlyMap<string, number>): Map<string, number>
+}
+
+/** Operators that are connected without a topic between them. There is one task for each partition of the input with most partitions. */
+export interface Subtopology {
+  /** The first of `inputs`. It can change with the topology, so nothing durable may be named after it. */
+  readonly id: string
+  /** Source and repartition topics, sorted. Each topic is the input of one sub-topology. */
+  readonly inputs: readonly string[]
+  /** Sink and repartition topics. */
+  readonly outputs: readonly string[]
+  readonly stores: readonly StoreDefinition[]
+  createTask(context: TaskContext): Task
+}
+
+export interface StoreDefinition {
+  /** The name that the application gave. It is unique, and valid in the names of topics and files. */
+  readonly name: string
+  /** A compacted topic with one partition for each task. Operators delete expired entries, so it needs no retention by time. */
+  readonly changelogTopic: string
+  readonly descriptor: StateDescriptor
+  readonly codec: StoreCodec
+  /** Serves a request that came through `StateAccess.read`. It only reads. Throws if the state cannot be queried. */
+  serve(store: ReadonlyStore, request: string): string
+}
+
+/** Stored state can be used only by an operator whose descriptor is equal in all fields. The fields are short texts for error messages. */
+export interface StateDescriptor {
+  readonly kind: string
+  /** Empty if the state has no window. */
+  readonly window: string
+  readonly format: string
+}
+
+/** Encodes the values of a store for the disk and the changelog. A string stands for its UTF-8 bytes. */
+export interface StoreCodec {
+  encode(value: unknown): RecordBytes
+  /** The result does not refer to `bytes`. */
+  decode(bytes: Buffer): unknown
+}
+
+/** A non-empty string of the characters U+0000 to U+00FF, each of which stands for one byte (`latin1`). Keys are ordered by `<`. */
+export type StoreKey = string
+
+export interface StoreRange {
+  /** Inclusive. */
+  readonly from: StoreKey
+  /** Exclusive. */
+  readonly to: StoreKey
+  readonly limit: number
+  /** Returns the last entries of the range, in descending order. */
+  readonly isReverse?: boolean
+}
+
+export interface ReadonlyStore {
+  /** Returns undefined if the key is absent. */
+  get(key: StoreKey): unknown
+  /** Includes uncommitted writes. Most operators call it once for many records. */
+  range(range: StoreRange): [StoreKey, unknown][]
+}
+
+/**
+ * One partition of a store. It may retain values without a copy, and encode them as late as the commit. An operator may modify a value
+ * that it has read, and then puts it again.
+ */
+export interface Store extends ReadonlyStore {
+  /** The value is neither undefined nor null. */
+  put(key: StoreKey, value: unknown): void
+  delete(key: StoreKey): void
+}
+
+export interface TaskContext {
+  readonly partition: number
+  /** The result of `Topology.partitionCounts`. An input that lacks the task's partition is not an input of the task. */
+  readonly partitionCounts: ReadonlyMap<string, number>
+  /** The restored stores of the sub-topology, by name. */
+  readonly stores: ReadonlyMap<string, Store>
+  /** The committed positions, by input topic. */
+  readonly positions: ReadonlyMap<string, InputPosition>
+  /** Aborts when the task is closed or its transaction is aborted. The task then uses no port again, and is discarded. */
+  readonly signal: AbortSignal
+  /** Sends a record in the current transaction. Without `partition`, it must be partitioned by the murmur2 hash of its key. */
+  send(topic: string, record: ProducerRecord): void
+  /** Called when asynchronous work has completed or failed, so that `process` should be called again. */
+  wake(): void
+  report(event: TaskEvent): void
+}
+
+/** What to commit for an input partition. */
+export interface InputPosition {
+  /** The offset of the next record to process. */
+  readonly offset: number
+  /** The partition's event time, in under 100 characters. Metadata that a task did not write is ignored. */
+  readonly metadata: string
+}
+
+/** For metrics and logs. `source` is the name of an operator or a topic. Only `mispartitioned` is limited, to once for each input. */
+export type TaskEvent =
+  | { readonly type: 'late' | 'undecodable' | 'skipped'; readonly source: string }
+  | { readonly type: 'mispartitioned'; readonly source: string; readonly message: string }
+
+/** How far an input partition has been fetched. */
+export interface InputProgress {
+  /** The consumer's position, which may be after transaction markers and aborted records. */
+  readonly nextOffset: number
+  /**
+   * - `lagging`: more records exist, or may exist. The task waits for them, to merge its inputs by time. An input starts in this state.
+   * - `caught-up`: the position is the last stable offset. The input becomes idle if it stays there.
+   * - `ended`: a bounded run has read all of a source topic. Repartition topics end by markers, and are never reported as ended.
+   */
+  readonly state: 'lagging' | 'caught-up' | 'ended'
+}
+
+/**
+ * Processes one partition of each input. It uses stores and `send` within `process` and `drain`, and between them while asynchronous
+ * handlers are in flight. From the end of `drain` to the next `process` it uses neither. After an error it must be discarded.
+ */
+export interface Task {
+  /** Queues committed records, in offset order. `records` may be empty. The task retains the array and the bytes. */
+  add(topic: string, records: readonly ConsumerRecord[], progress: InputProgress): void
+  /** The number of queued records of an input. The caller pauses an input that has many, and must keep fetching the others. */
+  queuedCount(topic: string): number
+  /**
+   * Processes up to `recordsMax` queued records, and returns their number. Zero means that the task waits for `add`, `wake` or the clock.
+   * It must also be called a few times a second without new records, to detect idle inputs. Throws what a handler has thrown.
+   */
+  process(options: { readonly nowMs: number; readonly recordsMax: number }): number
+  /** Completes the work in flight, and writes buffered output, watermarks and time state. Call it before each commit. */
+  drain(): Promise<void>
+  /** Valid after `drain`. Inputs whose position is not known yet are absent. */
+  positions(): Map<string, InputPosition>
+  /**
+   * Valid after `drain`: whether all inputs have ended and are processed. A bounded run is complete when this holds for all tasks, and
+   * their repartition topics are read to end offsets that were requested after the last commit that sent anything.
+   */
+  readonly isFinished: boolean
+  /** The lowest event time of the inputs, in ms since the Unix epoch, or −Infinity if an input has none yet. */
+  readonly watermarkMs: number
+}
+
+/** Carries queries to `StoreDefinition.serve` on the instance that has the partition. Requests and responses are opaque text. */
+export interface StateAccess {
+  partitionCount(store: string): number
+  read(store: string, options: { readonly partition: number; readonly request: string }): Promise<string>
+}
+
+/** Named state that can be queried through a `Reader`. */
+export interface Queryable<Reader> {
+  /** Use `query` of the running application or of the test driver. */
+  readerOn(access: StateAccess): Reader
+}
