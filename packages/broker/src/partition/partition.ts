@@ -324,9 +324,9 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   /** Called when a role begins, and when tiering is enabled. */
-  #prepareComparison(electedEndOffset?: number): void {
+  #prepareComparison(highWatermark?: number): void {
     if (this.#mayLackCommitted) this.remote?.comparison.doubt()
-    if (this.isLeader) this.remote?.comparison.elected(electedEndOffset)
+    if (this.isLeader) this.remote?.comparison.elected(highWatermark)
   }
 
   /**
@@ -428,8 +428,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     if (this.#follower !== null) this.#cluster.logStartMoved(this)
   }
 
-  /** `isEpochOver`: the image with these rules has a later leader epoch, which `update` applies next. */
-  configure(rules: PartitionRules, settings: LogOptions['settings'], { isEpochOver = false } = {}): void {
+  configure(rules: PartitionRules, settings: LogOptions['settings']): void {
     const before = this.#rules
     this.#rules = rules
     this.#log.configure(settings)
@@ -438,10 +437,8 @@ export class Partition implements FollowedPartition, TieredPartition {
     if (before.remote === null && this.isTiered) {
       // A backup may predate tiering.
       if (this.#mayBeRestored) this.remote?.comparison.doubt()
-      // This leader's records are not in the manifest, even if restored metadata repeat its epoch, unless the topic was tiered before or a
-      // later leader has uploaded them.
-      const mayBeUploaded = before.deletesRemote || isEpochOver
-      this.#prepareComparison(mayBeUploaded ? undefined : this.#leader?.epochStartOffset)
+      // A leader of an untiered partition has been serving producers, so any of its records may be acknowledged.
+      this.#prepareComparison(this.#log.logEndOffset)
     }
     this.#leader?.configure(rules)
   }

@@ -261,7 +261,7 @@ export class Partitions implements AsyncDisposable {
     const { remote, isDiskless, deletesRemote } = this.#settings.rules(topic)
     if (!partition.isTiered && remote !== null && image.leaderEpoch > partition.leaderEpoch) {
       const rules = { ...partition.rules, remote, isDiskless, deletesRemote }
-      partition.configure(rules, { ...partition.log.settings, isTiered: true }, { isEpochOver: true })
+      partition.configure(rules, { ...partition.log.settings, isTiered: true })
       this.#saveRemoteStart(held)
     }
     partition.update(image)

@@ -398,7 +398,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     if (this.#stop.signal.aborted || error instanceof RefusedError) return
     const fields = { topic, partition: index, leader: this.#options.leaderId, error }
     this.#options.logger.warn(
-      'A replica cannot append the records that it fetched; retrying. If this persists, check the disk',
+      'A replica cannot append the records that it fetched; retrying. If this persists, check the disk, and for a tiered topic the object store',
       { event: 'replica.append-failed', ...taskFields('replication'), ...fields },
     )
   }

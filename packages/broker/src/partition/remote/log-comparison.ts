@@ -70,8 +70,8 @@ export class LogComparison implements LogDoubt {
     this.#firstAttemptMs = null
   }
 
-  elected(logEndOffset = this.#partition.log.logEndOffset): void {
-    this.#elected = { logEndOffset, highWatermark: this.#partition.highWatermark }
+  elected(highWatermark = this.#partition.highWatermark): void {
+    this.#elected = { logEndOffset: this.#partition.log.logEndOffset, highWatermark }
     this.#isUnproven = this.#state !== 'verified'
     if (this.#isUnproven) this.doubt()
   }
@@ -98,15 +98,23 @@ export class LogComparison implements LogDoubt {
     if (this.#sharedEndOffset(segments, this.#partition.log.logEndOffset) >= endOffset) this.#state = 'verified'
   }
 
-  /** Called only on the leader. */
-  compare(segments: readonly RemoteSegment[]): Comparison {
-    const comparison = this.#compare(segments)
+  /** Below this offset, a new leader's log has the same leader epochs as the segments. 0 once the leader has taken over the manifest. */
+  sameEpochsEndOffset(segments: readonly RemoteSegment[]): number {
+    return this.#elected === null ? 0 : this.#sharedEndOffset(segments, this.#elected.logEndOffset)
+  }
+
+  /** Called only on the leader. From `differentOffset` on, the records differ although their epochs are equal (record-comparison.ts). */
+  compare(segments: readonly RemoteSegment[], differentOffset: number | null = null): Comparison {
+    const isRepeatedEpoch = differentOffset !== null && differentOffset < this.#partition.log.logEndOffset
+    const comparison: Comparison = isRepeatedEpoch
+      ? { kind: 'conflict', offset: differentOffset }
+      : this.#compareEpochs(segments)
     if (comparison.kind === 'contained') this.#isUnproven = false
     this.#state = comparison.kind === 'manifest ahead' ? 'behind' : 'verified'
     return comparison
   }
 
-  #compare(segments: readonly RemoteSegment[]): Comparison {
+  #compareEpochs(segments: readonly RemoteSegment[]): Comparison {
     const { log } = this.#partition
     const elected = this.#elected
     // The records that this leader has appended are not in the manifest, even if restored metadata gave it an epoch that the manifest

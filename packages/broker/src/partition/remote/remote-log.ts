@@ -27,6 +27,7 @@ import {
 import { LogComparison } from './log-comparison.ts'
 import { ManifestRepair } from './manifest-repair.ts'
 import { type NamedObject, Quarantine } from './quarantine.ts'
+import { firstDifferentOffset } from './record-comparison.ts'
 import { GapError, nameOf, placeOf, RemoteErrors } from './remote-errors.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import { FOLLOWER_AGE_MS_MAX, RemoteReader } from './remote-reader.ts'
@@ -226,8 +227,10 @@ export class RemoteLog implements RemoteRecords {
     // A log that is older than the manifest does not know the current start either.
     const knowsStart = partition.knownStartOffset !== null && log.logEndOffset >= (listed.at(-1)?.endOffset ?? 0)
     if (!knowsStart) listed = await this.#repair.withoutExpired(listed)
+    const endOffset = this.comparison.sameEpochsEndOffset(listed)
+    const differentOffset = await firstDifferentOffset(this, { segments: listed, endOffset })
     this.assertLeads(leaderEpoch)
-    const comparison = this.comparison.compare(listed)
+    const comparison = this.comparison.compare(listed, differentOffset)
     if (stored !== null) this.#assertLatest(stored, leaderEpoch)
     if (comparison.kind === 'manifest ahead' && partition.rules.remote !== null) {
       // The epochs in a missing page are not recorded anywhere else.

@@ -108,8 +108,11 @@ export interface LogDoubt {
   readonly isUnproven: boolean
   /** Marks the log as possibly lacking committed records. */
   doubt(): void
-  /** Called when this replica has become the leader, or its log was truncated after that. `logEndOffset` is the end at the election. */
-  elected(logEndOffset?: number): void
+  /**
+   * Called when this replica has become the leader, or its log was truncated after that. Records below `highWatermark` take precedence over
+   * different records in the manifest. Default: the partition's high watermark.
+   */
+  elected(highWatermark?: number): void
   /** Called when this replica leads in a new epoch. If producers would have to wait, it reads the manifest ahead of them. */
   compareSoon(): void
 }
