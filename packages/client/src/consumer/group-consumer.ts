@@ -300,6 +300,7 @@ export class GroupConsumer {
     await last.leave()
     if (this.#member !== last || this.#hasLeft) return this.#member
     this.#member = new GroupMember(this.#joining)
+    this.#member.partitions.leftBehind = last.partitions.leftBehind
     if (last.partitions.isPaused) this.#member.partitions.pause(null)
     return this.#member
   }

@@ -273,3 +273,46 @@ test('onRevoked does not commit the record of a handler that has called leave', 
   assert.equal(id.committed.length, 2)
   assert.equal(id.offsets.get('g 0'), 2)
 })
+
+test('during leave, consumer.commit() in onRevoked omits the records that onLost has discarded', async () => {
+  const { time, consumer, committed } = await collecting(() => consumer.commit())
+  consumer.pause(places(1))
+  const reading = consumer.forEach(async ({ partition, offset }) => {
+    if (partition === 1 && offset === 2) await time.sleep(15_000)
+  })
+  await time.run(1000)
+  consumer.resume()
+  await time.run(1000)
+  await settled(time, Promise.all([consumer.leave(), reading]), 20_000)
+  assert.deepEqual(Object.fromEntries(committed), { 0: END })
+})
+
+for (const cause of ['the session timeout', 'the processing timeout'] as const) {
+  for (const slowOffset of [0, 2]) {
+    test(`output that is redelivered after ${cause} at offset ${slowOffset} is not committed twice`, async () => {
+      const { time, script, consumer, collected, flush, id } = await collecting(async () => {})
+      consumer.pause(places(1))
+      const delaysMs = [cause === 'the session timeout' ? 10_000 : 30_000]
+      const read = () =>
+        consumer.forEach(async ({ partition, offset }) => {
+          if (offset === slowOffset) await time.sleep(delaysMs.pop() ?? 0)
+          collected.push(`${partition}:${offset}`)
+        })
+      const reading = read().catch(read)
+      await time.run(1000)
+      script.assigned = places(0)
+      if (cause === 'the session timeout') script.heartbeat = 'UNKNOWN_MEMBER_ID'
+      await time.run(40_000)
+      assert.equal(collected.length, slowOffset + 1 + END)
+      const outcome = await settled(time, flush(), 1000).catch(String)
+      assert.deepEqual(id.committed, [])
+      assert.match(String(outcome), /lost "t-0"/)
+
+      await settled(time, consumer.seek(0), 100)
+      await time.run(2000)
+      await settled(time, flush(), 1000)
+      assert.deepEqual([id.committed.length, id.offsets.get('g 0')], [END, END])
+      await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+    })
+  }
+}

@@ -138,6 +138,8 @@ export class Deliveries {
     delivery.hasEnded = true
     this.#current.delete(delivery)
     if (!isExhausted && !this.#reader.callsHandlers) this.#left = owned
+    // The application may hold the output of a record that will be redelivered.
+    if (owned.progress.isLost && delivery.lease.isProcessedLate) this.#partitions.leftBehind ??= owned
     const comesAgain = owned.progress.end(delivery.lease, { isExhausted })
     if (comesAgain) this.#fetcher.putBack(batch)
     owned.release()

@@ -268,11 +268,9 @@ export class GroupMember implements CallHost {
   async #lose(): Promise<void> {
     const lost = this.partitions.all
     this.#tell('lost', lost)
-    this.partitions.leaveBehind(lost)
     this.#commits.lose()
     this.partitions.stop(lost)
-    for (const owned of lost) owned.lose()
-    this.partitions.remove(lost)
+    this.partitions.lose(lost)
     await this.#callbacks.call(this.#options.onLost, () => lost)
   }
 
@@ -343,14 +341,13 @@ export class GroupMember implements CallHost {
     const [lost, revoked] = [going.filter(isLost), going.filter((owned) => !isLost(owned))]
     this.#tell('lost', lost)
     this.#tell('revoked', revoked)
-    await this.#callbacks.call(this.#options.onLost, () => lost.filter((owned) => owned.revoke('lost')))
+    await this.#callbacks.call(this.#options.onLost, () => this.partitions.lose(lost.filter((owned) => owned.revoke())))
     await this.#callbacks.call(this.#options.onRevoked, () => revoked.filter((owned) => owned.revoke()))
     this.#ending.abort(error)
-    for (const owned of going) owned.lose()
+    this.partitions.lose(this.partitions.all)
     await this.#bounded(async () => await this.#running)
     // If the request fails, the group removes the member when its session expires.
     await this.#bounded(async (signal) => await this.#membership.leave({ signal }))
-    this.partitions.remove(going)
     this.deliveries.callers.disable()
     this.#client.parts.delete(this)
     this.#client.connections.closeLane(this.#lane)

@@ -30,7 +30,7 @@ export class OwnedPartition implements GroupPartition {
   #delivery: Holder | null = null
   readonly #released = new Notifier()
   #backoff: AbortController | null = null
-  #notified: 'revoked' | 'lost' | null = null
+  #isNotified = false
 
   constructor({ topic, partition }: GroupPartition, fetcher: Fetcher) {
     this.topic = topic
@@ -118,15 +118,15 @@ export class OwnedPartition implements GroupPartition {
     this.release()
   }
 
-  /** Which of `onRevoked` and `onLost` was called for the partition. */
-  get notified(): 'revoked' | 'lost' | null {
-    return this.#notified
+  /** Whether `onRevoked` or `onLost` was called for the partition. */
+  get isNotified(): boolean {
+    return this.#isNotified
   }
 
   /** Returns false if the application was already notified that the partition is revoked or lost. */
-  revoke(as: 'revoked' | 'lost' = 'revoked'): boolean {
-    if (this.#notified !== null || this.progress.isLost) return false
-    this.#notified = as
+  revoke(): boolean {
+    if (this.#isNotified || this.progress.isLost) return false
+    this.#isNotified = true
     return true
   }
 

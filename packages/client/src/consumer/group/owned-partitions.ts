@@ -123,6 +123,14 @@ export class OwnedPartitions {
     this.leftBehind ??= going.find((owned) => owned.progress.hasUncommittedRecords) ?? null
   }
 
+  /** Removes stopped partitions immediately, so that no caller can commit them any more. Returns them. */
+  lose(lost: readonly OwnedPartition[]): readonly OwnedPartition[] {
+    this.leaveBehind(lost)
+    for (const owned of lost) owned.lose()
+    this.remove(lost)
+    return lost
+  }
+
   remove(gone: readonly OwnedPartition[]): void {
     for (const owned of gone) {
       if (this.get(owned) !== owned) continue

@@ -25,6 +25,8 @@ export class Lease {
   /** Records that are processed out of order: the offsets that were claimed, and the index of the first one that is not processed. */
   readonly claimed: number[] = []
   firstClaimed = 0
+  /** Whether a handler has succeeded after the lease became void. */
+  isProcessedLate = false
 
   constructor(fromOffset: number, { nextOffset, leaderEpoch }: Span) {
     this.fromOffset = fromOffset
@@ -181,7 +183,8 @@ export class PartitionProgress {
 
   /** All records below this offset are processed. */
   processedBelow(lease: Lease, offset: number): void {
-    if (lease.state === 'void') return
+    lease.isProcessedLate = lease.state === 'void'
+    if (lease.isProcessedLate) return
     this.#doneOffset = offset
     this.#leaderEpoch = lease.leaderEpoch
   }

@@ -89,7 +89,6 @@ export class TransactionOffsets {
   /** After a seek, a call commits the new position. Once the call has ended, later records may have moved that. */
   #offsetOf(call: HandlerCall, { given }: SendOffsets): NewOffset | null {
     const { owned, generation } = call.delivery
-    if (given === undefined && owned.notified === 'lost') throw this.#lost(owned)
     if (given === undefined && !call.isRunning && owned.progress.generation !== generation) throw this.#moved(owned)
     return call.offset
   }
@@ -118,15 +117,14 @@ export class TransactionOffsets {
   }
 
   /**
-   * The member keeps a partition until its callback has ended, and the callback may have discarded the output of its records. Only
-   * `onRevoked` knows that it has not.
+   * The member keeps a partition until `onRevoked` has ended, and the callback may have discarded the output of its records. Only
+   * the callback knows that it has not.
    */
   #checkNoneIsDiscarded(): void {
     const { partitions, isInCallback } = this.#options
-    for (const owned of partitions.all) {
-      const mayBeDiscarded = owned.notified === 'lost' || (owned.notified === 'revoked' && !isInCallback())
-      if (mayBeDiscarded && owned.progress.hasUncommittedRecords) throw this.#lost(owned)
-    }
+    if (isInCallback()) return
+    for (const owned of partitions.all)
+      if (owned.isNotified && owned.progress.hasUncommittedRecords) throw this.#lost(owned)
   }
 
   /**
