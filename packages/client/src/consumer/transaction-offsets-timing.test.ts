@@ -316,3 +316,19 @@ for (const cause of ['the session timeout', 'the processing timeout'] as const) 
     })
   }
 }
+
+for (const way of ['a handler', 'a loop'] as const) {
+  test(`onRevoked commits the last record of ${way} that stops without awaiting leave`, async () => {
+    const { time, consumer, id, collected } = await collecting()
+    consumer.pause(places(1))
+    const loop = async (): Promise<void> => {
+      for await (const { offset } of consumer.records()) if (collected.push(`0:${offset}`) === 2) break
+      await consumer.leave()
+    }
+    const handle = async ({ offset }: { offset: number }): Promise<void> => {
+      if (collected.push(`0:${offset}`) === 2) void consumer.leave()
+    }
+    await settled(time, way === 'a loop' ? loop() : consumer.forEach(handle), 20_000)
+    assert.deepEqual([id.committed.length, id.offsets.get('g 0')], [2, 2])
+  })
+}
