@@ -262,16 +262,16 @@ test('the context of a late handler commits no records that onLost has discarded
   assert.match(String(outcome), /lost "t-0"/)
 })
 
-test('onRevoked does not commit the record of a handler that has called leave', async () => {
+test('onRevoked commits the record of a handler that awaits leave', async () => {
   const { time, consumer, id, collected } = await collecting()
   consumer.pause(places(1))
   const reading = consumer.forEach(async ({ partition, offset }) => {
+    collected.push(`${partition}:${offset}`)
     if (offset === 2) await consumer.leave()
-    else collected.push(`${partition}:${offset}`)
   })
   await settled(time, reading, 20_000)
-  assert.equal(id.committed.length, 2)
-  assert.equal(id.offsets.get('g 0'), 2)
+  assert.equal(id.committed.length, 3)
+  assert.equal(id.offsets.get('g 0'), 3)
 })
 
 test('during leave, consumer.commit() in onRevoked omits the records that onLost has discarded', async () => {

@@ -332,8 +332,7 @@ export class GroupMember implements CallHost {
       if (this.#options.autoCommit !== false) await this.#autoCommit(going, signal)
       await this.#commits.underWay
     })
-    // A handler may have called `leave`. The callbacks are not that handler, so they must not commit its record.
-    this.deliveries.callers.enter({ call: null, isExact: true })
+    // If a handler has called `leave`, the callbacks run in its async context, so their commit includes its record.
     await this.#beforeCallbacks()
     // The application still works on a record. Other members get it too.
     const late = new Set(awaited.filter((one) => !one.hasEnded && !one.isBlockedByLeave).map(({ owned }) => owned))
