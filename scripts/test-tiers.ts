@@ -142,7 +142,8 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     },
     // Chromium aborts its requests when a network interface appears, so the test of hosts must not run beside it.
     { name: 'browser, hosts', files: ['tests/compat/console', 'tests/chaos/hosts/hosts'] },
-    { files: ['tests/compat/package'] },
+    // Both install the oldest Node into the same folder.
+    { name: 'package, Node versions', files: within('tests/compat', 'package', 'node-versions') },
     {
       name: 'kills',
       files: [...within('tests/chaos', 'crash/crash', 'secured/secured'), 'tests/compat/transactions/kills'],

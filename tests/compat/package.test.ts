@@ -18,7 +18,7 @@ import { needs } from '../support/debian.ts'
 import { modulesOfStart, UNUSED_OF_NODE } from '../support/loaded-modules.ts'
 import { BUILT_OTTLA, OTTLA, REPOSITORY, run, succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
-import { oldestNode } from './oldest-node.ts'
+import { oldestNode } from './older-nodes.ts'
 
 type Dependencies = Readonly<Record<string, string>>
 

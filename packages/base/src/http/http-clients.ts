@@ -4,7 +4,7 @@
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { carrierOf } from '../network/onread-socket.ts'
+import { carrierOf } from '../network/socket-internals.ts'
 
 export class HttpClients implements Disposable {
   /** Ordered by last use, the most recent last. */

@@ -5,7 +5,7 @@
  */
 import type { Socket } from 'node:net'
 import { openFilesMax, presentOpenFilesMax } from '../process/process-limits.ts'
-import { descriptorOf } from './onread-socket.ts'
+import { descriptorOf } from './socket-internals.ts'
 
 /** The number of descriptors that accepted connections must leave free. */
 const DESCRIPTORS_LEFT = 16

@@ -12,18 +12,14 @@ import { type ConnectOptions, NetworkError, networkError } from './network.ts'
 /** The time between the attempts for two addresses, in ms. */
 const HEAD_START_MS = 250
 
-interface Dialled {
-  readonly socket: Socket
-}
-
 /** `dial` starts connecting to an address. Rejects with NetworkError or the signal's reason, and then leaves no socket open. */
-export async function firstToConnect<T extends Dialled>(
+export async function firstToConnect(
   { host, port, timeoutMs, signal }: ConnectOptions,
-  dial: (address: string) => T,
-): Promise<T> {
+  dial: (address: string) => Socket,
+): Promise<Socket> {
   signal?.throwIfAborted()
   const what = `Cannot connect to ${host}:${port}`
-  const { promise, resolve, reject } = deferred<T>()
+  const { promise, resolve, reject } = deferred<Socket>()
   const failed = (error: Error): void => reject(networkError(what, error))
   const race = new AddressRace(dial, { connected: resolve, failed })
   const abort = (): void => reject(signal?.reason)
@@ -33,7 +29,7 @@ export async function firstToConnect<T extends Dialled>(
   )
   signal?.addEventListener('abort', abort, { once: true })
   addressesOf(host).then((addresses) => race.start(addresses), failed)
-  let first: T | null = null
+  let first: Socket | null = null
   try {
     first = await promise
     return first
@@ -44,15 +40,18 @@ export async function firstToConnect<T extends Dialled>(
   }
 }
 
-class AddressRace<T extends Dialled> {
-  readonly #dial: (address: string) => T
-  readonly #on: { readonly connected: (first: T) => void; readonly failed: (error: Error) => void }
-  readonly #open = new Set<T>()
+class AddressRace {
+  readonly #dial: (address: string) => Socket
+  readonly #on: { readonly connected: (first: Socket) => void; readonly failed: (error: Error) => void }
+  readonly #open = new Set<Socket>()
   #waiting: string[] = []
   #headStart: NodeJS.Timeout | undefined
   #isOver = false
 
-  constructor(dial: (address: string) => T, on: { connected: (first: T) => void; failed: (error: Error) => void }) {
+  constructor(
+    dial: (address: string) => Socket,
+    on: { connected: (first: Socket) => void; failed: (error: Error) => void },
+  ) {
     this.#dial = dial
     this.#on = on
   }
@@ -66,23 +65,23 @@ class AddressRace<T extends Dialled> {
     realTime.clearTimeout(this.#headStart)
     const address = this.#waiting.shift()
     if (address === undefined || this.#isOver) return
-    const dialled = this.#dial(address)
-    this.#open.add(dialled)
-    dialled.socket.once('connect', () => this.#on.connected(dialled))
-    dialled.socket.once('error', (error) => {
-      this.#open.delete(dialled)
+    const socket = this.#dial(address)
+    this.#open.add(socket)
+    socket.once('connect', () => this.#on.connected(socket))
+    socket.once('error', (error) => {
+      this.#open.delete(socket)
       if (this.#waiting.length > 0) this.#next()
       else if (this.#open.size === 0) this.#on.failed(error)
     })
     if (this.#waiting.length > 0) this.#headStart = realTime.setTimeout(() => this.#next(), HEAD_START_MS)
   }
 
-  end(first: T | null): void {
+  end(first: Socket | null): void {
     this.#isOver = true
     realTime.clearTimeout(this.#headStart)
-    for (const dialled of this.#open) {
+    for (const socket of this.#open) {
       // An unused socket may still emit an error, which must not end the process.
-      if (dialled !== first) dialled.socket.on('error', () => {}).destroy()
+      if (socket !== first) socket.on('error', () => {}).destroy()
     }
   }
 }

@@ -1,11 +1,16 @@
-/** A Connection on a Node socket. Owns the socket from `attach` on, and reports its error to `onClose`. */
+/**
+ * A Connection on a connected Node socket: accepted or outgoing, with or without TLS. Owns the socket, and reports its error to `onClose`.
+ *
+ * The socket reads into the network's shared buffer, or into memory that the owner offers. Only two kinds of bytes are allocated and pass
+ * through the socket's stream: those that TLS still decrypts after a pause, and all bytes if the runtime cannot reuse buffers.
+ */
 
 import type { Socket } from 'node:net'
 import { assert } from '../assert.ts'
 import { realTime } from '../time/clock.ts'
 import { type Connection, type ConnectionHandlers, HandshakeError, NetworkError } from './network.ts'
-import { takenBytesOf } from './onread-socket.ts'
-import type { ReadBuffers } from './read-buffers.ts'
+import { type ReadBuffers, Reader } from './read-buffers.ts'
+import { reuseReadBuffers, takenBytesOf } from './socket-internals.ts'
 import { handshakeProblem } from './tls/handshake-problem.ts'
 
 /**
@@ -16,23 +21,28 @@ const LINGER_MS_MAX = 1_000
 /** An ended connection is closed if the kernel has accepted none of its written bytes for this long. */
 const UNSENT_MS_MAX = 10_000
 
+export interface ConnectionOnSocketOptions {
+  /** Null if each read allocates its memory. */
+  readonly buffers: ReadBuffers | null
+  /** The TCP socket below a TLS socket. */
+  readonly carrier?: Socket
+}
+
 export class ConnectionOnSocket implements Connection {
-  remoteAddress = ''
-  remotePort = 0
+  readonly remoteAddress: string
+  readonly remotePort: number
   handlers: ConnectionHandlers = UNOWNED
-  /** A close callback for the network that created the connection. */
-  onceClosed: (() => void) | null = null
-  #socket!: Socket
+  readonly #socket: Socket
   /** The TCP socket: `#socket` itself, or the socket below TLS. */
-  #carrier!: Socket
+  readonly #carrier: Socket
+  #reader: Reader | null = null
   #error: Error | null = null
   #isEnding = false
-  /** `received` returns this to Node's `onread`. Otherwise Node would continue with bytes that the kernel already has. */
   #isPaused = false
   /** Set if the peer has closed its direction while this connection is paused. */
   #closeOnResume: (() => void) | null = null
 
-  attach(socket: Socket, readsByEvents: boolean, carrier = socket): void {
+  constructor(socket: Socket, { buffers, carrier = socket }: ConnectionOnSocketOptions) {
     this.#socket = socket
     this.#carrier = carrier
     // Read them now, because Node forgets them when the connection closes.
@@ -42,11 +52,18 @@ export class ConnectionOnSocket implements Connection {
       this.#error = connectionError(`Connection to ${this.#peer()}`, error)
     })
     socket.on('close', () => {
-      this.onceClosed?.()
+      this.#reader?.release()
       assert(this.handlers !== UNOWNED, `The connection to ${this.#peer()} has no handlers`)
       this.handlers.onClose(this.#error)
     })
-    if (readsByEvents) socket.on('data', (bytes: Buffer) => this.received(bytes))
+    socket.on('data', (bytes: Buffer) => this.#deliver(bytes))
+    if (buffers === null) return
+    // TLS delivers one record of at most 16 KiB at a time, so it has no use for large reads.
+    if (carrier === socket) this.#reader = new Reader(buffers)
+    reuseReadBuffers(socket, {
+      nextBuffer: () => this.#nextBuffer(buffers),
+      onRead: (length, buffer) => this.#onRead(buffer.subarray(0, length)),
+    })
   }
 
   /**
@@ -67,19 +84,27 @@ export class ConnectionOnSocket implements Connection {
   }
 
   /**
-   * Returns the buffer for the next read. An owner that offers its own memory must copy data that is read elsewhere, so it gets the small
-   * buffer as a fallback.
+   * An owner that offers its own memory must copy what is read elsewhere, so its other reads are small. Its offer is not used while the
+   * stream holds earlier bytes, because the owner will copy those to the same place.
    */
-  nextBuffer({ large, small }: ReadBuffers): Buffer {
+  #nextBuffer({ small }: ReadBuffers): Buffer {
     const { handlers } = this
-    return handlers.readInto === undefined ? large : (handlers.readInto() ?? small)
+    if (handlers.readInto === undefined) return this.#reader?.buffer ?? small
+    return this.#socket.readableLength > 0 ? small : (handlers.readInto() ?? small)
   }
 
-  /** Returns whether Node should continue to read. */
-  received(bytes: Buffer): boolean {
-    if (this.#isEnding) return true
-    this.handlers.onData(bytes)
+  /** Returns whether Node should continue to read. Otherwise it would, even after a pause, while the kernel has more bytes. */
+  #onRead(bytes: Buffer): boolean {
+    const socket = this.#socket
+    if (this.handlers.readInto === undefined) this.#reader?.hasRead(bytes.length)
+    // The stream emits these bytes in order after `resume`, and before the end of the connection.
+    if (this.#isPaused || socket.readableLength > 0) socket.push(Buffer.from(bytes))
+    else this.#deliver(bytes)
     return !this.#isPaused
+  }
+
+  #deliver(bytes: Buffer): void {
+    if (!this.#isEnding) this.handlers.onData(bytes)
   }
 
   write(parts: readonly Uint8Array[], written?: () => void): void {

@@ -4,14 +4,15 @@ import { once } from 'node:events'
 import net from 'node:net'
 import { describe, test } from 'node:test'
 import { deferred } from '../deferred.ts'
-import { networkContract } from '../testing/network-contract.ts'
+import { networkContract, reusedMemoryContract } from '../testing/network-contract.ts'
 import type { Connection, NetworkError } from './network.ts'
 import { NodeNetwork } from './node-network.ts'
-import { withReusedBuffer } from './onread-socket.ts'
+import { reuseReadBuffers } from './socket-internals.ts'
 
 networkContract('NodeNetwork with a reused read buffer', () => new NodeNetwork())
 networkContract('NodeNetwork with a read buffer of 1,000 bytes', () => new NodeNetwork({ readBufferBytes: 1_000 }))
 networkContract('NodeNetwork with data events', () => new NodeNetwork({ reuseReadBuffer: false }))
+reusedMemoryContract('NodeNetwork', () => new NodeNetwork())
 
 /** Listens, connects a plain Node socket, and passes both ends to the test. */
 async function withPlainClient(
@@ -38,25 +39,9 @@ async function withPlainClient(
 }
 
 describe('NodeNetwork', () => {
-  test('this Node lets accepted sockets read into a reused buffer', async () => {
-    const taken = deferred<net.Socket | null>()
-    const server = net.createServer({ pauseOnConnect: true }, (accepted) => {
-      taken.resolve(withReusedBuffer(accepted, { buffer: Buffer.alloc(10), callback: () => true }))
-    })
-    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-    const client = net.connect((server.address() as net.AddressInfo).port, '127.0.0.1')
-    const socket = await taken.promise
-    assert.notEqual(socket, null)
-    socket?.destroy()
-    client.destroy()
-    const closed = deferred<void>()
-    server.close(() => closed.resolve())
-    await closed.promise
-  })
-
   test('a socket without the needed internals stays unchanged', () => {
     const socket = new net.Socket()
-    assert.equal(withReusedBuffer(socket, { buffer: Buffer.alloc(10), callback: () => true }), null)
+    reuseReadBuffers(socket, { nextBuffer: () => assert.fail('The buffer is not needed'), onRead: () => true })
     assert.equal(socket.destroyed, false)
     socket.destroy()
   })

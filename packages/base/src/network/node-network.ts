@@ -1,6 +1,6 @@
 /**
- * The Network on TCP. Owns one read buffer that all its connections share (read-buffers.ts). The kernel fills it, `onData` is called,
- * and the next read of any connection overwrites it.
+ * The Network on TCP. Owns one read buffer that all its connections share (read-buffers.ts). The kernel or TLS fills it, `onData` is
+ * called, and the next read of any connection overwrites it.
  *
  * When the peer closes its direction, this side closes too, as Kafka does. Bytes that were written before are still sent, later
  * writes are dropped. If many peers close at the same time, only some connections are closed in each turn of the event loop. A
@@ -26,9 +26,7 @@ import {
   networkError,
 } from './network.ts'
 import { ConnectionOnSocket } from './node-connection.ts'
-import { withReusedBuffer } from './onread-socket.ts'
-import { ReadBuffers, Reader } from './read-buffers.ts'
-import type { ClientTls } from './tls/tls-settings.ts'
+import { ReadBuffers } from './read-buffers.ts'
 
 const READ_BUFFER_BYTES_DEFAULT = 512 * 1024
 
@@ -71,9 +69,8 @@ export class NodeNetwork implements Network {
 
   async listen(options: ListenOptions): Promise<Listening> {
     const { host, port, accept, failed, tls } = options
-    const handshakeMsMax = this.#handshakeMsMax
-    const acceptor =
-      tls === undefined ? null : new (await import('./tls/tls-server.ts')).TlsAcceptor(tls, { handshakeMsMax })
+    const shared = { handshakeMsMax: this.#handshakeMsMax, buffers: this.#readBuffers }
+    const acceptor = tls === undefined ? null : new (await import('./tls/tls-server.ts')).TlsAcceptor(tls, shared)
     const wanted = { pauseOnConnect: true, noDelay: true, keepAlive: true, allowHalfOpen: true }
     const descriptors = new FreeDescriptors(this.#filesMax)
     const server = net.createServer(wanted, (socket) => {
@@ -94,52 +91,24 @@ export class NodeNetwork implements Network {
   }
 
   async connect(options: ConnectOptions): Promise<Connection> {
-    if (options.tls !== undefined) return await connectWithTls(options, options.tls)
-    const { socket, connection, isReadByEvents } = await firstToConnect(options, (host) => {
-      const connection = new ConnectionOnSocket()
-      const buffers = this.#readBuffers
-      const onread = buffers && {
-        // Node asks for the next buffer after each read.
-        buffer: () => connection.nextBuffer(buffers),
-        callback: (length: number, buffer: Uint8Array) => connection.received((buffer as Buffer).subarray(0, length)),
-      }
-      const socket = net.connect({
-        host,
-        port: options.port,
-        noDelay: true,
-        keepAlive: true,
-        keepAliveInitialDelay: KEEP_ALIVE_MS,
-        ...(onread && { onread }),
-      })
-      return { socket, connection, isReadByEvents: onread === null }
-    })
-    connection.attach(socket, isReadByEvents)
+    const { port, tls, timeoutMs } = options
+    const tlsClient = tls && (await import('./tls/tls-client.ts'))
+    const startMs = realTime.performance.now()
+    const carrier = await firstToConnect(options, (host) =>
+      net.connect({ host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }),
+    )
+    const leftMs = Math.max(1, timeoutMs - (realTime.performance.now() - startMs))
+    const socket = tlsClient ? await tlsClient.securedSocket(carrier, { ...options, tls, timeoutMs: leftMs }) : carrier
+    const connection = new ConnectionOnSocket(socket, { buffers: this.#readBuffers, carrier })
     connection.start()
     return connection
   }
 
   #accepted(socket: net.Socket): ConnectionOnSocket {
-    const connection = new ConnectionOnSocket()
-    const reading =
-      this.#readBuffers === null ? null : withReusedBuffer(socket, this.#onread(connection, this.#readBuffers))
-    connection.attach(reading ?? socket, reading === null)
+    const connection = new ConnectionOnSocket(socket, { buffers: this.#readBuffers })
     // Node itself would close all connections of one turn at once.
-    connection.closeAfterPeer(() => this.#closings.add(() => (reading ?? socket).end()))
+    connection.closeAfterPeer(() => this.#closings.add(() => socket.end()))
     return connection
-  }
-
-  #onread(connection: ConnectionOnSocket, buffers: ReadBuffers): net.OnReadOpts {
-    const reader = new Reader(buffers)
-    connection.onceClosed = () => reader.release()
-    return {
-      // Node asks for the next buffer after each read.
-      buffer: () => reader.buffer,
-      callback: (length) => {
-        const bytes = reader.buffer.subarray(0, length)
-        reader.hasRead(length)
-        return connection.received(bytes)
-      },
-    }
   }
 }
 
@@ -147,21 +116,6 @@ export class NodeNetwork implements Network {
 function dropLeft(connection: Connection): void {
   connection.handlers = { onData: () => {}, onClose: () => {} }
   connection.destroy()
-}
-
-async function connectWithTls(options: ConnectOptions, tls: ClientTls): Promise<Connection> {
-  const { port, timeoutMs } = options
-  const { securedSocket } = await import('./tls/tls-client.ts')
-  const startMs = realTime.performance.now()
-  const { socket } = await firstToConnect(options, (host) => ({
-    socket: net.connect({ host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }),
-  }))
-  const leftMs = Math.max(1, timeoutMs - (realTime.performance.now() - startMs))
-  const secured = await securedSocket(socket, { ...options, tls, timeoutMs: leftMs })
-  const connection = new ConnectionOnSocket()
-  connection.attach(secured, true, socket)
-  connection.start()
-  return connection
 }
 
 async function started(server: net.Server, { host, port }: { host: string; port: number }): Promise<void> {

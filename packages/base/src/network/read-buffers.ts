@@ -1,5 +1,5 @@
 /**
- * Decides how many bytes an accepted connection may read at once. All reads share one buffer, so the read size costs no memory here. But
+ * Decides how many bytes a connection may read at once. All reads share one buffer, so the read size costs no memory here. But
  * the owner of a connection may have to buffer a read while it lacks memory for the whole request, and pauses the connection only after
  * that read. If thousands of clients send at the same moment, the read size determines the memory that the process needs.
  *

@@ -355,3 +355,52 @@ async function roundTrips(from: Peer, to: Peer): Promise<void> {
 function isError(code: string): (error: NetworkError) => boolean {
   return (error) => error.name === 'NetworkError' && error.code === code
 }
+
+/** The tests for a network that allocates no memory for reads. They fail if Node changes the internals that this needs. */
+export function reusedMemoryContract(name: string, makeNetwork: () => Network): void {
+  const big = Buffer.alloc(2_000_000, 'abcdefg')
+
+  test(`${name}: accepted and outgoing connections read into one buffer`, () =>
+    joined(makeNetwork(), async ({ client, server }) => {
+      const memories = new Set<ArrayBufferLike>()
+      for (const peer of [client, server]) {
+        const { onData } = peer.connection.handlers
+        peer.connection.handlers.onData = (bytes) => {
+          memories.add(bytes.buffer)
+          onData(bytes)
+        }
+        void peer.write(big)
+      }
+      await Promise.all([client.reads(big.length), server.reads(big.length)])
+      assert.ok(client.received.equals(big) && server.received.equals(big))
+      assert.equal(memories.size, 1)
+    }))
+
+  test(`${name}: a reader that offers its memory and pauses receives all bytes in order, some of them in place`, () =>
+    joined(makeNetwork(), async ({ client, server }) => {
+      const memory = Buffer.alloc(big.length)
+      const { connection } = client
+      const { onData } = connection.handlers
+      let [have, reads, inPlace] = [0, 0, 0]
+      let isPaused = false
+      connection.handlers.readInto = () => (have === big.length ? null : memory.subarray(have, have + 10_000))
+      connection.handlers.onData = (bytes) => {
+        assert.equal(isPaused, false)
+        if (bytes.buffer === memory.buffer) inPlace++
+        else bytes.copy(memory, have)
+        have += bytes.length
+        onData(bytes)
+        if (++reads % 11 !== 0) return
+        isPaused = true
+        connection.pause()
+        setImmediate(() => {
+          isPaused = false
+          connection.resume()
+        })
+      }
+      void server.write(big)
+      await client.reads(big.length)
+      assert.ok(memory.equals(big))
+      assert.ok(inPlace > 0)
+    }))
+}

@@ -11,22 +11,30 @@ import { assert } from '../../assert.ts'
 import { realTime } from '../../time/clock.ts'
 import { type Connection, type ConnectionHandlers, HandshakeError, NetworkError } from '../network.ts'
 import { ConnectionOnSocket, plainAddress } from '../node-connection.ts'
-import { carrierOf } from '../onread-socket.ts'
+import type { ReadBuffers } from '../read-buffers.ts'
+import { carrierOf } from '../socket-internals.ts'
 import { handshakeProblem } from './handshake-problem.ts'
 import { HandshakeQueue } from './handshake-queue.ts'
 import { contextOptions } from './secure-context.ts'
 import type { ServerTls } from './tls-settings.ts'
 
+interface TlsAcceptorOptions {
+  readonly handshakeMsMax: number
+  readonly buffers: ReadBuffers | null
+}
+
 export class TlsAcceptor {
   readonly #settings: () => ServerTls
   readonly #handshakeMsMax: number
+  readonly #buffers: ReadBuffers | null
   readonly #handshakes: HandshakeQueue
   readonly #waiting = new Map<Socket, TlsConnection>()
   #current: { readonly settings: ServerTls; readonly server: Server } | null = null
 
-  constructor(settings: () => ServerTls, { handshakeMsMax }: { readonly handshakeMsMax: number }) {
+  constructor(settings: () => ServerTls, { handshakeMsMax, buffers }: TlsAcceptorOptions) {
     this.#settings = settings
     this.#handshakeMsMax = handshakeMsMax
+    this.#buffers = buffers
     this.#handshakes = new HandshakeQueue({ idleTimeoutMs: handshakeMsMax })
     this.#server()
   }
@@ -65,7 +73,7 @@ export class TlsAcceptor {
       // `authorized` is also false if the client has no certificate.
       const isUnknown = !socket.authorized && socket.getPeerX509Certificate() !== undefined
       if (settings.clientCertificate !== 'none' && isUnknown) this.#fail(connection, { socket, error: null })
-      else connection?.secured(socket)
+      else connection?.secured(socket, this.#buffers)
     })
     server.on('tlsClientError', (error, socket) => this.#fail(this.#take(socket), { socket, error }))
     return server
@@ -161,12 +169,12 @@ export class TlsConnection implements Connection {
     this.handlers.onClose(null)
   }
 
-  secured(socket: TLSSocket): void {
-    const secured = new ConnectionOnSocket()
-    secured.handlers = this.handlers
-    // Otherwise it would read as soon as it is attached.
+  secured(socket: TLSSocket, buffers: ReadBuffers | null): void {
+    // Otherwise it would read as soon as it has a listener.
     socket.pause()
-    secured.attach(socket, true, this.#accepted)
+    const secured = new ConnectionOnSocket(socket, { buffers, carrier: this.#accepted })
+    secured.handlers = this.handlers
+    if (this.#isPaused) secured.pause()
     secured.closeAfterPeer(() => socket.end())
     this.#secured = secured
     this.handlers.onSecured?.(socket.getPeerX509Certificate()?.raw ?? null)

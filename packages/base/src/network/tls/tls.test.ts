@@ -4,7 +4,7 @@ import net from 'node:net'
 import { test } from 'node:test'
 import { deferred } from '../../deferred.ts'
 import { selfSigned, testClientTls, testServerTls } from '../../testing/certificates.ts'
-import { networkContract } from '../../testing/network-contract.ts'
+import { networkContract, reusedMemoryContract } from '../../testing/network-contract.ts'
 import { type Connection, type ConnectOptions, HandshakeError, type Network, NetworkError } from '../network.ts'
 import { NodeNetwork } from '../node-network.ts'
 import type { ClientTls, ServerTls } from './tls-settings.ts'
@@ -14,8 +14,7 @@ const known = selfSigned('known')
 const stranger = selfSigned('stranger')
 
 /** A network on which every connection uses TLS. */
-function securedNetwork(): Network {
-  const network = new NodeNetwork()
+function securedNetwork(network = new NodeNetwork()): Network {
   const [atServer, atClient] = [testServerTls(server), testClientTls(server)]
   return {
     listen: (options) => network.listen({ ...options, tls: () => atServer }),
@@ -24,6 +23,10 @@ function securedNetwork(): Network {
 }
 
 networkContract('NodeNetwork with TLS', securedNetwork)
+networkContract('NodeNetwork with TLS and data events', () =>
+  securedNetwork(new NodeNetwork({ reuseReadBuffer: false })),
+)
+reusedMemoryContract('NodeNetwork with TLS', securedNetwork)
 
 interface Ends {
   readonly port: number

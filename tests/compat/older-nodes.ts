@@ -1,6 +1,6 @@
 /**
- * Installs the oldest Node version that package.json supports. It comes from npm, like the repository's own Node, but only on demand,
- * because it is as large as all other dependencies together.
+ * Installs older Node versions that package.json supports. They come from npm, like the repository's own Node, but only on demand, because
+ * each is as large as all other dependencies together.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,10 +8,14 @@ import { REPOSITORY, run, succeed } from '../support/processes.ts'
 
 const INSTALL_MS_MAX = 300_000
 
-/** Returns null if npm cannot install it, for example without a network. Throws instead if CI=true. */
-export async function oldestNode(): Promise<string | null> {
+/** Installs the oldest supported version. See `nodeOf`. */
+export function oldestNode(): Promise<string | null> {
   const { engines } = JSON.parse(readFileSync(join(REPOSITORY, 'package.json'), 'utf8'))
-  const version = `${/\d+\.\d+/.exec(engines.node)![0]}.0`
+  return nodeOf(`${/\d+\.\d+/.exec(engines.node)![0]}.0`)
+}
+
+/** Returns the path of the binary, or null if npm cannot install it, for example without a network. Throws instead if CI=true. */
+export async function nodeOf(version: string): Promise<string | null> {
   const platform = `${process.platform}-${process.arch}`
   const name = platform === 'darwin-arm64' ? `node-bin-${platform}` : `node-${platform}`
   const folder = join(REPOSITORY, 'node_modules/.cache', `node-${version}`)

@@ -1,0 +1,64 @@
+/**
+ * The only file that uses internals of Node's sockets. Each function has a fallback for a runtime that lacks them.
+ * tests/compat/node-versions.test.ts checks that every supported Node version has them.
+ */
+import type { Socket } from 'node:net'
+
+interface Internals {
+  [key: symbol]: unknown
+  _handle: {
+    useUserBuffer?: unknown
+    fd?: unknown
+    bytesWritten?: unknown
+    writeQueueSize?: unknown
+  } | null
+}
+
+export interface ReusedReads {
+  /** Returns the buffer for the next read. Called once at the start, and after each read. */
+  readonly nextBuffer: () => Buffer
+  /** Called when `length` bytes were read to the start of `buffer`. Returns whether the socket continues to read. */
+  readonly onRead: (length: number, buffer: Buffer) => boolean
+}
+
+/** Returns the socket's file descriptor, or null if Node does not expose it. */
+export function descriptorOf(socket: Socket): number | null {
+  const number = (socket as unknown as Internals)._handle?.fd
+  return typeof number === 'number' && number >= 0 ? number : null
+}
+
+/** Returns the accepted TCP socket that underlies a TLS socket, or the socket itself if there is none. */
+export function carrierOf(socket: Socket): Socket {
+  return (socket as unknown as { readonly _parent?: Socket | null })._parent ?? socket
+}
+
+/**
+ * Returns the number of bytes that the kernel has accepted from the socket. If Node does not expose partial writes, only complete writes
+ * are counted.
+ */
+export function takenBytesOf(socket: Socket): number {
+  const { bytesWritten, writeQueueSize } = (socket as unknown as Internals)._handle ?? {}
+  if (typeof bytesWritten === 'number' && typeof writeQueueSize === 'number') return bytesWritten - writeQueueSize
+  return socket.bytesWritten - socket.writableLength
+}
+
+/**
+ * Makes a connected socket read into the caller's buffers. With `'data'` events, each read allocates a Buffer, and V8 collects its whole
+ * heap after about 60 MB of them, which doubles or triples the CPU time for each byte.
+ *
+ * This is Node's `onread` option, which Node accepts neither for accepted sockets nor for TLS on an existing socket. So this function sets
+ * the three fields that the option would set. If they are missing, the socket is unchanged, and continues to emit `'data'` events.
+ */
+export function reuseReadBuffers(socket: Socket, { nextBuffer, onRead }: ReusedReads): void {
+  const internals = socket as unknown as Internals
+  const handle = internals._handle
+  const symbols = Object.getOwnPropertySymbols(socket)
+  const [buffer, callback, generator] = ['kBuffer', 'kBufferCb', 'kBufferGen'].map((name) =>
+    symbols.find(({ description }) => description === name),
+  )
+  if (!buffer || !callback || !generator || typeof handle?.useUserBuffer !== 'function') return
+  internals[buffer] = nextBuffer()
+  internals[callback] = onRead
+  internals[generator] = nextBuffer
+  handle.useUserBuffer(internals[buffer])
+}

@@ -1,0 +1,27 @@
+/**
+ * Runs the tests of the network on each older Node release line that the package supports, because the network uses internals of Node
+ * (packages/base/src/network/socket-internals.ts). The unit tests cover the repository's own Node.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { REPOSITORY, run } from '../support/processes.ts'
+import { nodeOf, oldestNode } from './older-nodes.ts'
+
+const FILES = ['packages/base/src/network/node-network.test.ts', 'packages/base/src/network/tls/tls.test.ts']
+
+for (const [name, findNode] of [
+  ['the oldest supported Node', oldestNode],
+  ['Node 24', () => nodeOf('24.24.0')],
+] as const) {
+  test(`all kinds of sockets read into reused memory on ${name}`, async (t) => {
+    const node = await findNode()
+    if (node === null) return t.skip(`npm cannot install ${name}`)
+    for (const file of FILES) {
+      const args = ['--experimental-strip-types', '--test-reporter=tap', file]
+      // With the test runner's variable, the child would report in a binary format.
+      const { exitCode, output } = await run(node, args, { cwd: REPOSITORY, env: { NODE_TEST_CONTEXT: '' } })
+      assert.equal(exitCode, 0, output.toString())
+      assert.match(output.toString(), /^ok .* read into one buffer$/m)
+    }
+  })
+}
