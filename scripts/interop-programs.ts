@@ -31,6 +31,13 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [KAFKA],
   },
   {
+    name: 'avro-oracle',
+    path: 'compat/schema-oracles/avro.ts',
+    usage: '[--pairs 10000] [--seed TEXT]',
+    summary: 'Compares the validity, text and compatibility of random Avro schemas with Apache Avro’s Java library',
+    needs: [KAFKA],
+  },
+  {
     name: 'crash',
     path: 'chaos/crash/main.ts',
     usage:

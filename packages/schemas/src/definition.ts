@@ -14,6 +14,11 @@ export class InvalidSchemaError extends Error {
   override readonly name = 'InvalidSchemaError'
 }
 
+export interface ParseOptions {
+  /** Whether the schema is already registered. Its Avro defaults are then not validated, because other registries accept invalid ones. */
+  readonly isStored?: boolean
+}
+
 export interface Finding {
   /** A stable code, such as `TYPE_MISMATCH`. */
   readonly rule: string

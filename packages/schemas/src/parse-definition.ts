@@ -1,26 +1,35 @@
 /** The entry point for a schema registry. Clients and starting brokers do not load it. */
-import { InvalidSchemaError, type ReferencedSchema, type SchemaDefinition, type SchemaType } from './definition.ts'
-
-export {
-  type CompatibilityOptions,
-  type Finding,
+import { parseAvroDefinition } from './avro-definition/avro-definition.ts'
+import {
   InvalidSchemaError,
+  type ParseOptions,
   type ReferencedSchema,
   type SchemaDefinition,
   type SchemaType,
 } from './definition.ts'
 
-type Parse = (text: string, references: readonly ReferencedSchema[]) => SchemaDefinition
+export {
+  type CompatibilityOptions,
+  type Finding,
+  InvalidSchemaError,
+  type ParseOptions,
+  type ReferencedSchema,
+  type SchemaDefinition,
+  type SchemaType,
+} from './definition.ts'
 
-const PARSERS: Readonly<Partial<Record<SchemaType, Parse>>> = {}
+type Parse = (text: string, references: readonly ReferencedSchema[], options: ParseOptions) => SchemaDefinition
+
+const PARSERS: Readonly<Partial<Record<SchemaType, Parse>>> = { AVRO: parseAvroDefinition }
 
 /** Throws InvalidSchemaError if the schema or one of its references is invalid or exceeds a bound. */
 export function parseDefinition(
   type: SchemaType,
   text: string,
   references: readonly ReferencedSchema[] = [],
+  options: ParseOptions = {},
 ): SchemaDefinition {
   const parse = PARSERS[type]
   if (parse === undefined) throw new InvalidSchemaError(`The schema type ${type} is not supported`)
-  return parse(text, references)
+  return parse(text, references, options)
 }

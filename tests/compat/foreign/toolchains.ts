@@ -69,6 +69,13 @@ export async function jvmProgram(className: string, steps: Step[], kafkaVersion 
   return ['java', ...QUICK_JVM, '-cp', `${join(place, 'classes')}:${join(libraries, '*')}`, className]
 }
 
+/** A single-file Java program whose libraries are listed in the `pom.xml` of its folder. */
+export async function mavenProgram(folder: string, file: string, steps: Step[]): Promise<Command> {
+  const place = copied(folder)
+  await build(['mvn', '-q', '-B', 'dependency:copy-dependencies', '-DoutputDirectory=lib'], place, steps)
+  return ['java', ...QUICK_JVM, '-cp', join(place, 'lib', '*'), join(place, file)]
+}
+
 /** An npm package that is built on this machine, for the machine's own Node. */
 export async function npmProgram(folder: string, file: string, options: { steps: Step[]; env: Env }): Promise<Command> {
   const place = copied(folder)

@@ -1,0 +1,97 @@
+/** An Avro schema as it was declared, with the docs and properties that the types of the encoder and decoder (`../avro`) omit. */
+import { shortened } from '../bounded-work.ts'
+import { InvalidSchemaError } from '../definition.ts'
+import type { JsonObject, JsonValue } from '../json-tree.ts'
+
+export const PRIMITIVES = ['null', 'boolean', 'int', 'long', 'float', 'double', 'bytes', 'string'] as const
+
+export interface Name {
+  readonly simple: string
+  /** Empty for the null namespace. */
+  readonly namespace: string
+  readonly full: string
+}
+
+export interface Primitive {
+  readonly kind: (typeof PRIMITIVES)[number]
+  readonly properties: JsonObject
+}
+
+export interface Collection {
+  readonly kind: 'array' | 'map'
+  readonly element: TypeUse
+  readonly properties: JsonObject
+}
+
+export interface Union {
+  readonly kind: 'union'
+  readonly branches: readonly TypeUse[]
+}
+
+export interface Declaration {
+  readonly name: Name
+  readonly aliases: readonly Name[]
+  readonly doc: string | undefined
+  readonly properties: JsonObject
+}
+
+export interface Fixed extends Declaration {
+  readonly kind: 'fixed'
+  readonly size: number
+}
+
+export interface Enum extends Declaration {
+  readonly kind: 'enum'
+  readonly symbols: ReadonlySet<string>
+  readonly default: string | undefined
+}
+
+export interface AvroRecord extends Declaration {
+  readonly kind: 'record'
+  readonly isError: boolean
+  readonly fields: ReadonlyMap<string, Field>
+}
+
+export interface Field {
+  readonly name: string
+  readonly type: TypeUse
+  readonly doc: string | undefined
+  readonly default: JsonValue | undefined
+  readonly order: string
+  readonly aliases: readonly string[]
+  readonly properties: JsonObject
+}
+
+/** The use of a named type by its name. */
+export interface Reference {
+  readonly kind: 'reference'
+  readonly name: Name
+  /** Whether the declaration was incomplete or still to come at this place. */
+  readonly isForward: boolean
+  /** Null only while the schema is being parsed. */
+  target: Named | null
+}
+
+export type Named = Fixed | Enum | AvroRecord
+export type DeclaredType = Primitive | Collection | Union | Named
+export type TypeUse = DeclaredType | Reference
+
+export function resolve(type: TypeUse): DeclaredType {
+  return type.kind === 'reference' ? type.target! : type
+}
+
+export function isPrimitive(name: string): name is Primitive['kind'] {
+  return (PRIMITIVES as readonly string[]).includes(name)
+}
+
+/** Names a type in a message. */
+export function describe(use: TypeUse): string {
+  const type = resolve(use)
+  if (type.kind !== 'union') return 'name' in type ? `${type.kind} ${shortened(type.name.full)}` : type.kind
+  return `[${shortened(type.branches.slice(0, 10).map(describe).join(', '))}]`
+}
+
+/** `path` is the name of a type, followed by field names. */
+export function invalidAvro(path: string, reason: string): InvalidSchemaError {
+  return new InvalidSchemaError(`Invalid Avro schema${path === '' ? '' : ` at ${path}`}: ${reason}`)
+}
