@@ -199,6 +199,13 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [KAFKA],
   },
   {
+    name: 'protoc',
+    path: 'compat/schemas/protoc.ts',
+    usage: '[--count 2000] [--seed TEXT] [--show] [IMPORT_ROOT…]',
+    summary: 'Compares the registry’s Protobuf compiler with protoc',
+    needs: [VENV, 'PyPI'],
+  },
+  {
     name: 'queues-bullmq',
     path: 'compat/queues/beside-bullmq.ts',
     usage: '[--seconds 4] [--jobs 200000] [--concurrency 1,50] [--handler-ms 0]',

@@ -7,6 +7,7 @@ import {
   type SchemaDefinition,
   type SchemaType,
 } from './definition.ts'
+import { ProtobufDefinition } from './protobuf/protobuf-definition.ts'
 
 export {
   type CompatibilityOptions,
@@ -20,7 +21,10 @@ export {
 
 type Parse = (text: string, references: readonly ReferencedSchema[], options: ParseOptions) => SchemaDefinition
 
-const PARSERS: Readonly<Partial<Record<SchemaType, Parse>>> = { AVRO: parseAvroDefinition }
+const PARSERS: Readonly<Partial<Record<SchemaType, Parse>>> = {
+  PROTOBUF: (text, references) => new ProtobufDefinition(text, references),
+  AVRO: parseAvroDefinition,
+}
 
 /** Throws InvalidSchemaError if the schema or one of its references is invalid or exceeds a bound. */
 export function parseDefinition(

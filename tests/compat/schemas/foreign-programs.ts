@@ -3,11 +3,11 @@
  * foreign/schemaregistry/).
  */
 
+import { parseDefinition } from '@ottla/schemas/definition'
 import { succeed } from '../../support/processes.ts'
 import type { Step } from '../../support/transcript.ts'
 import { npmProgram, pythonProgram } from '../foreign/toolchains.ts'
 import type { SchemaCase } from './cases.ts'
-import { descriptorOf } from './proto-text.ts'
 
 /** In hexadecimal digits. */
 export interface RecordedBytes {
@@ -40,7 +40,8 @@ export async function runForeign(
   { write, read }: ForeignWork,
 ): Promise<ForeignResult> {
   const flat = <T extends { readonly of: SchemaCase }>({ of, ...rest }: T): object => {
-    const descriptor = of.type === 'PROTOBUF' ? { descriptor: descriptorOf(of.schema) } : {}
+    const descriptor =
+      of.type === 'PROTOBUF' ? { descriptor: parseDefinition('PROTOBUF', of.schema).format('serialized') } : {}
     return { ...of, ...descriptor, ...rest }
   }
   const input = JSON.stringify({ write: write.map(flat), read: read.map(flat) })

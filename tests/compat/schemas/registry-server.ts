@@ -1,7 +1,7 @@
 /** A local schema registry for third-party serializers: the fake from the client's tests, served over HTTP. */
 import { type HttpAnswer, type HttpRequest, HttpServer } from '@ottla/base/http'
 import type { FakeRegistry, FakeSchema } from '@ottla/client/testing/fake-registry.ts'
-import { descriptorOf, protoText } from './proto-text.ts'
+import { parseDefinition } from '@ottla/schemas/definition'
 
 const BODY_BYTES_MAX = 100_000
 
@@ -14,7 +14,9 @@ async function answerOf(registry: FakeRegistry, request: HttpRequest): Promise<H
   const body = request.method === 'POST' ? String(await request.body(BODY_BYTES_MAX)) : undefined
   const { status, body: answer } = await registry.answer(request.method, url.pathname, body && asText(body))
   const isDescriptor = url.searchParams.get('format') === 'serialized' && 'schema' in answer
-  const told = isDescriptor ? { ...answer, schema: descriptorOf(String(answer.schema)) } : answer
+  const told = isDescriptor
+    ? { ...answer, schema: parseDefinition('PROTOBUF', String(answer.schema)).format('serialized') }
+    : answer
   return { status, contentType: 'application/json', body: JSON.stringify(told) }
 }
 
@@ -22,5 +24,5 @@ async function answerOf(registry: FakeRegistry, request: HttpRequest): Promise<H
 function asText(body: string): string {
   const given = JSON.parse(body) as FakeSchema
   const isDescriptor = given.schemaType === 'PROTOBUF' && !given.schema.includes('syntax')
-  return isDescriptor ? JSON.stringify({ ...given, schema: protoText(given.schema) }) : body
+  return isDescriptor ? JSON.stringify({ ...given, schema: parseDefinition('PROTOBUF', given.schema).text }) : body
 }

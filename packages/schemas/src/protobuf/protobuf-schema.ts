@@ -5,7 +5,8 @@
 import protobuf from 'protobufjs'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
 import type { ReferencedSchema } from '../schema-kind.ts'
-import { addGoogleTypes, wellKnownText } from './well-known-imports.ts'
+import { addGoogleTypes } from './well-known-imports.ts'
+import { wellKnownText } from './well-known-texts.ts'
 
 export interface ProtobufSchema {
   /** The messages of the file itself, in its order. */

@@ -1,8 +1,4 @@
-/**
- * The files that a schema may import without a reference: Confluent's serializers register none for `google/protobuf/`, `google/type/` and
- * `confluent/`. protobufjs has the first. Of the others this file has the names, numbers and types of the fields.
- * `confluent/meta.proto` is not needed: it declares options, and the parser does not check those.
- */
+/** The files in `google/protobuf/`, which a schema may import without a reference, as protobufjs has them. */
 import protobuf from 'protobufjs'
 import api from 'protobufjs/google/protobuf/api.json' with { type: 'json' }
 import descriptor from 'protobufjs/google/protobuf/descriptor.json' with { type: 'json' }
@@ -16,87 +12,6 @@ const GOOGLE_PROTOBUF: ReadonlyMap<string, readonly object[]> = new Map([
   ['google/protobuf/source_context.proto', [sourceContext]],
   ['google/protobuf/type.proto', [type]],
 ])
-
-/** The fields are numbered from 1. */
-function message(name: string, ...fields: readonly string[]): string {
-  return `message ${name} { ${fields.map((field, index) => `${field} = ${index + 1};`).join(' ')} }`
-}
-
-/** The values are numbered from 0. */
-function enumeration(name: string, values: string): string {
-  const numbered = values.split(' ').map((value, index) => `${value} = ${index};`)
-  return `enum ${name} { ${numbered.join(' ')} }`
-}
-
-function typed(type: string, names: string): string[] {
-  return names.split(' ').map((name) => `${type} ${name}`)
-}
-
-function importing(name: string): string {
-  return `import "google/protobuf/${name}.proto";`
-}
-
-const GOOGLE_TYPE: Readonly<Record<string, string>> = {
-  calendar_period: enumeration(
-    'CalendarPeriod',
-    'CALENDAR_PERIOD_UNSPECIFIED DAY WEEK FORTNIGHT MONTH QUARTER HALF YEAR',
-  ),
-  color:
-    importing('wrappers') + message('Color', ...typed('float', 'red green blue'), 'google.protobuf.FloatValue alpha'),
-  date: message('Date', ...typed('int32', 'year month day')),
-  datetime: `${importing('duration')} ${message('TimeZone', 'string id', 'string version')}
-    message DateTime {
-      int32 year = 1; int32 month = 2; int32 day = 3; int32 hours = 4; int32 minutes = 5; int32 seconds = 6; int32 nanos = 7;
-      oneof time_offset { google.protobuf.Duration utc_offset = 8; TimeZone time_zone = 9; }
-    }`,
-  dayofweek: enumeration(
-    'DayOfWeek',
-    'DAY_OF_WEEK_UNSPECIFIED MONDAY TUESDAY WEDNESDAY THURSDAY FRIDAY SATURDAY SUNDAY',
-  ),
-  decimal: message('Decimal', 'string value'),
-  expr: message('Expr', ...typed('string', 'expression title description location')),
-  fraction: message('Fraction', ...typed('int64', 'numerator denominator')),
-  interval: importing('timestamp') + message('Interval', ...typed('google.protobuf.Timestamp', 'start_time end_time')),
-  latlng: message('LatLng', ...typed('double', 'latitude longitude')),
-  localized_text: message('LocalizedText', ...typed('string', 'text language_code')),
-  money: message('Money', 'string currency_code', 'int64 units', 'int32 nanos'),
-  month: enumeration(
-    'Month',
-    'MONTH_UNSPECIFIED JANUARY FEBRUARY MARCH APRIL MAY JUNE JULY AUGUST SEPTEMBER OCTOBER NOVEMBER DECEMBER',
-  ),
-  phone_number: `message PhoneNumber {
-      ${message('ShortCode', ...typed('string', 'region_code number'))}
-      oneof kind { string e164_number = 1; ShortCode short_code = 2; }
-      string extension = 3;
-    }`,
-  postal_address: message(
-    'PostalAddress',
-    'int32 revision',
-    ...typed('string', 'region_code language_code postal_code sorting_code administrative_area locality sublocality'),
-    ...typed('repeated string', 'address_lines recipients'),
-    'string organization',
-  ),
-  quaternion: message('Quaternion', ...typed('double', 'x y z w')),
-  timeofday: message('TimeOfDay', ...typed('int32', 'hours minutes seconds nanos')),
-}
-
-const DECIMAL = `package confluent.type; ${message('Decimal', 'bytes value', 'uint32 precision', 'int32 scale')}`
-
-const TEXTS: ReadonlyMap<string, string> = new Map([
-  ...Object.entries(GOOGLE_TYPE).map(
-    ([name, text]) => [`google/type/${name}.proto`, `package google.type; ${text}`] as const,
-  ),
-  ['confluent/type/decimal.proto', DECIMAL],
-  // The name that older versions of the Python client use.
-  ['confluent/types/decimal.proto', 'import "confluent/type/decimal.proto";'],
-  ['confluent/type/variant.proto', `package confluent.type; ${message('Variant', 'bytes metadata', 'bytes value')}`],
-])
-
-/** The text of a file in `google/type/` or `confluent/`. Null for other files. */
-export function wellKnownText(file: string): string | null {
-  const text = TEXTS.get(file)
-  return text === undefined ? null : `syntax = "proto3"; ${text}`
-}
 
 /** Adds the types of a file in `google/protobuf/` that `root` lacks. Does nothing for other files: a schema may not need what it imports. */
 export function addGoogleTypes(root: protobuf.Root, file: string): void {

@@ -1,0 +1,228 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { fromBinary, toBinary } from '@bufbuild/protobuf'
+import { type FileDescriptorProto, FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt'
+import { seededRandom } from '@ottla/base'
+import { ByteReader } from '../byte-reader.ts'
+import {
+  InvalidSchemaError,
+  parseDefinition,
+  type ReferencedSchema,
+  type SchemaDefinition,
+} from '../parse-definition.ts'
+import { ProtobufKind } from './protobuf-kind.ts'
+import { parseProtobuf } from './protobuf-schema.ts'
+import { mutated, RANDOM_REFERENCES, randomProto } from './testing/random-proto.ts'
+import { INVALID_PROTOS, VALID_PROTOS } from './testing/written-protos.ts'
+
+const P3 = 'syntax = "proto3";'
+const ORDER = `${P3} package shop; import "google/type/money.proto"; import "confluent/meta.proto";
+  message Order { // A comment.
+    oneof how { string card = 4; string cash = 3; }
+    map<string, Line> lines_by_site = 2;
+    message Line { google.type.Money price = 1 [(confluent.field_meta) = { tags: ["PII"] }]; }
+    optional int64 order_id = 1;
+  }`
+
+function parse(text: string, references: readonly ReferencedSchema[] = RANDOM_REFERENCES): SchemaDefinition {
+  return parseDefinition('PROTOBUF', text, references)
+}
+
+function descriptorOf(text: string): FileDescriptorProto {
+  return fromBinary(FileDescriptorProtoSchema, Buffer.from(parse(text).format('serialized'), 'base64'))
+}
+
+function changedDescriptor(text: string, change: (file: FileDescriptorProto) => void): string {
+  const file = descriptorOf(text)
+  change(file)
+  return Buffer.from(toBinary(FileDescriptorProtoSchema, file)).toString('base64')
+}
+
+function assertRejected(text: string, message: string, references?: readonly ReferencedSchema[]): void {
+  const matches = (error: Error): boolean => error instanceof InvalidSchemaError && error.message.includes(message)
+  assert.throws(() => parse(text, references), matches, `expected "${message}" for ${text.slice(0, 200)}`)
+}
+
+/** The client's parser lacks a few constructs, such as a oneof in a group. */
+function isReadable(text: string): boolean {
+  try {
+    parseProtobuf(text, RANDOM_REFERENCES)
+    return true
+  } catch {
+    return false
+  }
+}
+
+function assertStable(schema: SchemaDefinition): void {
+  assert.equal(parse(schema.text).text, schema.text)
+  const fromDescriptor = parse(schema.format('serialized'))
+  assert.equal(fromDescriptor.format('serialized'), schema.format('serialized'))
+  assert.equal(fromDescriptor.identity(), schema.identity())
+  assert.equal(parse(schema.normalizedText()).normalizedText(), schema.normalizedText())
+  assert.deepEqual(fromDescriptor.checkCanRead(schema, { policy: 'STRICT' }), [])
+}
+
+test('the stored text has a fixed layout and no comments', () => {
+  assert.equal(
+    parse(ORDER).text,
+    `syntax = "proto3";
+package shop;
+
+import "google/type/money.proto";
+import "confluent/meta.proto";
+
+message Order {
+  oneof how {
+    string card = 4;
+    string cash = 3;
+  }
+
+  map<string, Line> lines_by_site = 2;
+  optional int64 order_id = 1;
+
+  message Line {
+    google.type.Money price = 1 [(confluent.field_meta) = { tags: "PII" }];
+  }
+}
+`,
+  )
+})
+
+test("the descriptor has protoc's map entries, synthetic oneofs, JSON names and full type names", () => {
+  const { nestedType, oneofDecl, field } = descriptorOf(ORDER).messageType[0]!
+  assert.deepEqual(
+    [...nestedType, ...oneofDecl].map(({ name }) => name),
+    ['LinesBySiteEntry', 'Line', 'how', '_order_id'],
+  )
+  assert.deepEqual([field[2]!.jsonName, field[2]!.typeName], ['linesBySite', '.shop.Order.LinesBySiteEntry'])
+})
+
+test('the identity ignores what differs between code generators, and nothing else', () => {
+  const generated = changedDescriptor(ORDER, (file) => {
+    file.name = 'shop/order.proto'
+    for (const field of file.messageType[0]!.field) Reflect.deleteProperty(field, 'jsonName')
+    file.messageType[0]!.field[2]!.typeName = 'LinesBySiteEntry'
+    file.messageType[0]!.field.push(...file.messageType[0]!.field.splice(0, 2))
+  })
+  const identity = parse(ORDER).identity()
+  assert.equal(parse(generated).identity(), identity)
+  for (const [before, after] of [
+    ['PII', 'PCI'],
+    ['= 4', '= 5'],
+    ['optional ', ''],
+    ['cash', 'coins'],
+  ] as const) {
+    assert.notEqual(parse(ORDER.replace(before, after)).identity(), identity)
+  }
+})
+
+test('the identity does not depend on the order of a map in an option', () => {
+  const withParams = (keys: string[]): string =>
+    `${P3} import "confluent/meta.proto"; option (confluent.file_meta) = { ${keys.map((key) => `params { key: "${key}" }`)} };`
+  assert.equal(
+    parse(withParams(['scale', 'precision'])).identity(),
+    parse(withParams(['precision', 'scale'])).identity(),
+  )
+})
+
+test('normalization sorts imports, fields and enum values, and keeps the order of messages and the first enum value', () => {
+  const imports = ['import "base.proto";', 'import public "rules.proto";']
+  const one = `${P3} ${imports.join('')} message B { A a = 1; map<int32, A> m = 2; } message A {} enum E { Z = 0; N = -1; P = 1; }`
+  const other = `${P3} ${imports.toReversed().join('')} message B { map<int32, .A> m = 2; A a = 1; } message A {} enum E { Z = 0; P = 1; N = -1; }`
+  assert.notEqual(parse(one).identity(), parse(other).identity())
+  assert.equal(parse(one).normalizedText(), parse(other).normalizedText())
+  assert.match(parse(other).normalizedText(), /public "rules.*message B.*\.A a = 1.*message A.*Z = 0.*N = -1/s)
+})
+
+test("the client uses protoc's message indexes with the text of a descriptor", () => {
+  const schema = { type: 'PROTOBUF', text: parse(parse(ORDER).format('serialized')).text, references: [] }
+  const line = { price: { currencyCode: 'EUR', units: 3, nanos: 0 } }
+  const cases = [
+    { message: 'Order.Line', place: [4, 0, 2], value: line },
+    { message: 'Order', place: [0], value: { cash: 'x', linesBySite: { a: line }, orderId: 7 } },
+  ]
+  for (const { message, place, value } of cases) {
+    const kind = new ProtobufKind({ wanted: null, longs: 'number', message })
+    const writer = kind.writer(schema)
+    assert.deepEqual([...writer.place], place)
+    const from = new ByteReader(Buffer.concat([writer.place, writer.encode(value)]))
+    assert.deepEqual(kind.reader(schema)(from, from), value)
+  }
+})
+
+test('valid files are stable as text and as descriptors, and printing keeps them readable for the client', () => {
+  const generated = Array.from({ length: 40 }, (_, seed) => randomProto(seededRandom(seed)))
+  for (const text of [...VALID_PROTOS, ...generated]) {
+    const schema = parse(text)
+    assertStable(schema)
+    if (isReadable(text)) assert.ok(isReadable(schema.text), schema.text)
+  }
+})
+
+test('an invalid file is rejected with the rule that it breaks', () => {
+  for (const [text, message] of INVALID_PROTOS) assertRejected(text, message)
+  assertRejected(' \n', 'The schema is empty')
+  assertRejected('hello', 'neither .proto text nor a valid base64')
+})
+
+test('damaged text and damaged descriptors are either valid or rejected with InvalidSchemaError', () => {
+  for (let seed = 0; seed < 100; seed++) {
+    const random = seededRandom(seed)
+    const text = randomProto(random)
+    const bytes = Buffer.from(parse(text).format('serialized'), 'base64')
+    bytes[random.below(bytes.length)] = random.below(128)
+    for (const damaged of [mutated(text, random), bytes.toString('base64')]) {
+      try {
+        parse(damaged).identity()
+      } catch (error) {
+        if (!(error instanceof InvalidSchemaError)) throw error
+      }
+    }
+  }
+})
+
+test('names and defaults in a descriptor cannot add statements to the text', () => {
+  const text = 'message A { optional int32 a = 1; }'
+  assertRejected(
+    changedDescriptor(text, (file) => (file.messageType[0]!.name = 'A {} message B')),
+    'is invalid',
+  )
+  assertRejected(
+    changedDescriptor(text, (file) => (file.messageType[0]!.field[0]!.defaultValue = '1, lazy = false')),
+    'the default must be',
+  )
+})
+
+test('a reference can be a descriptor, and errors name the import', () => {
+  const text = `${P3} import "a.proto"; message B { A a = 1; }`
+  assert.match(
+    parse(text, [{ name: 'a.proto', text: parse(`${P3} message A {}`).format('serialized') }]).text,
+    /A a = 1/,
+  )
+  assertRejected(text, 'The import "a.proto" is invalid. Line 1', [{ name: 'a.proto', text: 'message {' }])
+  assertRejected(text, 'imports itself', [{ name: 'a.proto', text: 'import "a.proto";' }])
+})
+
+test('the built-in files need no reference', () => {
+  const folders = {
+    'google/protobuf': 'any api descriptor duration empty field_mask source_context struct timestamp type wrappers',
+    'google/type':
+      'calendar_period color date datetime dayofweek decimal expr fraction interval latlng localized_text money month phone_number postal_address quaternion timeofday',
+    confluent: 'meta type/decimal types/decimal type/variant',
+  }
+  const imports = Object.entries(folders).flatMap(([folder, names]) =>
+    names.split(' ').map((name) => `import "${folder}/${name}.proto";`),
+  )
+  assertStable(
+    parse(`${P3} ${imports.join('')} message A { confluent.type.Decimal a = 1; google.protobuf.Api b = 2; }`, []),
+  )
+})
+
+test('size, name length and import depth are bounded', () => {
+  assertRejected(`${P3}${' '.repeat(2 ** 20)}`, 'the limit is 1048576')
+  assertRejected(`${P3} message ${'A'.repeat(512)} {}`, 'more than 511 characters')
+  const chain = Array.from({ length: 101 }, (_, index) => ({ name: `${index}`, text: `import "${index + 1}";` }))
+  assertRejected('import "0";', 'at most 100 levels', chain)
+  const large = Array.from({ length: 5 }, (_, index) => ({ name: `${index}`, text: `;${' '.repeat(2 ** 20 - 1)}` }))
+  assertRejected(large.map(({ name }) => `import "${name}";`).join(''), 'The schema and its imports', large)
+})

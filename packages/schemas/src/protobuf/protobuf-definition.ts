@@ -1,0 +1,71 @@
+/** A Protobuf schema as a registry sees it: its stored text, its normal form, and one identity for its text and its descriptor. */
+import { createHash } from 'node:crypto'
+import { toBinary } from '@bufbuild/protobuf'
+import { type DescriptorProto, FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt'
+import { assert, getOrInsert } from '@ottla/base'
+import type { Finding, ReferencedSchema, SchemaDefinition } from '../definition.ts'
+import { type CompiledSchema, checkLength, compile } from './compiler/compiler.ts'
+import { moveOneofsLast, normalize } from './compiler/normal-form.ts'
+import { type PrintStyle, printFile } from './compiler/printer.ts'
+import { compatibilityFindings } from './protobuf-compatibility.ts'
+
+export class ProtobufDefinition implements SchemaDefinition {
+  readonly type = 'PROTOBUF'
+  readonly text: string
+  readonly #schema: CompiledSchema
+  readonly #references: readonly ReferencedSchema[]
+
+  /** `given` is `.proto` text or a base64 FileDescriptorProto. Throws InvalidSchemaError. */
+  constructor(given: string, references: readonly ReferencedSchema[]) {
+    const schema = compile(given, references)
+    this.text = storedText(schema, 'written')
+    // The other forms derive from the stored text, so they do not depend on how a code generator or an author encoded the options.
+    this.#schema = given === this.text ? schema : compile(this.text, references)
+    this.#references = references
+  }
+
+  normalizedText(): string {
+    const schema = this.#copy()
+    normalize(schema)
+    return storedText(schema, 'full')
+  }
+
+  identity(): string {
+    const schema = this.#copy()
+    moveOneofsLast(schema)
+    const text = printFile(schema, { names: 'full', isImplied: () => true, runtimeOnly: true })
+    return createHash('sha256').update(text).digest('base64')
+  }
+
+  format(name: string): string {
+    if (name !== 'serialized') return this.text
+    return Buffer.from(toBinary(FileDescriptorProtoSchema, this.#schema.file.proto)).toString('base64')
+  }
+
+  checkCanRead(writer: SchemaDefinition): Finding[] {
+    assert(writer instanceof ProtobufDefinition, 'the writer must be a Protobuf schema')
+    return compatibilityFindings(this.#schema, writer.#schema)
+  }
+
+  /** Returns a copy that the caller may reorder. */
+  #copy(): CompiledSchema {
+    return compile(this.text, this.#references)
+  }
+}
+
+/**
+ * Clients that read text do not count `map<K, V>` as a nested message, but clients that use descriptors count its entry. So an entry that
+ * was given as a message stays one if a declared message follows it: both kinds of client then find that message at the same index.
+ */
+function storedText(schema: CompiledSchema, names: PrintStyle['names']): string {
+  const shiftsIndexes = new Map<DescriptorProto, boolean>()
+  const isImplied: PrintStyle['isImplied'] = (entry, outer) =>
+    schema.file.impliedEntries.has(entry) || !getOrInsert(shiftsIndexes, outer, () => hasMessageAfterEntry(outer))
+  const text = printFile(schema, { names, isImplied, runtimeOnly: false })
+  checkLength(text)
+  return text
+}
+
+function hasMessageAfterEntry({ nestedType }: DescriptorProto): boolean {
+  return nestedType.some(({ options }, index) => !options?.mapEntry && nestedType[index - 1]?.options?.mapEntry)
+}
