@@ -252,6 +252,13 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['versitygw'],
   },
   {
+    name: 'json-schema-oracle',
+    path: 'compat/schema-oracles/json-schema.ts',
+    usage: '[--pairs 10000] [--seed TEXT]',
+    summary: 'Checks with ajv that a compatible JSON Schema accepts the documents of the writer schema',
+    needs: [],
+  },
+  {
     name: 'schemas',
     path: 'compat/schemas/run.ts',
     usage: '[--record] [NAME…]',

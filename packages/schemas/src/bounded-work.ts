@@ -57,7 +57,8 @@ export function parseReference<Result>(reference: ReferencedSchema, budget: Work
 /** A check that exceeds its budget has not shown compatibility, so it returns an error. */
 export function checkWithinBudget(check: (budget: WorkBudget) => readonly Finding[]): Finding[] {
   try {
-    return [...check(new WorkBudget('Comparing the schemas'))]
+    const findings = check(new WorkBudget('Comparing the schemas'))
+    return [...new Map(findings.map((finding) => [`${finding.path} ${finding.message}`, finding])).values()]
   } catch (error) {
     if (!(error instanceof TooComplexError)) throw error
     return [errorAt('', 'TOO_COMPLEX', `${error.message}, or register this version with the compatibility level NONE`)]

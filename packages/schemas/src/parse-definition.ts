@@ -1,12 +1,7 @@
 /** The entry point for a schema registry. Clients and starting brokers do not load it. */
 import { parseAvroDefinition } from './avro-definition/avro-definition.ts'
-import {
-  InvalidSchemaError,
-  type ParseOptions,
-  type ReferencedSchema,
-  type SchemaDefinition,
-  type SchemaType,
-} from './definition.ts'
+import type { ParseOptions, ReferencedSchema, SchemaDefinition, SchemaType } from './definition.ts'
+import { parseJsonDefinition } from './json-definition/json-definition.ts'
 import { ProtobufDefinition } from './protobuf/protobuf-definition.ts'
 
 export {
@@ -21,9 +16,10 @@ export {
 
 type Parse = (text: string, references: readonly ReferencedSchema[], options: ParseOptions) => SchemaDefinition
 
-const PARSERS: Readonly<Partial<Record<SchemaType, Parse>>> = {
-  PROTOBUF: (text, references) => new ProtobufDefinition(text, references),
+const PARSERS: Readonly<Record<SchemaType, Parse>> = {
   AVRO: parseAvroDefinition,
+  JSON: parseJsonDefinition,
+  PROTOBUF: (text, references) => new ProtobufDefinition(text, references),
 }
 
 /** Throws InvalidSchemaError if the schema or one of its references is invalid or exceeds a bound. */
@@ -33,7 +29,5 @@ export function parseDefinition(
   references: readonly ReferencedSchema[] = [],
   options: ParseOptions = {},
 ): SchemaDefinition {
-  const parse = PARSERS[type]
-  if (parse === undefined) throw new InvalidSchemaError(`The schema type ${type} is not supported`)
-  return parse(text, references, options)
+  return PARSERS[type](text, references, options)
 }

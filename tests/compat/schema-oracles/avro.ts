@@ -80,5 +80,11 @@ const count = (verdict: boolean | null): number => checks.filter((one) => one ==
 for (const text of differences.toSorted((a, b) => a.length - b.length).slice(0, SHOWN_MAX)) console.log(`${text}\n`)
 console.log(`${pairs.length} pairs, of which ${valid.length} have two valid schemas`)
 console.log(`${count(true)} checks are compatible, ${count(false)} are not, and Java throws in ${count(null)}`)
+const unjudged = pairs.flatMap(([first, second], index) => {
+  const { backward, forward } = verdicts[index]!
+  return [...(backward === null ? [[second, first]] : []), ...(forward === null ? [[first, second]] : [])]
+})
+const accepted = unjudged.filter(([reader, writer]) => canRead(parse(reader!).definition, parse(writer!).definition))
+console.log(`Ottla finds ${accepted.length} of the checks in which Java throws compatible`)
 console.log(`${differences.length} pairs differ from Java`)
 process.exitCode = differences.length === 0 && pairs.length > 0 ? 0 : 1

@@ -2,7 +2,6 @@
  * JSON Schema with a schema registry. ajv validates values when they are sent, and when they are read with a given schema. Records are
  * untrusted, so validation time must be bounded: patterns run in linear time (`re2js`), and so does `uniqueItems`.
  */
-import { LazyModule } from '@ottla/base'
 import { msOfDate } from '@ottla/base/time'
 import { Ajv, type ErrorObject, type Options, type ValidateFunction } from 'ajv'
 import { Ajv2019 } from 'ajv/dist/2019.js'
@@ -12,6 +11,7 @@ import { hasProperties, isInstance, tagOf } from '../exact-values.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
 import { type Decode, type KindOptions, NO_PLACE, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
+import { linearPattern } from './linear-pattern.ts'
 
 /** A number holds every literal with up to 15 digits and an exponent of up to two. */
 const LONG_LITERAL = /[\d.]{16}|\d[eE][+-]?\d{3}/
@@ -27,7 +27,6 @@ const SHOWN_LENGTH_MAX = 40
 type Json = Readonly<Record<string, unknown>>
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-const re2js = new LazyModule<typeof import('re2js')>('re2js')
 
 export class JsonKind implements SchemaKind {
   readonly type = 'JSON'
@@ -90,17 +89,6 @@ function jsonOf(text: string): Json {
   if (typeof schema === 'boolean') return schema ? {} : { not: {} }
   if (typeof schema === 'object' && schema !== null && !Array.isArray(schema)) return schema as Json
   throw new FormatError('the schema is not an object')
-}
-
-function linearPattern(pattern: string): { test(text: string): boolean } {
-  const { RE2JS } = re2js.load()
-  try {
-    const compiled = RE2JS.compile(RE2JS.translateRegExp(pattern))
-    return { test: (text) => compiled.matcher(text).find() }
-  } catch (cause) {
-    const reason = `the pattern ${JSON.stringify(pattern)} cannot be matched in linear time: ${(cause as Error).message}`
-    throw new FormatError(reason, { cause })
-  }
 }
 
 function areUnique(isWanted: boolean, items: readonly unknown[]): boolean {
