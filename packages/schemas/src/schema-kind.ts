@@ -30,6 +30,8 @@ export interface SchemaWriter {
   readonly recordName: string | null
   /** The bytes between the id and the value: the Protobuf message indexes. */
   readonly place: Uint8Array
+  /** True if another text of the same schema can have other indexes. The indexes of the registry's text then apply. */
+  readonly placeDependsOnText?: boolean
   /** Throws an error that describes the mismatch. */
   encode(value: unknown): Uint8Array
 }

@@ -185,7 +185,10 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     }
     const writer = kind.writer(schema)
     if (typeof given === 'number') return { ...writer, id: given, guid: (schema as { guid?: string }).guid ?? null }
-    return { ...writer, ...(await this.#registered(this.#subject({ topic, part, recordName: writer.recordName }))) }
+    const ids = await this.#registered(this.#subject({ topic, part, recordName: writer.recordName }))
+    if (!writer.placeDependsOnText) return { ...writer, ...ids }
+    const stored = await this.#fetched(`/schemas/ids/${ids.id}`, `schema ${ids.id}`)
+    return { ...writer, ...ids, place: kind.writer(stored).place }
   }
 
   /** Registering an existing schema returns its id, so the request can be retried after a lost response. */

@@ -143,6 +143,19 @@ test('each schema type round-trips values, and rejects mismatches', async () => 
   assert.equal(fake.asked.filter((question) => question.startsWith('POST')).length, 3)
 })
 
+test("a nested message has the index of the registry's text, where a map entry can precede it", async () => {
+  const { registry, fake } = open()
+  const file = (map: string): string =>
+    `syntax = "proto3"; message A { ${map} message Order { string book = 1; int32 count = 2; } }`
+  const entry = 'message MEntry { option map_entry = true; string key = 1; string value = 2; } repeated MEntry m = 1;'
+  const id = fake.register('orders-value', { schemaType: 'PROTOBUF', schema: file(entry) })
+  fake.intercept = (question) => (question.startsWith('POST') ? { status: 200, body: { id } } : null)
+  const topic = orders(registry.protobuf<Order>(file('map<string, string> m = 1;'), { message: 'A.Order' }))
+  const record = await topic.encode({ value: EMMA })
+  assert.equal((record.value as Buffer).toString('hex', 5, 8), '040002')
+  assert.deepEqual(await decoded(topic, record), EMMA)
+})
+
 test('subjects are named by topic, by record, by both, or by a function', async () => {
   const { registry, fake } = open()
   for (const [subject, name] of [

@@ -3,6 +3,7 @@
  * match by name, and fields by number. A change that those rules allow although it can lose data gets a warning.
  */
 import { getOrInsert } from '@ottla/base'
+import { checkWithinBudget, errorAt, FINDINGS_MAX, type WorkBudget } from '../bounded-work.ts'
 import type { Finding } from '../definition.ts'
 import type { CompiledSchema } from './compiler/compiler.ts'
 import { isDelimited, isRequired } from './compiler/features.ts'
@@ -22,13 +23,10 @@ const TYPE_GROUPS: readonly (readonly Type[])[] = [
   [Type.FLOAT],
   [Type.DOUBLE],
 ]
-const FIELDS_COMPARED_MAX = 1_000_000
-/** The bound applies to errors and to warnings separately, so warnings cannot hide an error. */
-const FINDINGS_MAX = 100
 const NEW_NUMBER = 'or add a field with a new number'
 
 export function compatibilityFindings(reader: CompiledSchema, writer: CompiledSchema): Finding[] {
-  return new Comparison(reader, writer).run()
+  return checkWithinBudget((budget) => new Comparison(reader, writer).run(budget))
 }
 
 class Comparison {
@@ -44,23 +42,15 @@ class Comparison {
     this.#writer = writer
   }
 
-  run(): Finding[] {
+  run(budget: WorkBudget): Finding[] {
     const [now, before] = [this.#reader.file.proto.package, this.#writer.file.proto.package]
     if (now !== before) {
       const message = `The reader has the package "${now}", and the writer has "${before}". Keep the package, or use another subject.`
-      this.#add({ rule: 'PACKAGE_CHANGED', path: 'package', message, severity: 'error' })
+      this.#add(errorAt('package', 'PACKAGE_CHANGED', message))
     }
     this.#pairOwnMessages()
-    let compared = 0
     for (const [reader, writer] of this.#pairs) {
-      compared += 1 + reader.proto.field.length + writer.proto.field.length
-      if (compared > FIELDS_COMPARED_MAX) {
-        this.#error('TOO_COMPLEX', [
-          reader,
-          `needs more than ${FIELDS_COMPARED_MAX} comparisons of fields. Import fewer messages`,
-        ])
-        break
-      }
+      budget.spend(1 + reader.proto.field.length + writer.proto.field.length)
       this.#compareMessages(reader, writer)
     }
     return [...this.#findings.error, ...this.#findings.warning]
@@ -192,12 +182,7 @@ type Sentence = readonly [Declaration, string]
 
 function finding(rule: string, [subject, predicate]: Sentence): Finding {
   const number = subject.kind === 'field' ? ` (number ${subject.proto.number})` : ''
-  return {
-    rule,
-    path: nameOf(subject),
-    message: `The ${subject.kind} ${nameOf(subject)}${number} ${predicate}.`,
-    severity: 'error',
-  }
+  return errorAt(nameOf(subject), rule, `The ${subject.kind} ${nameOf(subject)}${number} ${predicate}.`)
 }
 
 function fieldsOf({ proto, members }: Message): Map<number, Field> {

@@ -199,7 +199,7 @@ test('a reference can be a descriptor, and errors name the import', () => {
     parse(text, [{ name: 'a.proto', text: parse(`${P3} message A {}`).format('serialized') }]).text,
     /A a = 1/,
   )
-  assertRejected(text, 'The import "a.proto" is invalid. Line 1', [{ name: 'a.proto', text: 'message {' }])
+  assertRejected(text, 'In the reference "a.proto": Line 1', [{ name: 'a.proto', text: 'message {' }])
   assertRejected(text, 'imports itself', [{ name: 'a.proto', text: 'import "a.proto";' }])
 })
 
@@ -218,11 +218,18 @@ test('the built-in files need no reference', () => {
   )
 })
 
+test('the work on option values is bounded', () => {
+  const fields = Array.from({ length: 5000 }, (_, index) => `optional R f${index} = ${index + 1};`)
+  const types = `import "google/protobuf/descriptor.proto"; message R { repeated R r = 9000; ${fields.join('')} }`
+  const option = `extend google.protobuf.FileOptions { optional R r = 5000; } option (r) = { ${'r {}'.repeat(10_000)} };`
+  assertRejected(types + option, 'takes more than 2000000 steps')
+})
+
 test('size, name length and import depth are bounded', () => {
   assertRejected(`${P3}${' '.repeat(2 ** 20)}`, 'the limit is 1048576')
   assertRejected(`${P3} message ${'A'.repeat(512)} {}`, 'more than 511 characters')
   const chain = Array.from({ length: 101 }, (_, index) => ({ name: `${index}`, text: `import "${index + 1}";` }))
   assertRejected('import "0";', 'at most 100 levels', chain)
   const large = Array.from({ length: 5 }, (_, index) => ({ name: `${index}`, text: `;${' '.repeat(2 ** 20 - 1)}` }))
-  assertRejected(large.map(({ name }) => `import "${name}";`).join(''), 'The schema and its imports', large)
+  assertRejected(large.map(({ name }) => `import "${name}";`).join(''), 'takes more than 2000000 steps', large)
 })

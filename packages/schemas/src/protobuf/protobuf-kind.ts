@@ -1,13 +1,13 @@
 /** Protobuf with a schema registry. */
 import { getOrInsert } from '@ottla/base'
-import type protobuf from 'protobufjs'
+import protobuf from 'protobufjs'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import { plainValues } from '../plain-values.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
 import { compiled, type Decode, type KindOptions, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
 import { type Check, resolutionCheck } from './protobuf-match.ts'
-import { MessageReader } from './protobuf-reader.ts'
+import { isMapEntry, MessageReader } from './protobuf-reader.ts'
 import { messageAt, type NamedMessage, namedMessage, parseProtobuf, readPlace } from './protobuf-schema.ts'
 import { encodeMessage } from './protobuf-writer.ts'
 
@@ -28,6 +28,7 @@ export class ProtobufKind implements SchemaKind {
     return {
       recordName: type.fullName.replace(/^\./, ''),
       place: placeBytes(place),
+      placeDependsOnText: isNestedBesideMap(type),
       encode: (value) => encodeMessage(type, value),
     }
   }
@@ -52,6 +53,12 @@ export class ProtobufKind implements SchemaKind {
   #own({ text, references }: RegisteredSchema): NamedMessage {
     return namedMessage(parseProtobuf(text, references), this.#message)
   }
+}
+
+/** A map's entry has an index among the nested messages if the text declares it as a message, and none if the text has `map<K, V>`. */
+function isNestedBesideMap({ parent }: protobuf.Type): boolean {
+  if (!(parent instanceof protobuf.Type)) return false
+  return parent.fieldsArray.some((field) => field.map || isMapEntry(field)) || isNestedBesideMap(parent)
 }
 
 /** The first message of a file is a single 0. */

@@ -1,27 +1,25 @@
 /** Compiles a schema, given as `.proto` text or as a base64 descriptor, together with the files that it imports. */
-import { create, createFileRegistry, createRegistry, fromBinary, type Registry } from '@bufbuild/protobuf'
+import { createRegistry, fromBinary } from '@bufbuild/protobuf'
 import * as wkt from '@bufbuild/protobuf/wkt'
+import { parseReference, quoted, WorkBudget } from '../../bounded-work.ts'
 import { InvalidSchemaError, type ReferencedSchema } from '../../definition.ts'
 import { wellKnownText } from '../well-known-texts.ts'
 import { link, type WrittenNames } from './linker.ts'
+import { type OptionTypes, optionTypesOf } from './option-types.ts'
 import { interpretOptions, type OptionContext } from './options.ts'
 import { parseProto } from './parser.ts'
 import { type SourceFile, sourceFile } from './source-file.ts'
 import { type DeclaredFile, Symbols } from './symbols.ts'
-import { quoted } from './tokens.ts'
 import { validate } from './validation.ts'
 
 export interface CompiledSchema {
   readonly file: DeclaredFile
   readonly symbols: Symbols
   readonly writtenNames: WrittenNames
-  /** Returns the types of custom options. The registry is built on first use. */
-  readonly registry: () => Registry
+  readonly optionTypes: OptionTypes
 }
 
 const SCHEMA_LENGTH_MAX = 1024 * 1024
-/** The bound for a schema together with the references that it imports. */
-const TOTAL_LENGTH_MAX = 4 * SCHEMA_LENGTH_MAX
 const IMPORT_DEPTH_MAX = 100
 const FILES_MAX = 1000
 /** The name that Confluent's registry gives a schema's own file. */
@@ -68,7 +66,7 @@ class Compilation {
   /** For each imported file, the files that importing it makes visible. */
   readonly #exported = new Map<string, ReadonlySet<DeclaredFile>>()
   readonly #importPath: string[] = []
-  #length = 0
+  readonly #budget = new WorkBudget('Validating the schema')
 
   constructor(references: readonly ReferencedSchema[]) {
     this.#references = new Map(references.map(({ name, text }) => [name, text]))
@@ -79,20 +77,16 @@ class Compilation {
     const symbols = this.#symbols
     const writtenNames = this.#link(file)
     validate(file, symbols)
-    let types: Registry | undefined
-    const registry = (): Registry => (types ??= registryOf([...this.#files.values(), file]))
-    interpretOptions('custom', { ...this.#standardContext(file), registry })
-    return { file, symbols, writtenNames, registry }
+    const optionTypes = optionTypesOf(
+      [...this.#files.values(), file].map(({ proto }) => proto),
+      this.#budget,
+    )
+    interpretOptions('custom', { ...this.#standardContext(file), optionTypes })
+    return { file, symbols, writtenNames, optionTypes }
   }
 
   #read(text: string, name: string): SourceFile {
     checkLength(text)
-    this.#length += text.length
-    if (this.#length > TOTAL_LENGTH_MAX) {
-      throw new InvalidSchemaError(
-        `The schema and its imports have more than ${TOTAL_LENGTH_MAX} characters. Import fewer files`,
-      )
-    }
     if (text.trim() === '')
       throw new InvalidSchemaError('The schema is empty. Send .proto text or a base64 FileDescriptorProto')
     const file = isDescriptor(text) ? sourceFile(decodeDescriptor(text)) : parseProto(text)
@@ -107,12 +101,13 @@ class Compilation {
     for (const name of [...dependency, ...optionDependency]) {
       if (names.has(name)) throw new InvalidSchemaError(`The file ${quoted(name)} is imported twice. Remove one import`)
       names.add(name)
-      for (const file of this.#exported.get(name) ?? this.#import(name)) imports.add(file)
+      const exported = this.#exported.get(name) ?? this.#import(name)
+      this.#budget.spendOnScan(exported.size)
+      for (const file of exported) imports.add(file)
     }
     return this.#symbols.declare(source, imports)
   }
 
-  /** A reference was validated when it was registered, so it is only linked here. */
   #import(name: string): ReadonlySet<DeclaredFile> {
     const path = this.#importPath
     if (path.includes(name))
@@ -130,8 +125,7 @@ class Compilation {
         `The import ${quoted(name)} is unknown. Register that file, and add a reference with this name`,
       )
     }
-    const file = this.#declare(text === null ? sourceFile(builtIn!) : inImport(name, () => this.#read(text, name)))
-    if (text !== null) inImport(name, () => this.#link(file))
+    const file = text === null ? this.#declare(sourceFile(builtIn!)) : this.#reference({ name, text })
     path.pop()
     const { dependency, publicDependency } = file.proto
     const exported = new Set([
@@ -143,6 +137,15 @@ class Compilation {
     return exported
   }
 
+  /** A reference was validated when it was registered, so it is only linked here. */
+  #reference(reference: ReferencedSchema): DeclaredFile {
+    const file = this.#declare(
+      parseReference(reference, this.#budget, () => this.#read(reference.text, reference.name)),
+    )
+    parseReference(reference, this.#budget, () => this.#link(file))
+    return file
+  }
+
   #link(file: DeclaredFile): WrittenNames {
     const writtenNames = link(file, this.#symbols)
     interpretOptions('standard', this.#standardContext(file))
@@ -150,7 +153,7 @@ class Compilation {
   }
 
   #standardContext(file: DeclaredFile): OptionContext {
-    return { file, symbols: this.#symbols, standard: STANDARD_SYMBOLS, registry: () => STANDARD_TYPES }
+    return { file, symbols: this.#symbols, standard: STANDARD_SYMBOLS, optionTypes: () => STANDARD_TYPES }
   }
 }
 
@@ -159,15 +162,6 @@ export function checkLength(text: string): void {
   throw new InvalidSchemaError(
     `The schema has ${text.length} characters, and the limit is ${SCHEMA_LENGTH_MAX}. Split it into files with references`,
   )
-}
-
-function inImport<T>(name: string, step: () => T): T {
-  try {
-    return step()
-  } catch (error) {
-    if (!(error instanceof InvalidSchemaError)) throw error
-    throw new InvalidSchemaError(`The import ${quoted(name)} is invalid. ${error.message}`, { cause: error })
-  }
 }
 
 function decodeDescriptor(base64: string): wkt.FileDescriptorProto {
@@ -190,16 +184,6 @@ function decodeDescriptor(base64: string): wkt.FileDescriptorProto {
     fail('a public import does not exist')
   proto.publicDependency = [...new Set(proto.publicDependency)]
   return proto
-}
-
-function registryOf(files: readonly DeclaredFile[]): Registry {
-  try {
-    return createFileRegistry(create(wkt.FileDescriptorSetSchema, { file: files.map(({ proto }) => proto) }))
-  } catch (error) {
-    throw new InvalidSchemaError(`The types of the custom options are invalid: ${(error as Error).message}`, {
-      cause: error,
-    })
-  }
 }
 
 function standardSymbols(): Symbols {

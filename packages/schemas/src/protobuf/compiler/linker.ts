@@ -1,9 +1,10 @@
 /** Completes a file's descriptor as protoc does: type names become full names, and fields get their type, JSON name and default. */
 import type { FieldDescriptorProto } from '@bufbuild/protobuf/wkt'
+import { quoted } from '../../bounded-work.ts'
 import { defaultText, describeEnum, describeType, scalarOf } from './literals.ts'
 import { defaultJsonName, has, Label, type Literal, Type } from './source-file.ts'
 import { type Declaration, type Declared, type DeclaredFile, nameOf, reject, type Symbols } from './symbols.ts'
-import { quoted, unescaped } from './tokens.ts'
+import { unescaped } from './tokens.ts'
 
 /** For each field and method, the type names as they were written, by their full names. */
 export type WrittenNames = Map<object, Map<string, string>>

@@ -6,6 +6,7 @@ import {
   fromBinary,
   getExtension,
   type Message,
+  type UnknownField,
 } from '@bufbuild/protobuf'
 import { isReflectMessage, type ReflectMessage, reflect } from '@bufbuild/protobuf/reflect'
 import { toText } from '@bufbuild/protobuf/txtpb'
@@ -39,14 +40,17 @@ function assignments(type: DescMessage, context: Context & { message: Message })
   const { message, schema, runtimeOnly } = context
   const reflected = reflect(type, message)
   const standard = reflected.sortedFields.filter((field) => reflected.isSet(field))
-  const numbers = new Set(message.$unknown?.map(({ no }) => no).filter((number) => number >= CUSTOM_NUMBER_MIN))
-  const custom = [...numbers].sort((a, b) => a - b).map((number) => extensionOf(type, { number, schema }))
+  const unknown = Map.groupBy(message.$unknown ?? [], ({ no }) => no)
+  const numbers = [...unknown.keys()].filter((number) => number >= CUSTOM_NUMBER_MIN).sort((a, b) => a - b)
+  const custom = numbers.map((number) => extensionOf(type, { number, schema }))
   return [...standard, ...custom].flatMap((field) => {
     const isSourceOnly = field.proto.options?.retention === wkt.FieldOptions_OptionRetention.RETENTION_SOURCE
     if (runtimeOnly && isSourceOnly) return []
     const name = field.kind === 'field' ? field.name : `(${schema.symbols.shortened(`.${field.typeName}`)})`
     const value: unknown =
-      field.kind === 'field' ? Reflect.get(message, field.localName) : extensionValue(message, field)
+      field.kind === 'field'
+        ? Reflect.get(message, field.localName)
+        : extensionValue(field, { fields: unknown.get(field.number)!, schema })
     const values: unknown[] = Array.isArray(value) ? value : [value]
     // Some parsers recognize features only in the form `features.name = value`.
     if (field.fieldKind === 'message' && (name === 'features' || type.typeName === wkt.FeatureSetSchema.typeName)) {
@@ -57,7 +61,7 @@ function assignments(type: DescMessage, context: Context & { message: Message })
 }
 
 function extensionOf(type: DescMessage, { number, schema }: { number: number; schema: CompiledSchema }): DescExtension {
-  const extension = schema.registry().getExtensionFor(type, number)
+  const extension = schema.optionTypes(0).getExtensionFor(type, number)
   if (extension !== undefined) return extension
   throw new InvalidSchemaError(
     `No import declares the custom option ${number} of ${type.typeName}. Import its file, and add a reference`,
@@ -65,10 +69,16 @@ function extensionOf(type: DescMessage, { number, schema }: { number: number; sc
 }
 
 /** `getExtension` converts some well-known messages to plain values, so messages are decoded here. */
-function extensionValue(options: Message, extension: DescExtension): unknown {
+function extensionValue(
+  extension: DescExtension,
+  { fields, schema }: { fields: UnknownField[]; schema: CompiledSchema },
+): unknown {
   const type = extension.message
-  const fields = options.$unknown!.filter(({ no }) => no === extension.number)
-  if (type === undefined || fields[0]!.wireType !== WireType.LengthDelimited) return getExtension(options, extension)
+  // The number of nested messages is estimated from the size.
+  if (type !== undefined) for (const { data } of fields) schema.optionTypes(1 + data.length / 8)
+  if (type === undefined || fields[0]!.wireType !== WireType.LengthDelimited) {
+    return getExtension({ $typeName: extension.extendee.typeName, $unknown: fields }, extension)
+  }
   const parts = fields.map(({ data }) => new BinaryReader(data).bytes())
   return (extension.fieldKind === 'list' ? parts : [Buffer.concat(parts)]).map((bytes) => fromBinary(type, bytes))
 }
@@ -80,7 +90,7 @@ function valueText(
   if (field.enum !== undefined) return field.enum.value[value as number]?.name ?? String(value)
   if (field.message === undefined) return literalText(value as Scalar, field.proto.type)
   sortMaps(reflect(field.message, value as Message))
-  const lines = toText(field.message, value as Message, { registry: schema.registry() })
+  const lines = toText(field.message, value as Message, { registry: schema.optionTypes(0) })
     .trim()
     .split('\n')
   return lines[0] === '' ? '{}' : `{ ${lines.map((line) => line.trim()).join(' ')} }`

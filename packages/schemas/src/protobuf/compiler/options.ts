@@ -2,24 +2,19 @@
  * Interprets the option statements of a file, and stores them in its descriptor. Custom options become unknown fields of the options
  * messages. They are interpreted in a second pass, because their types depend on standard options such as `features`.
  */
-import {
-  type DescMessage,
-  fromBinary,
-  type Message,
-  mergeFromBinary,
-  type Registry,
-  toBinary,
-} from '@bufbuild/protobuf'
+import { type DescMessage, fromBinary, type Message, mergeFromBinary, toBinary } from '@bufbuild/protobuf'
 import { type ReflectMessage, reflect } from '@bufbuild/protobuf/reflect'
 import { fromText } from '@bufbuild/protobuf/txtpb'
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import * as wkt from '@bufbuild/protobuf/wkt'
+import { quoted } from '../../bounded-work.ts'
 import { InvalidSchemaError } from '../../definition.ts'
 import { isDelimited } from './features.ts'
 import { describeEnum, describeType, scalarOf } from './literals.ts'
+import type { OptionTypes } from './option-types.ts'
 import { keywordOf, Label, type Literal, type OptionStatement, Type } from './source-file.ts'
 import { type Declared, type DeclaredFile, nameOf, type Scope, type Symbols } from './symbols.ts'
-import { positionOf, quoted } from './tokens.ts'
+import { positionOf } from './tokens.ts'
 
 const Target = wkt.FieldOptions_OptionTargetType
 
@@ -49,8 +44,7 @@ export interface OptionContext {
   readonly symbols: Symbols
   /** The declarations of descriptor.proto, which a file does not have to import. */
   readonly standard: Symbols
-  /** Returns the types of the options of this pass. */
-  readonly registry: () => Registry
+  readonly optionTypes: OptionTypes
 }
 
 export function optionOwners(file: DeclaredFile): OptionOwner[] {
@@ -148,7 +142,7 @@ class OptionEncoder {
   #aggregate({ typeName }: wkt.FieldDescriptorProto, key: string): Uint8Array {
     const { value } = this.#statement
     if (value.kind !== 'aggregate') this.#fail('the value must be a message, such as { name: "value" }')
-    const registry = this.#context.registry()
+    const registry = this.#context.optionTypes(value.text.split(/[{<]/).length)
     const schema = registry.getMessage(typeName.slice(1))!
     try {
       const message = fromText(schema, value.text, { registry })

@@ -6,6 +6,7 @@ import { isUtf8 } from 'node:buffer'
 import { create } from '@bufbuild/protobuf'
 import * as wkt from '@bufbuild/protobuf/wkt'
 import { getOrInsert } from '@ottla/base'
+import { quoted } from '../../bounded-work.ts'
 import { parseOption, parseOptionList } from './option-parser.ts'
 import {
   type Container,
@@ -21,7 +22,7 @@ import {
   sourceFile,
   Type,
 } from './source-file.ts'
-import { quoted, Tokens } from './tokens.ts'
+import { Tokens } from './tokens.ts'
 
 const SCALARS: ReadonlyMap<string, Type> = new Map(
   wkt.FieldDescriptorProto_TypeSchema.values
@@ -39,6 +40,8 @@ const EDITIONS: ReadonlyMap<string, wkt.Edition> = new Map([
 ])
 /** The end of a range that is written as `max`. Its value depends on an option, which may follow the range. */
 const OPEN_END = -1
+/** Each range of a statement gets a copy of its options. */
+const RANGES_WITH_OPTIONS_MAX = 10
 
 /** Where a field is declared. */
 type Membership = { readonly oneofIndex?: number; readonly extendee?: string }
@@ -293,6 +296,9 @@ class Parser {
   #extensionRanges(message: wkt.DescriptorProto): void {
     const ranges = this.#messageRanges()
     const options = parseOptionList(this.#tokens)
+    if (options.length > 0 && ranges.length > RANGES_WITH_OPTIONS_MAX) {
+      this.#tokens.fail(`a statement with options can have at most ${RANGES_WITH_OPTIONS_MAX} ranges. Split it`)
+    }
     this.#tokens.expect(';')
     for (const bounds of ranges) {
       const range = create(wkt.DescriptorProto_ExtensionRangeSchema, bounds)
@@ -410,7 +416,11 @@ class Parser {
 /** Each proto3 `optional` field is the only member of a oneof, which follows the declared oneofs. */
 function addSyntheticOneofs(message: wkt.DescriptorProto): void {
   const names = new Set([...message.field, ...message.oneofDecl].map(({ name }) => name))
-  for (const field of message.field.filter(({ proto3Optional }) => proto3Optional)) {
+  // Fields with one name are rejected later. Skipping them keeps the search for a free name short.
+  const optional = new Map(
+    message.field.filter(({ proto3Optional }) => proto3Optional).map((field) => [field.name, field]),
+  )
+  for (const field of optional.values()) {
     let name = field.name.startsWith('_') ? field.name : `_${field.name}`
     while (names.has(name)) name = `X${name}`
     names.add(name)

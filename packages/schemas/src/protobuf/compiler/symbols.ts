@@ -1,9 +1,10 @@
 /** The names that a schema and its imports declare, as one tree, and protoc's rules for resolving a name in a scope. */
 import type * as wkt from '@bufbuild/protobuf/wkt'
 import { getOrInsert } from '@ottla/base'
+import { quoted } from '../../bounded-work.ts'
 import { InvalidSchemaError } from '../../definition.ts'
 import { containerOf, MESSAGE_DEPTH_MAX, type SourceFile } from './source-file.ts'
-import { positionOf, quoted } from './tokens.ts'
+import { positionOf } from './tokens.ts'
 
 interface Protos {
   package: wkt.FileDescriptorProto

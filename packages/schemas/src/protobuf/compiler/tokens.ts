@@ -1,5 +1,6 @@
 /** Splits `.proto` text into tokens, and gives the parser a cursor over them. Comments are dropped. */
 import { isUtf8 } from 'node:buffer'
+import { quoted } from '../../bounded-work.ts'
 import { InvalidSchemaError } from '../../definition.ts'
 
 export interface Token {
@@ -15,7 +16,6 @@ const ESCAPE =
   /\\(?:[0-7]{1,3}|[xX][\da-fA-F]{1,2}|u[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|u[\da-fA-F]{4}|U00(?:0[\da-fA-F]|10)[\da-fA-F]{4}|[abfnrtv\\?'"])/
 const ESCAPE_OR_TEXT = new RegExp(`${ESCAPE.source}|[^\\\\]+|\\\\`, 'g')
 const CONTROLS: Readonly<Record<string, string>> = { a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' }
-const QUOTED_LENGTH_MAX = 60
 
 export class Tokens {
   readonly #source: string
@@ -147,11 +147,6 @@ export class Tokens {
 export function positionOf(source: string, offset: number): string {
   const lines = source.slice(0, offset).split('\n')
   return `Line ${lines.length}, column ${lines.at(-1)!.length + 1}`
-}
-
-/** Quotes a part of the schema for an error message. */
-export function quoted(text: string): string {
-  return JSON.stringify(text.length > QUOTED_LENGTH_MAX ? `${text.slice(0, QUOTED_LENGTH_MAX)}…` : text)
 }
 
 /** Converts the text of an integer token, which is decimal, octal or hexadecimal. */

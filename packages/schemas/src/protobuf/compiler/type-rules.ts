@@ -1,10 +1,10 @@
 /** protoc's rules for the members of messages and enums: numbers, ranges, reserved names, oneofs and JSON names. */
 import { isFieldSet } from '@bufbuild/protobuf'
 import { EnumOptionsSchema } from '@bufbuild/protobuf/wkt'
+import { quoted } from '../../bounded-work.ts'
 import { hasLegacyJson, isClosed } from './features.ts'
 import { defaultJsonName, FIELD_NUMBER_MAX, has, INT32_MAX, Label } from './source-file.ts'
 import { type Declared, IDENTIFIER, reject, type Symbols } from './symbols.ts'
-import { quoted } from './tokens.ts'
 
 /** A range that includes both bounds. */
 export interface NumberRange {
