@@ -278,8 +278,8 @@ return { read: ${read}, write(w, v) { try { ${write}(w, v) } catch (error) { thr
       return `(r) {
   const n = ${count}
   ${nullable ? 'if (n < 0) return null' : ''}
-  const a = []
-  for (let i = 0; i < n; i++) a.push(${this.#readValue(type.element, false)})
+  const a = new Array(n)
+  for (let i = 0; i < n; i++) a[i] = ${this.#readValue(type.element, false)}
   return a
 }`
     })

@@ -13,6 +13,8 @@ import type { LogOfflineError } from './log-errors.ts'
 
 /** Callbacks from the log to its owner. They may be invoked while the owner is itself calling the log. */
 export interface LogObserver {
+  /** Called after `Log.reportWrite`, when the batches of the turn are written. */
+  written(): void
   /** All batches below `offset` are durable. */
   synced(offset: number): void
   /** The log is offline until it is opened again. Called once. */

@@ -67,6 +67,7 @@ interface Round {
 }
 
 const DONE = Promise.resolve()
+const NO_RANGES: readonly PendingRange[] = []
 
 export class LogWriter implements JournaledLog {
   /** Records changes that the next round has to make durable. */
@@ -74,12 +75,15 @@ export class LogWriter implements JournaledLog {
   readonly #options: LogWriterOptions
   readonly #state: LogState
   #settings: LogSettings
-  #pending: PendingRange[] = []
+  #pending = NO_RANGES
   #pendingBytes = 0
   #isTurnAsked = false
+  #isReportDue = false
   #writtenOffset: number
   #syncedOffset: number
   #flushedOffset: number
+  /** `flush.messages` requires an fsync up to this offset. */
+  #requiredSyncOffset = 0
   /** Whether the next round must fsync the log's own files. */
   #isOwnSyncDue = false
   #written: Deferred<void> | null = null
@@ -126,6 +130,14 @@ export class LogWriter implements JournaledLog {
     return this.#flushedOffset
   }
 
+  /** See `Log.releasedOffset`. */
+  get releasedOffset(): number {
+    return this.#isSyncRequired ? this.#syncedOffset : this.#writtenOffset
+  }
+  get #isSyncRequired(): boolean {
+    return this.#syncedOffset < this.#requiredSyncOffset
+  }
+
   get isFlushed(): boolean {
     return this.#flushedOffset === this.#syncedOffset || this.isAbandoned
   }
@@ -147,7 +159,9 @@ export class LogWriter implements JournaledLog {
       assert(last.to === from, 'Ranges of a chunk are continued without a gap')
       last.to = chunk.usedBytes
     } else {
-      this.#pending.push({ segment, chunk, from, to: chunk.usedBytes })
+      const range = { segment, chunk, from, to: chunk.usedBytes }
+      // `push` would allocate 17 elements, and most turns have one range.
+      this.#pending = last === undefined ? [range] : [...this.#pending, range]
     }
     this.#pendingBytes += chunk.usedBytes - from
     this.journaling?.appended(segment, chunk.buffer, { from, to: chunk.usedBytes })
@@ -158,15 +172,15 @@ export class LogWriter implements JournaledLog {
   /** See `Log.whenWritten`. */
   whenWritten(): Promise<void> {
     if (this.#state.failure !== null) return quietRejection(this.#state.failure)
-    if (this.#written !== null) return this.#written.promise
-    if (this.#pending.length === 0) return this.#writtenAtOnce()
-    this.#written = quietDeferred()
+    if (this.#pending.length === 0) return this.#isSyncRequired ? this.whenSynced() : DONE
+    this.#written ??= quietDeferred()
     return this.#written.promise
   }
 
-  /** Returns a new promise for each call, because callers track the promises that they are already waiting for. */
-  #writtenAtOnce(): Promise<void> {
-    return this.#isFlushDue ? this.whenSynced() : Promise.resolve()
+  /** See `Log.reportWrite`. */
+  reportWrite(): void {
+    this.#isReportDue = true
+    this.#askForTurn()
   }
 
   /** See `Log.whenSynced`. */
@@ -239,12 +253,11 @@ export class LogWriter implements JournaledLog {
       this.fail('write', error)
       return
     }
-    this.#pending = []
+    this.#pending = NO_RANGES
     this.#pendingBytes = 0
     this.#writtenOffset = this.#state.logEndOffset
     this.#flushIfDue()
-    // The leader waits for this (`whenWritten`) to respond to `acks=1` requests and to wake the followers.
-    this.#written?.resolve()
+    this.#written?.resolve(this.#isSyncRequired ? this.whenSynced() : undefined)
     this.#written = null
   }
 
@@ -270,6 +283,7 @@ export class LogWriter implements JournaledLog {
     this.#writtenOffset = this.#state.logEndOffset
     this.#syncedOffset = this.#state.logEndOffset
     this.#flushedOffset = this.#state.logEndOffset
+    this.#requiredSyncOffset = 0
     this.journaling?.truncated()
   }
 
@@ -314,7 +328,7 @@ export class LogWriter implements JournaledLog {
     this.#written?.reject(this.#state.failure)
     this.#nextRound?.reject(this.#state.failure)
     this.#isRoundDue = false
-    this.#pending = []
+    this.#pending = NO_RANGES
     this.#pendingBytes = 0
     await this.idle()
     for (const { synced } of this.#unsynced.take()) synced()
@@ -335,9 +349,12 @@ export class LogWriter implements JournaledLog {
   }
 
   readonly #endTurn = (): void => {
+    const isReportDue = this.#isReportDue
     this.#isTurnAsked = false
+    this.#isReportDue = false
     this.writeNow()
     this.#startRound()
+    if (isReportDue && !this.isOffline && !this.#isSyncRequired) this.#state.observer?.written()
   }
 
   #write({ segment, chunk, from, to }: PendingRange): void {
@@ -346,28 +363,17 @@ export class LogWriter implements JournaledLog {
     if (!segment.unsynced) this.#unsynced.addSegment(segment)
   }
 
-  /** Whether `flush.messages` requires a flush. */
-  get #isFlushDue(): boolean {
-    return this.#writtenOffset - this.#syncedOffset >= this.#settings.flushMessages
-  }
-
   /** Applies `flush.messages` and `flush.ms`. */
   #flushIfDue(): void {
-    if (this.#isFlushDue) {
-      this.#writtenWaitForSync()
+    if (this.#writtenOffset - this.#syncedOffset >= this.#settings.flushMessages) {
+      this.#requiredSyncOffset = this.#writtenOffset
+      this.startSync()
     } else if (this.#flushTimer === null && this.#settings.flushMs <= FLUSH_MS_MAX) {
       this.#flushTimer = this.#options.timers.after(this.#settings.flushMs, () => {
         this.#flushTimer = null
         this.startSync()
       })
     }
-  }
-
-  #writtenWaitForSync(): void {
-    const waiting = this.#written
-    this.#written = null
-    const synced = this.whenSynced()
-    if (waiting !== null) void synced.then(waiting.resolve, waiting.reject)
   }
 
   #startRound(): void {

@@ -7,7 +7,8 @@
  * Invariants: flushedOffset ≤ syncedOffset ≤ writtenOffset ≤ logEndOffset, and logStartOffset ≤ logEndOffset.
  *
  * An append is synchronous and copies the batch into memory. All batches of one event loop turn are written to the file together, at the
- * end of the turn. `whenWritten` waits for the write, and `whenSynced` for the fsync. The caller must not append during a truncation.
+ * end of the turn. The observer is notified of the write and of the fsync; other callers wait with `whenWritten` and `whenSynced`. The
+ * caller must not append during a truncation.
  */
 import { assert } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
@@ -164,6 +165,10 @@ export class Log {
   /** All batches below this offset are in the files. */
   get writtenOffset(): number {
     return this.#writer.writtenOffset
+  }
+  /** All batches below this offset satisfy `acks=1`: they are written, and also fsynced if `flush.messages` requires that. */
+  get releasedOffset(): number {
+    return this.#writer.releasedOffset
   }
   /**
    * Whether written batches can be acknowledged without an fsync: with `write.caching`, unless a transaction marker is waiting for one. A
@@ -352,6 +357,14 @@ export class Log {
    */
   whenWritten(): Promise<void> {
     return this.#writer.whenWritten()
+  }
+
+  /**
+   * Like `whenWritten`, for a caller that is notified through `observe`: by `written` at the end of the turn, or by `synced` if
+   * `flush.messages` requires an fsync. The caller then checks `releasedOffset`.
+   */
+  reportWrite(): void {
+    this.#writer.reportWrite()
   }
 
   /**

@@ -13,7 +13,7 @@ import { freeBuffer } from '@ottla/base'
 import type { TopicImage } from '@ottla/metadata'
 import { type ErrorName, errorMessage, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import type { RequestInspections } from '../partition/leader/batch-inspector.ts'
+import type { InspectedCopy, RequestInspections } from '../partition/leader/batch-inspector.ts'
 import type { AppendRequest, AppendResult } from '../partition/leader/partition-requests.ts'
 import { checkProducedRecords, startsTransactional } from '../partition/leader/produced-records.ts'
 import { sequenceOf } from '../partition/leader/rejected-batches.ts'
@@ -24,16 +24,16 @@ import { type AskedPartition, ComingPartitions } from './produce/coming-partitio
 import {
   closedOnError,
   failedRow,
-  hintLeaders,
-  type ProduceReply,
+  hasRejectedBatch,
+  PendingBatch,
+  PendingReply,
   type Row,
-  replyWhenSafe,
   rowOf,
   TOPIC_IDS_FROM,
-  type UnsafeBatch,
 } from './produce/produce-reply.ts'
 import {
   askForTransaction,
+  type FirstBatch,
   guardAtOnce,
   mayBeginTransaction,
   type ProducedBatch,
@@ -66,8 +66,7 @@ interface Producing {
   readonly request: Request
   readonly rejection: ReturnType<typeof rejectionOfAll>
   readonly inspections: RequestInspections
-  /** The batches that the response waits for. */
-  readonly unsafe: UnsafeBatch[]
+  readonly pending: PendingReply
   /** Resolves when the object store has caught up with diskless topics; null if there is no backlog. */
   whenRoom: Promise<void> | null
 }
@@ -93,34 +92,34 @@ export function produce(parts: Parts): ServedApi<typeof Produce> {
   const handle: Handler<Request, Response> = (context, request) => {
     const rejection = rejectionOfAll(context, request)
     const inspections = parts.inspector.begin(context)
-    const producing: Producing = { parts, coming, context, request, rejection, inspections, unsafe: [], whenRoom: null }
-    const postponed: Postponed[] = []
-    const byId = context.apiVersion >= TOPIC_IDS_FROM
-    const image = parts.image()
-    const reply: ProduceReply = {
-      responses: request.topicData.map(({ name, topicId, partitionData }) => {
-        const topic = resolveTopic(image, { name, topicId }, byId)
-        const rows: Row[] = []
-        let at = 0
-        for (const { index, records } of partitionData) {
-          const batch = produceBatch(producing, topic, { name, topicId, byId, index, records: records! })
-          if (batch instanceof Promise) postponed.push({ rows, at, batch })
-          else rows[at] = batch
-          at++
-        }
-        return { name, topicId, partitionResponses: rows }
-      }),
-    }
-    if (postponed.length === 0) {
-      if (producing.whenRoom !== null) context.holdNext(producing.whenRoom)
-      return answer(producing, reply)
-    }
-    const appended = appendPostponed(producing, postponed)
-    // Appending the postponed batches may set `whenRoom`.
-    context.holdNext(appended.then(() => producing.whenRoom))
-    return appended.then(() => answer(producing, reply))
+    const pending = new PendingReply(parts, context)
+    const producing: Producing = { parts, coming, context, request, rejection, inspections, pending, whenRoom: null }
+    const postponed = produceAll(producing)
+    if (postponed.length > 0) return answerAfter(producing, postponed)
+    if (producing.whenRoom !== null) context.holdNext(producing.whenRoom)
+    return answer(producing)
   }
   return { ...serve(Produce, handle, failedReply, hasRejectedBatch), bytesQuota: () => 'producer_byte_rate' }
+}
+
+/** Appends the batches that need not wait, and returns the others. */
+function produceAll(producing: Producing): Postponed[] {
+  const { parts, context, request, pending } = producing
+  const postponed: Postponed[] = []
+  const byId = context.apiVersion >= TOPIC_IDS_FROM
+  const image = parts.image()
+  pending.reply.responses = request.topicData.map(({ name, topicId, partitionData }) => {
+    const topic = resolveTopic(image, { name, topicId }, byId)
+    const rows = new Array<Row>(partitionData.length)
+    for (let at = 0; at < rows.length; at++) {
+      const { index, records } = partitionData[at]!
+      const batch = produceBatch(producing, topic, { name, topicId, byId, index, records: records! })
+      if (batch instanceof Promise) postponed.push({ rows, at, batch })
+      else rows[at] = batch
+    }
+    return { name, topicId, partitionResponses: rows }
+  })
+  return postponed
 }
 
 function produceBatch(producing: Producing, topic: TopicImage | ErrorName, asked: AskedBatch): Produced {
@@ -131,17 +130,8 @@ function produceBatch(producing: Producing, topic: TopicImage | ErrorName, asked
   const isFound = typeof partition !== 'string'
   const mayCome = coming !== null && (isFound ? partition.isComparing : partition !== 'TOPIC_AUTHORIZATION_FAILED')
   const arrival = mayCome ? coming.arrivalOf(asked, records.length) : null
-  if (arrival === null) {
-    return isFound ? appendTo(producing, topic as TopicImage, partition, records) : failedRow(index, partition)
-  }
-  // The connection reuses the request buffer as soon as the handler has returned.
-  const kept = { ...asked, records: Buffer.from(records) }
-  return arrival.then(() => () => {
-    const topicNow = resolveTopic(producing.parts.image(), kept, kept.byId)
-    const produced = produceBatch({ ...producing, coming: null }, topicNow, kept)
-    freeBuffer(kept.records)
-    return produced
-  })
+  if (arrival !== null) return produceOnArrival(producing, asked, arrival)
+  return isFound ? appendTo(producing, topic as TopicImage, partition, records) : failedRow(index, partition)
 }
 
 function find({ parts, context }: Producing, topic: TopicImage | ErrorName, { name, index }: AskedBatch) {
@@ -156,15 +146,7 @@ function appendTo(producing: Producing, topic: TopicImage, partition: Partition,
   const inspection = producing.inspections.inspect(batch, partition.leaderRole)
   if (inspection === null) return appendInTransaction(producing, partition, batch)
   if (!(inspection instanceof Promise)) return appendInTransaction(producing, partition, { ...batch, inspection })
-  // The batch does not wait for the other partitions of the request, so that their checks with the coordinator are batched.
-  const continued = inspection.then((inspected) => {
-    const produced = appendInTransaction(producing, partition, inspected)
-    freeBuffer(inspected.buffer)
-    producing.unsafe.at(-1)?.whenSafe.catch(handleLater)
-    return () => produced
-  })
-  continued.catch(handleLater)
-  return continued
+  return appendWhenInspected(producing, partition, inspection)
 }
 
 /** If the batch may begin a transaction, checks with the coordinator first. */
@@ -173,69 +155,89 @@ function appendInTransaction(producing: Producing, partition: Partition, batch: 
   if (!mayBeginTransaction(partition, batch)) return append(producing, partition, batch)
   const first = { batch, transactionalId: request.transactionalId!, apiVersion: context.apiVersion }
   const guard = guardAtOnce(parts.leaderTransactions, partition, first)
-  if (guard !== null) return append(producing, partition, { ...batch, guard })
-  const { kept, agreement } = askForTransaction(parts.leaderTransactions, partition, first)
+  if (guard === null) return appendWhenVerified(producing, partition, first)
+  return append(producing, partition, { ...batch, guard })
+}
+
+function append(producing: Producing, partition: Partition, batch: ReadyBatch): Row {
+  const { request, pending } = producing
+  const { buffer, at, end, inspection, guard } = batch
+  const acks = request.acks as -1 | 0 | 1
+  const timeoutMs = Math.max(request.timeoutMs, TIMEOUT_MS_MIN)
+  const waiter = new PendingBatch(pending, partition)
+  const result = partition.append({ buffer, at, end, acks, timeoutMs, waiter, inspection, guard })
+  if (result.kind === 'storing') producing.whenRoom = result.whenRoom ?? producing.whenRoom
+  waiter.row = result.kind === 'storing' ? rowWhenStored(waiter, result.result) : rowOf(partition, result)
+  return waiter.row
+}
+
+function answer({ request, pending }: Producing) {
+  return request.acks === 0 ? closedOnError(pending.reply) : pending.whenSafe()
+}
+
+// The functions for batches that wait are separate, because V8 allocates the variables of a closure each time its outer function is called.
+
+function produceOnArrival(producing: Producing, asked: AskedBatch, arrival: Promise<void>): Produced {
+  // The connection reuses the request buffer as soon as the handler has returned.
+  const kept = { ...asked, records: Buffer.from(asked.records) }
+  return arrival.then(() => () => {
+    const topicNow = resolveTopic(producing.parts.image(), kept, kept.byId)
+    const produced = produceBatch({ ...producing, coming: null }, topicNow, kept)
+    freeBuffer(kept.records)
+    return produced
+  })
+}
+
+/** The batch does not wait for the other partitions of the request, so that their checks with the coordinator are batched. */
+function appendWhenInspected(producing: Producing, partition: Partition, inspection: Promise<InspectedCopy>): Produced {
+  const continued = inspection.then((inspected) => {
+    const produced = appendInTransaction(producing, partition, inspected)
+    freeBuffer(inspected.buffer)
+    return () => produced
+  })
+  // `appendPostponed` may still await an earlier batch, and an unhandled rejection would crash the process.
+  continued.catch(() => {})
+  return continued
+}
+
+function appendWhenVerified(producing: Producing, partition: Partition, first: FirstBatch): Produced {
+  const { kept, agreement } = askForTransaction(producing.parts.leaderTransactions, partition, first)
   return agreement.then((agreed) => () => {
     const isRejected = typeof agreed === 'object' && 'error' in agreed
     if (isRejected) partition.noteRejected(sequenceOf(kept.buffer, kept.at), agreed.error)
     const row = isRejected
       ? failedRow(partition.index, agreed.error, errorMessage(agreed.error))
-      : append(producing, partition, { ...batch, ...kept, guard: agreed })
+      : append(producing, partition, { ...first.batch, ...kept, guard: agreed })
     freeBuffer(kept.buffer)
     return row
   })
 }
 
-function append(producing: Producing, partition: Partition, batch: ReadyBatch): Row {
-  const { request, unsafe } = producing
-  const { buffer, at, end, inspection, guard } = batch
-  const acks = request.acks as -1 | 0 | 1
-  const timeoutMs = Math.max(request.timeoutMs, TIMEOUT_MS_MIN)
-  const result = partition.append({ buffer, at, end, acks, timeoutMs, inspection, guard })
-  if (result.kind === 'storing') {
-    producing.whenRoom = result.whenRoom ?? producing.whenRoom
-    return rowWhenStored(producing, partition, result.result)
-  }
-  const row = rowOf(partition, result)
-  if (result.kind === 'appended' && result.whenSafe !== null) unsafe.push({ partition, row, whenSafe: result.whenSafe })
+/** The response entry of a batch whose records are uploaded to the object store first. It is filled in before the response is sent. */
+function rowWhenStored(waiter: PendingBatch, stored: Promise<AppendResult>): Row {
+  const row: Row = { index: waiter.partition.index, errorCode: 0, baseOffset: -1 }
+  waiter.expect()
+  void stored.then((result) => {
+    Object.assign(row, rowOf(waiter.partition, result))
+    waiter.settle(null)
+  })
   return row
 }
 
-/** The response entry of a batch whose records are uploaded to the object store first. It is filled in before the response is sent. */
-function rowWhenStored({ unsafe }: Producing, partition: Partition, stored: Promise<AppendResult>): Row {
-  const row: Row = { index: partition.index, errorCode: 0, baseOffset: -1 }
-  const whenSafe = stored.then((result) => {
-    Object.assign(row, rowOf(partition, result))
-    return result.kind === 'appended' ? (result.whenSafe ?? undefined) : undefined
-  })
-  unsafe.push({ partition, row, whenSafe })
-  return row
+function answerAfter(producing: Producing, postponed: readonly Postponed[]) {
+  const appended = appendPostponed(postponed)
+  // Appending the postponed batches may set `whenRoom`.
+  producing.context.holdNext(appended.then(() => producing.whenRoom))
+  return appended.then(() => answer(producing))
 }
 
 /** Appends in request order. A partition that has become available may still need the check with the transaction coordinator. */
-async function appendPostponed({ unsafe }: Producing, postponed: readonly Postponed[]): Promise<void> {
-  let handled = 0
+async function appendPostponed(postponed: readonly Postponed[]): Promise<void> {
   for (const { rows, at, batch } of postponed) {
     let produced = batch
-    while (produced instanceof Promise) {
-      for (; handled < unsafe.length; handled++) unsafe[handled]!.whenSafe.catch(handleLater)
-      produced = (await produced)()
-    }
+    while (produced instanceof Promise) produced = (await produced)()
     rows[at] = produced
   }
-}
-
-/**
- * A batch may fail while the request waits for another batch. The response reports the failure later, but an unhandled rejection would
- * crash the process.
- */
-function handleLater(): void {}
-
-function answer({ parts, context, request, unsafe }: Producing, reply: ProduceReply) {
-  if (request.acks === 0) return closedOnError(reply)
-  hintLeaders(parts, context, reply)
-  // The leader may have changed while the batches were waiting, in which case this broker knows the new leader.
-  return unsafe.length === 0 ? reply : replyWhenSafe(unsafe, reply, () => hintLeaders(parts, context, reply))
 }
 
 /** With acks=0 there is no error response either: the connection is closed. */
@@ -247,13 +249,6 @@ function failedReply({ acks, topicData }: Request, { code, message }: Failure): 
     partitionResponses: partitionData.map(({ index }) => ({ index, errorCode: code, baseOffset: -1 })),
   }))
   return { responses }
-}
-
-function hasRejectedBatch({ responses }: Response): boolean {
-  for (const { partitionResponses } of responses) {
-    for (const { errorCode } of partitionResponses) if (errorCode !== 0) return true
-  }
-  return false
 }
 
 interface Rejection {

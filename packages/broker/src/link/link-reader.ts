@@ -394,7 +394,7 @@ function appendMirrored(partition: Partition, batch: Buffer): BatchRefusal | nul
   const isBehindAll = baseOffset >= log.logEndOffset && batchLastOffset(batch, 0) >= baseOffset
   if (!isBehindAll) return refuse('CORRUPT_MESSAGE')
   unlessFailing(() => log.appendAsFollower(batch, 0))
-  return replicate(partition, batch, baseOffset)
+  return replicate(partition, baseOffset)
 }
 
 /** Aborts the mirror's open transactions and ends mirroring. Subsequent records are produced in this cluster. */
@@ -408,15 +408,15 @@ function endMirror(partition: Partition, timestampMs: number): BatchRefusal | nu
   )
   for (const batch of [...markers, buildMirrorEndBatch({ topicId, timestampMs })]) {
     const baseOffset = unlessFailing(() => log.append(batch, 0, { leaderEpoch, appendTimeMs: timestampMs }))
-    const failure = baseOffset === null ? refuse('KAFKA_STORAGE_ERROR') : replicate(partition, batch, baseOffset)
+    const failure = baseOffset === null ? refuse('KAFKA_STORAGE_ERROR') : replicate(partition, baseOffset)
     if (failure !== null) return failure
   }
   return null
 }
 
 /** Has the leader fsync and commit a batch that was just appended. The link watches the high watermark itself. */
-function replicate({ log, leaderRole }: Partition, buffer: Buffer, baseOffset: number): BatchRefusal | null {
+function replicate({ log, leaderRole }: Partition, baseOffset: number): BatchRefusal | null {
   if (log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
-  void leaderRole!.appended({ buffer, at: 0, end: buffer.length, acks: 'internal', timeoutMs: 0 }, baseOffset)
+  leaderRole!.appended({ acks: 'internal', timeoutMs: 0 }, baseOffset)
   return null
 }

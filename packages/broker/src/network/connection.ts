@@ -67,6 +67,7 @@ const NEVER = 'never'
 /** A position in the response order. `reply` is undefined while the response is pending, and null if the request has no response. */
 interface Slot {
   reply: EncodedReply | typeof NEVER | null | undefined
+  next: Slot | null
 }
 
 export class ClientConnection {
@@ -76,8 +77,10 @@ export class ClientConnection {
   readonly #login: SaslAuthenticator | null
   /** The authenticator on a SASL listener, which forwards the requests of an authenticated client. Otherwise the dispatcher. */
   readonly #requests: Pick<RequestDispatcher, 'handle'>
-  readonly #slots: Slot[] = []
-  #slotsHead = 0
+  /** The requests whose response has not been written to the socket, oldest first. */
+  #firstSlot: Slot | null = null
+  #lastSlot: Slot | null = null
+  #slotCount = 0
   /** Bytes of completed responses not yet written to the socket. */
   #unsentBytes = 0
   #flushAsked = false
@@ -154,7 +157,7 @@ export class ClientConnection {
   }
 
   get requestsInFlight(): number {
-    return this.#slots.length - this.#slotsHead
+    return this.#slotCount
   }
 
   /** Whether the peer has proven that it is a broker of this cluster. */
@@ -270,8 +273,7 @@ export class ClientConnection {
     if (this.#ending || this.#closed) return false
     const now = this.#options.clock.monotonicMs()
     this.#lastActiveMs = now
-    const slot: Slot = { reply: undefined }
-    this.#slots.push(slot)
+    const slot = this.#addSlot()
     try {
       const frame = { buffer, start, end, isPipelined: this.#unanswered > 0 }
       const { reply, admitsNext, hold } = this.#requests.handle(this.#options.client, frame, now)
@@ -281,10 +283,31 @@ export class ClientConnection {
       } else this.#answer(slot, reply)
       if (hold) this.#holdUntil(hold)
     } catch (error) {
-      this.#slots.pop()
+      this.#answer(slot, null)
       this.#refuse(error instanceof Error ? error.message : String(error))
     }
     return this.#acceptsNext()
+  }
+
+  #addSlot(): Slot {
+    const slot: Slot = { reply: undefined, next: null }
+    if (this.#lastSlot === null) this.#firstSlot = slot
+    else this.#lastSlot.next = slot
+    this.#lastSlot = slot
+    this.#slotCount++
+    return slot
+  }
+
+  /** Removes the oldest slot, and returns its response if it has one. */
+  #takeSlot(): EncodedReply | null {
+    const slot = this.#firstSlot!
+    const { reply, next } = slot
+    // Otherwise a slot in V8's old generation would keep all later slots alive until the next full collection.
+    slot.next = null
+    this.#firstSlot = next
+    if (next === null) this.#lastSlot = null
+    this.#slotCount--
+    return reply === NEVER ? null : (reply ?? null)
   }
 
   #await(slot: Slot, reply: Promise<EncodedReply | null>): void {
@@ -332,29 +355,34 @@ export class ClientConnection {
   readonly #flush = (): void => {
     this.#flushAsked = false
     if (this.#closed) return
+    const first = this.#takeReply()
+    if (first !== null) this.#send(this.#firstSlot === null ? first : this.#joinedWithNext(first))
+    this.#continue()
+  }
+
+  /** Returns the next response in request order, or null if it is not complete. */
+  #takeReply(): EncodedReply | null {
+    while (this.#firstSlot !== null && this.#firstSlot.reply !== undefined) {
+      if (this.#firstSlot.reply === NEVER) this.#cutShort()
+      else {
+        const reply = this.#takeSlot()
+        if (reply !== null) return reply
+      }
+    }
+    return null
+  }
+
+  #joinedWithNext(first: EncodedReply): EncodedReply {
     const parts: Buffer[] = []
     const releases: (() => void)[] = []
-    let sentBytes = 0
-    while (this.#slotsHead < this.#slots.length) {
-      const { reply } = this.#slots[this.#slotsHead]!
-      if (reply === undefined) break
-      if (reply === NEVER) {
-        this.#cutShort()
-        break
-      }
-      this.#slotsHead++
-      if (reply === null) continue
-      sentBytes += bytesOf(reply)
+    for (let reply: EncodedReply | null = first; reply !== null; reply = this.#takeReply()) {
       for (const part of reply.parts) parts.push(part)
       if (reply.release) releases.push(reply.release)
     }
-    this.#unsentBytes -= sentBytes
-    this.#dropSentSlots()
-    if (parts.length > 0) {
-      this.#options.client.uncountedMs += TRANSFER_MS + sentBytes * TRANSFER_BYTE_MS
-      this.#send(parts, releases)
+    const release = (): void => {
+      for (const releaseOne of releases) releaseOne()
     }
-    this.#continue()
+    return { parts, release: releases.length === 0 ? null : release }
   }
 
   /** Clients match responses to requests by order, so no response may follow a missing one. */
@@ -364,27 +392,26 @@ export class ClientConnection {
   }
 
   #dropSlots(): void {
-    for (let i = this.#slotsHead; i < this.#slots.length; i++) {
-      const { reply } = this.#slots[i]!
-      if (reply !== NEVER) reply?.release?.()
-    }
-    this.#slots.length = 0
-    this.#slotsHead = 0
+    while (this.#firstSlot !== null) this.#takeSlot()?.release?.()
   }
 
-  #send(parts: Buffer[], releases: (() => void)[]): void {
+  #send(reply: EncodedReply): void {
+    const { parts, release } = reply
+    const bytes = bytesOf(reply)
+    const mayBlock = this.#unreadBytes >= UNREAD_REPLY_BYTES_MAX
+    this.#unsentBytes -= bytes
+    this.#options.client.uncountedMs += TRANSFER_MS + bytes * TRANSFER_BYTE_MS
     this.#lastActiveMs = this.#options.clock.monotonicMs()
+    // A callback costs Node a further tick, so a write has one only if memory or the next request waits for it.
+    if (release === null && !mayBlock) return this.#socket.write(parts)
     this.#socket.write(parts, () => {
-      for (const release of releases) release()
+      release?.()
       this.#continue()
     })
   }
 
-  #dropSentSlots(): void {
-    if (this.#slotsHead === this.#slots.length) this.#slots.length = 0
-    else if (this.#slotsHead > 64) this.#slots.splice(0, this.#slotsHead)
-    else return
-    this.#slotsHead = 0
+  get #unreadBytes(): number {
+    return this.#unsentBytes + this.#socket.bufferedBytes
   }
 
   #acceptsNext(): boolean {
@@ -398,7 +425,7 @@ export class ClientConnection {
       !this.#ending &&
       !this.#closed &&
       this.requestsInFlight < REQUESTS_IN_FLIGHT_MAX &&
-      this.#unsentBytes + this.#socket.bufferedBytes < UNREAD_REPLY_BYTES_MAX
+      this.#unreadBytes < UNREAD_REPLY_BYTES_MAX
     )
   }
 

@@ -9,6 +9,7 @@ import type { Log } from '@ottla/storage'
 import { refuse } from './leader/batch-validation.ts'
 import { forgottenTransaction } from './leader/leader-appends.ts'
 import type { LeaderRole } from './leader/leader-role.ts'
+import { type BatchWaiter, PromisedWaiter } from './leader/offset-waiters.ts'
 import type { AppendResult, TransactionMarker } from './leader/partition-requests.ts'
 import type { TransactionGuard } from './leader/transaction-guards.ts'
 import { unlessFailing } from './storage/unless-failing.ts'
@@ -79,19 +80,25 @@ export class PartitionTransactions {
   }
 
   /** Ends a producer's transaction in this partition. `acks` is `internal` if a coordinator waits for the high watermark itself. */
-  end(marker: TransactionMarker, acks: -1 | 'internal'): AppendResult {
+  end(
+    marker: TransactionMarker,
+    acks: -1 | 'internal',
+    { waiter }: { readonly waiter?: BatchWaiter } = {},
+  ): AppendResult {
     const { refusal, leaderRole } = this.#partition
     if (refusal !== null) return refuse(refusal)
-    return leaderRole!.appends.appendMarker(marker, { acks, timeoutMs: MARKER_TIMEOUT_MS })
+    return leaderRole!.appends.appendMarker(marker, { acks, timeoutMs: MARKER_TIMEOUT_MS, waiter })
   }
 
   /**
-   * Resolves when everything that is currently in the log satisfies `acks=all`. Rejects like the promise of `end`. The caller has checked
+   * Resolves when everything that is currently in the log satisfies `acks=all`. Rejects with the errors that a waiter of `end` receives. The caller has checked
    * `refusal`.
    */
   async whenSafe(): Promise<void> {
     const { leaderRole, log } = this.#partition
-    await leaderRole!.whenDuplicateIsSafe(log.logEndOffset - 1, MARKER_TIMEOUT_MS)
+    const waiter = new PromisedWaiter()
+    leaderRole!.awaitAppended({ acks: -1, timeoutMs: MARKER_TIMEOUT_MS, waiter }, log.logEndOffset - 1)
+    await waiter.whenSafe
   }
 
   /** Logs only once the abort is committed: a deposed leader lacks markers that its successor has, and its own appends are truncated. */

@@ -40,6 +40,30 @@ test('batches that are too large to wait for the end of the turn become visible 
   }
 })
 
+test('when flush.messages requires an fsync, acks=1 waits for it, and so do later batches', async () => {
+  const one = await PartitionFixture.open({ settings: { flushMessages: 3 } })
+  one.parts.disk.holdSyncs()
+  const produced: Produced[] = []
+  for (const count of [2, 1, 1]) {
+    produced.push(one.produce(1, { count }))
+    await one.settle()
+  }
+  const state = () => [...produced.map(({ outcome }) => outcome), one.partition.highWatermark]
+  assert.deepEqual(state(), ['done', 'waiting', 'waiting', 2])
+  one.parts.disk.releaseSyncs()
+  await one.settle()
+  assert.deepEqual(state(), ['done', 'done', 'done', 4])
+})
+
+test('a leader that is deposed before its write does not acknowledge acks=1', async () => {
+  const image = { ...LEADER, replicas: [1, 2], isr: [1, 2] }
+  const one = await PartitionFixture.open({ image })
+  const produced = one.produce(1)
+  one.partition.update({ ...image, leader: 2, leaderEpoch: image.leaderEpoch + 1, partitionEpoch: 1 })
+  await one.settle()
+  assert.equal(produced.outcome, 'NOT_LEADER_OR_FOLLOWER')
+})
+
 test('acks=0 waits for nothing and is visible when it is written', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.holdSyncs()
@@ -150,8 +174,7 @@ test('a failed write fails producers with acks=1 and acks=all', async () => {
   one.parts.disk.failNext({ operation: 'write', path: `${DIRECTORY}/00000000000000000000.log`, code: 'ENOSPC' })
   const [quick, safe] = [one.produce(1), one.produce(-1)]
   await one.settle()
-  // For acks=1 the handler returns the same error.
-  assert.deepEqual([quick.outcome, safe.outcome], ['LogOfflineError', 'KAFKA_STORAGE_ERROR'])
+  assert.deepEqual([quick.outcome, safe.outcome], ['KAFKA_STORAGE_ERROR', 'KAFKA_STORAGE_ERROR'])
   assert.deepEqual([one.partition.highWatermark, one.refusal(1)], [0, 'KAFKA_STORAGE_ERROR'])
 })
 

@@ -120,6 +120,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     const log = await Log.open(options.log)
     const partition = new Partition(options, log)
     log.observe({
+      written: () => partition.#leader?.written(),
       synced: () => partition.#leader?.synced(),
       failed: (error) => partition.#logFailed(error),
       lowerCheckpoints: (offset) => partition.#cluster.lowerCheckpoints(partition, offset),

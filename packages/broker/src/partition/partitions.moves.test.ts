@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { idOf, PartitionsFixture } from '../testing/partitions-fixture.ts'
+import { PromisedWaiter } from './leader/offset-waiters.ts'
 import { RETRY_MS_MAX, RETRY_MS_MIN } from './storage/offline-logs.ts'
 
 const DELETE_DELAY_MS = 60_000
@@ -15,7 +16,8 @@ test('a removed replica is closed immediately, its directory is deleted soon, an
   const partition = one.find('T')
   one.disk.holdSyncs()
   const buffer = testBatch()
-  const result = partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000 })
+  const waiter = new PromisedWaiter()
+  partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, waiter })
   let woken = 0
   partition.waiters.add({ wake: () => void woken++ })
   await one.time.settle()
@@ -23,9 +25,7 @@ test('a removed replica is closed immediately, its directory is deleted soon, an
   one.publish([ELSEWHERE])
   assert.deepEqual([one.partitions.find(idOf('T'), 0), one.partitions.find(idOf('T'), 1)], [undefined, undefined])
   assert.equal(woken, 1, 'a waiting fetch is woken')
-  await assert.rejects(result.kind === 'appended' ? result.whenSafe! : Promise.resolve(), {
-    error: 'NOT_LEADER_OR_FOLLOWER',
-  })
+  await assert.rejects(waiter.whenSafe!, { error: 'NOT_LEADER_OR_FOLLOWER' })
   one.disk.releaseSyncs()
   await one.time.run(DELETE_DELAY_MS - 1)
   assert.deepEqual(one.names(), ['t-0.#-delete', 't-1.#-delete'])

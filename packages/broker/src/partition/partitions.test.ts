@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { brokerConfig } from '../testing/broker-fixture.ts'
 import { idOf, PartitionsFixture } from '../testing/partitions-fixture.ts'
+import { PromisedWaiter } from './leader/offset-waiters.ts'
 import { RETRY_MS_MIN } from './storage/offline-logs.ts'
 
 test('a published partition is opened in a directory that holds its topic id', async () => {
@@ -99,13 +100,12 @@ test('a deleted topic is closed immediately, its directory is deleted soon, and 
   const partition = one.find('T')
   one.disk.holdSyncs()
   const buffer = testBatch()
-  const result = partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000 })
+  const waiter = new PromisedWaiter()
+  partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, waiter })
   await one.time.settle()
   one.publish([{ id: 'U', name: 'u' }])
   assert.equal(one.partitions.find(idOf('T'), 0), undefined)
-  await assert.rejects(result.kind === 'appended' ? result.whenSafe! : Promise.resolve(), {
-    error: 'NOT_LEADER_OR_FOLLOWER',
-  })
+  await assert.rejects(waiter.whenSafe!, { error: 'NOT_LEADER_OR_FOLLOWER' })
   one.disk.releaseSyncs()
   await one.time.settle()
   assert.deepEqual(one.names(), ['t-0.#-delete', 'u-0'])

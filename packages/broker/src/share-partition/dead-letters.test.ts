@@ -18,7 +18,7 @@ test('a dead letter contains its record’s value even if the object store is sl
   const letters: Buffer[] = []
   const append = ({ buffer }: AppendRequest) => {
     letters.push(buffer)
-    return { kind: 'appended', baseOffset: 0, logAppendTimeMs: -1, whenSafe: null }
+    return { kind: 'appended', baseOffset: 0, logAppendTimeMs: -1 }
   }
   const topic = {
     id: 'id',

@@ -17,6 +17,7 @@ import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { BatchBuilder, type NewRecord } from '@ottla/protocol/records'
 import { CorruptLogError, RemoteLogError } from '@ottla/storage'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'
+import { PromisedWaiter } from '../partition/leader/offset-waiters.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { DeadRange } from './delivery-types.ts'
 import { isUndecodable } from './due-times.ts'
@@ -197,11 +198,19 @@ export class DeadLetters {
     const { image, brokerId, partitions, lines } = this.#parts
     const leader = image().topicsById.get(topicId)?.partitions[index]?.leader ?? -1
     if (leader === brokerId) {
-      const asked = { buffer: records, at: 0, end: records.length, acks: -1, timeoutMs: PRODUCE_MS_MAX } as const
+      const waiter = new PromisedWaiter()
+      const asked = {
+        buffer: records,
+        at: 0,
+        end: records.length,
+        acks: -1,
+        timeoutMs: PRODUCE_MS_MAX,
+        waiter,
+      } as const
       const answer = partitions.find(topicId, index)?.append(asked)
       const result = answer?.kind === 'storing' ? await answer.result : answer
       if (result?.kind !== 'appended') throw new ProtocolError(result?.error ?? 'NOT_LEADER_OR_FOLLOWER')
-      await result.whenSafe
+      await waiter.whenSafe
       return
     }
     if (leader < 0) throw new ProtocolError('LEADER_NOT_AVAILABLE')

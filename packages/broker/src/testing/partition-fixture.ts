@@ -5,7 +5,8 @@ import { ProtocolError } from '@ottla/protocol'
 import { Scratch } from '@ottla/protocol/records'
 import type { LogSettings } from '@ottla/storage'
 import { DIRECTORY, LogFixture, type TestBatch, testBatch } from '@ottla/storage/testing/log-fixture.ts'
-import type { Acks, AppendResult } from '../partition/leader/partition-requests.ts'
+import { PromisedWaiter } from '../partition/leader/offset-waiters.ts'
+import type { AckRequest, Acks, AppendResult } from '../partition/leader/partition-requests.ts'
 import { Partition, type PartitionCluster } from '../partition/partition.ts'
 import { TruncatedRecords } from '../partition/storage/truncated-records.ts'
 import { partitionRules } from '../partition/topic-rules.ts'
@@ -69,18 +70,19 @@ export class PartitionFixture {
     return new PartitionFixture(parts, await parts.finished(opening))
   }
 
-  append(acks: Acks, batch: TestBatch = {}, timeoutMs = 1000): AppendResult {
+  append(acks: Acks, batch: TestBatch = {}, request: Partial<AckRequest> = {}): AppendResult {
     const buffer = testBatch(batch)
-    const result = this.partition.append({ buffer, at: 0, end: buffer.length, acks, timeoutMs })
+    const result = this.partition.append({ buffer, at: 0, end: buffer.length, acks, timeoutMs: 1000, ...request })
     assert(result.kind !== 'storing', 'The records are in the log itself')
     return result
   }
 
   produce(acks: Acks, batch: TestBatch = {}, timeoutMs = 1000): Produced {
-    const result = this.append(acks, batch, timeoutMs)
+    const waiter = new PromisedWaiter()
+    const result = this.append(acks, batch, { timeoutMs, waiter })
     if (result.kind !== 'appended') throw new Error(`Refused: ${result.error}`)
-    const produced: Produced = { baseOffset: result.baseOffset, outcome: result.whenSafe === null ? 'done' : 'waiting' }
-    result.whenSafe?.then(
+    const produced: Produced = { baseOffset: result.baseOffset, outcome: waiter.whenSafe === null ? 'done' : 'waiting' }
+    waiter.whenSafe?.then(
       () => {
         produced.outcome = 'done'
       },

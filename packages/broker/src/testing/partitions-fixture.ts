@@ -8,6 +8,7 @@ import type { BrokerConfig } from '@ottla/config'
 import { emptyImage, type MetadataImage, type TopicImage } from '@ottla/metadata'
 import { OpenSegments, TailBudget } from '@ottla/storage'
 import { type TestBatch, testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { PromisedWaiter } from '../partition/leader/offset-waiters.ts'
 import type { Partition } from '../partition/partition.ts'
 import { Partitions } from '../partition/partitions.ts'
 import type { ClusterPorts } from '../partition/replication/replication.ts'
@@ -149,10 +150,11 @@ export class PartitionsFixture {
   /** Appends a batch whose disk write fails. */
   async refused(partition: Partition, batch: TestBatch = {}): Promise<void> {
     const buffer = testBatch(batch)
-    const result = partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000 })
+    const waiter = new PromisedWaiter()
+    const result = partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, waiter })
     if (result.kind === 'refused') assert.equal(result.error, 'KAFKA_STORAGE_ERROR')
     else if (result.kind === 'appended')
-      await assert.rejects(this.until(result.whenSafe!), { error: 'KAFKA_STORAGE_ERROR' })
+      await assert.rejects(this.until(waiter.whenSafe!), { error: 'KAFKA_STORAGE_ERROR' })
   }
 
   /** Makes the directory operation with this number, counted from now, fail. */
@@ -202,9 +204,10 @@ export class PartitionsFixture {
 
   async append(partition: Partition, batch: TestBatch = {}): Promise<void> {
     const buffer = testBatch(batch)
-    const result = partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000 })
+    const waiter = new PromisedWaiter()
+    const result = partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, waiter })
     assert.equal(result.kind, 'appended')
-    if (result.kind === 'appended') await this.until(result.whenSafe ?? Promise.resolve())
+    await this.until(waiter.whenSafe ?? Promise.resolve())
   }
 
   /** Returns the subdirectories of a log directory, with `#` in place of the random parts of their names. */

@@ -315,10 +315,10 @@ export function isReassigned({ addingReplicas = [], removingReplicas = [] }: Par
  * writes until the new replicas had caught up. The leader and the controller must agree on this number, because the ELR depends on it.
  */
 export function requiredInSync(
-  { replicas, addingReplicas = [] }: Pick<PartitionImage, 'replicas' | 'addingReplicas'>,
+  { replicas, addingReplicas }: Pick<PartitionImage, 'replicas' | 'addingReplicas'>,
   minInSyncReplicas: number,
 ): number {
-  return Math.min(minInSyncReplicas, replicas.length - addingReplicas.length)
+  return Math.min(minInSyncReplicas, replicas.length - (addingReplicas?.length ?? 0))
 }
 
 /** Whether the partition has an active leader. A fenced broker remains the `leader` of a partition that has no other replicas. */

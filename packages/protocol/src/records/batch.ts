@@ -30,7 +30,7 @@
  */
 import { assert } from '@ottla/base'
 import { crc32c } from './crc32c.ts'
-import { readInt64, readTimestamp, writeInt64, writeTimestamp } from './int64.ts'
+import { readInt32, readInt64, readTimestamp, readUint16, writeInt64, writeTimestamp } from './int64.ts'
 
 /** The bytes that batchLength does not include: baseOffset and batchLength itself. */
 export const LOG_OVERHEAD = 12
@@ -93,11 +93,11 @@ export function batchBaseOffset(buffer: Buffer, at: number): number {
 
 /** The size of the whole batch with its header. Can be any int32 + 12 until nextBatchAt has checked it. */
 export function batchSize(buffer: Buffer, at: number): number {
-  return buffer.readInt32BE(at + LENGTH_AT) + LOG_OVERHEAD
+  return readInt32(buffer, at + LENGTH_AT) + LOG_OVERHEAD
 }
 
 export function batchLeaderEpoch(buffer: Buffer, at: number): number {
-  return buffer.readInt32BE(at + LEADER_EPOCH_AT)
+  return readInt32(buffer, at + LEADER_EPOCH_AT)
 }
 
 export function batchMagic(buffer: Buffer, at: number): number {
@@ -106,15 +106,15 @@ export function batchMagic(buffer: Buffer, at: number): number {
 
 /** The stored checksum, unsigned. */
 export function batchCrc(buffer: Buffer, at: number): number {
-  return buffer.readUInt32BE(at + CRC_AT)
+  return readInt32(buffer, at + CRC_AT) >>> 0
 }
 
 export function batchAttributes(buffer: Buffer, at: number): number {
-  return buffer.readUInt16BE(at + ATTRIBUTES_AT)
+  return readUint16(buffer, at + ATTRIBUTES_AT)
 }
 
 export function batchLastOffsetDelta(buffer: Buffer, at: number): number {
-  return buffer.readInt32BE(at + LAST_OFFSET_DELTA_AT)
+  return readInt32(buffer, at + LAST_OFFSET_DELTA_AT)
 }
 
 /** The timestamp of the first record in ms, or the delete horizon if hasDeleteHorizon(attributes). */
@@ -149,11 +149,11 @@ export function batchProducerEpoch(buffer: Buffer, at: number): number {
 }
 
 export function batchBaseSequence(buffer: Buffer, at: number): number {
-  return buffer.readInt32BE(at + BASE_SEQUENCE_AT)
+  return readInt32(buffer, at + BASE_SEQUENCE_AT)
 }
 
 export function batchRecordCount(buffer: Buffer, at: number): number {
-  return buffer.readInt32BE(at + RECORD_COUNT_AT)
+  return readInt32(buffer, at + RECORD_COUNT_AT)
 }
 
 export function batchLastOffset(buffer: Buffer, at: number): number {

@@ -14,18 +14,36 @@ const INT64_MIN = -(2 ** 63)
 /** The largest number that fits: the next one is 2^63. */
 const INT64_MAX = 2 ** 63 - 1024
 
+/**
+ * Like `buffer.readInt32BE`, whose check of its argument is so large that V8 stops inlining the callers. The broker reads about 40 header
+ * fields for each batch.
+ */
+export function readInt32(buffer: Buffer, at: number): number {
+  const first = buffer[at]
+  const last = buffer[at + 3]
+  if (first === undefined || last === undefined) return buffer.readInt32BE(at)
+  return (first << 24) | (buffer[at + 1]! << 16) | (buffer[at + 2]! << 8) | last
+}
+
+/** Like `buffer.readUInt16BE`: see `readInt32`. */
+export function readUint16(buffer: Buffer, at: number): number {
+  const first = buffer[at]
+  const last = buffer[at + 1]
+  return first === undefined || last === undefined ? buffer.readUInt16BE(at) : (first << 8) | last
+}
+
 /** Reads a big-endian int64, limited to the safe integers. */
 export function readInt64(buffer: Buffer, at: number): number {
-  const high = buffer.readInt32BE(at)
+  const high = readInt32(buffer, at)
   if (high > SAFE_HIGH_MAX) return Number.MAX_SAFE_INTEGER
   // -2^53 has this high word and the low word 0. It is one less than the smallest safe integer.
   if (high <= SAFE_HIGH_MIN) return high < SAFE_HIGH_MIN ? Number.MIN_SAFE_INTEGER : readLowestWord(buffer, at)
-  return high * TWO_TO_32 + buffer.readUInt32BE(at + 4)
+  return high * TWO_TO_32 + (readInt32(buffer, at + 4) >>> 0)
 }
 
 /** Reads a big-endian int64 as the nearest number. */
 export function readTimestamp(buffer: Buffer, at: number): number {
-  return Math.min(buffer.readInt32BE(at) * TWO_TO_32 + buffer.readUInt32BE(at + 4), INT64_MAX)
+  return Math.min(readInt32(buffer, at) * TWO_TO_32 + (readInt32(buffer, at + 4) >>> 0), INT64_MAX)
 }
 
 /** Writes a whole number as a big-endian int64, limited to what fits, or a bigint exactly. */
@@ -41,5 +59,5 @@ export function writeInt64(buffer: Buffer, value: number, at: number): void {
 }
 
 function readLowestWord(buffer: Buffer, at: number): number {
-  return Math.max(SAFE_HIGH_MIN * TWO_TO_32 + buffer.readUInt32BE(at + 4), Number.MIN_SAFE_INTEGER)
+  return Math.max(SAFE_HIGH_MIN * TWO_TO_32 + (readInt32(buffer, at + 4) >>> 0), Number.MIN_SAFE_INTEGER)
 }

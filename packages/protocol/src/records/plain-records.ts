@@ -22,7 +22,7 @@ const TAIL_BYTES_MIN = 2
 
 /** Moves the state over the next plain records, at most to the record with index `count`. */
 export function passPlainRecords(buffer: Buffer, end: number, count: number, state: ScanState): void {
-  let { at, index, minTimestampDelta, maxTimestampDelta, maxTimestampIndex, nullKeyIndex } = state
+  let { at, index, minTimestampDelta, maxTimestampDelta } = state
   for (; index < count && at + LOOKAHEAD_BYTES <= end; index++) {
     let next = at
     let raw = buffer[next++]!
@@ -42,21 +42,24 @@ export function passPlainRecords(buffer: Buffer, end: number, count: number, sta
     if (raw >= 0x80) raw = (raw & 0x7f) | (buffer[next++]! << 7)
     const hasKey = (raw & 1) === 0
     if (raw >= 0x4000 || (!hasKey && raw !== 1)) break
-    if (hasKey) next += raw >>> 1
+    // A null key or value has the raw length 1, which skips no byte.
+    next += raw >>> 1
     if (next + TAIL_BYTES_MIN > recordEnd) break
     raw = buffer[next++]!
     if (raw >= 0x80) raw = (raw & 0x7f) | (buffer[next++]! << 7)
-    const hasValue = (raw & 1) === 0
-    if (raw >= 0x4000 || (!hasValue && raw !== 1)) break
-    if (hasValue) next += raw >>> 1
+    if (raw >= 0x4000 || ((raw & 1) === 1 && raw !== 1)) break
+    next += raw >>> 1
     if (next + 1 !== recordEnd || buffer[next] !== 0) break
     at = recordEnd
     if (timestampDelta < minTimestampDelta) minTimestampDelta = timestampDelta
     if (timestampDelta > maxTimestampDelta) {
       maxTimestampDelta = timestampDelta
-      maxTimestampIndex = index
+      state.maxTimestampIndex = index
     }
-    if (!hasKey && nullKeyIndex < 0) nullKeyIndex = index
+    if (!hasKey && state.nullKeyIndex < 0) state.nullKeyIndex = index
   }
-  Object.assign(state, { at, index, minTimestampDelta, maxTimestampDelta, maxTimestampIndex, nullKeyIndex })
+  state.at = at
+  state.index = index
+  state.minTimestampDelta = minTimestampDelta
+  state.maxTimestampDelta = maxTimestampDelta
 }

@@ -300,8 +300,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: LEADER_APPENDS,
-        from: 'whenSafe: acks === -1 ? this.#leader.whenDuplicateIsSafe(batch.lastOffset, timeoutMs) : whenWritten,',
-        to: 'whenSafe: null,',
+        from: 'this.#leader.awaitAppended(request, batch.lastOffset)',
+        to: '',
       },
     ],
   },
@@ -607,8 +607,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/coordinator/transaction/write-markers.ts',
-        from: 'partition.transactions.end(marker, -1)',
-        to: 'partition.transactions.end(marker, 0 as -1)',
+        from: 'partition.transactions.end(marker, -1, ',
+        to: 'partition.transactions.end(marker, 0 as -1, ',
       },
     ],
   },
@@ -799,7 +799,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'metadata/src/image/metadata-image.ts',
-        from: 'Math.min(minInSyncReplicas, replicas.length - addingReplicas.length)',
+        from: 'Math.min(minInSyncReplicas, replicas.length - (addingReplicas?.length ?? 0))',
         to: 'Math.min(minInSyncReplicas, replicas.length)',
       },
     ],

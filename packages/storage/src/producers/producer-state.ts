@@ -128,7 +128,11 @@ class ProducerState {
     }
     // Reuse the oldest batch's object, so that a busy producer creates no garbage.
     const oldest = this.batches.shift()!
-    this.batches.push(Object.assign(oldest, batch))
+    oldest.lastSequence = batch.lastSequence
+    oldest.lastOffset = batch.lastOffset
+    oldest.offsetDelta = batch.offsetDelta
+    oldest.timestampMs = batch.timestampMs
+    this.batches.push(oldest)
   }
 }
 

@@ -61,6 +61,7 @@ export class LogFixture {
   syncedOffsets: number[] = []
   failures: Error[] = []
   readonly observer: LogObserver = {
+    written: () => {},
     synced: (offset) => void this.syncedOffsets.push(offset),
     failed: (error) => void this.failures.push(error),
     lowerCheckpoints: async () => {},

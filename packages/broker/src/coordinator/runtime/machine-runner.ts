@@ -227,7 +227,7 @@ export class MachineRunner<M extends Machine> {
     if (rejection !== null) return rejection
     const place = { buffer: batch, at: 0, end: batch.length }
     const guard = transaction?.guard === undefined ? {} : { guard: transaction.guard }
-    // `internal` requests an fsync as `acks=all` does, but returns no promise: `wake` is called when the records are committed.
+    // `internal` requests an fsync as `acks=all` does, but has no waiter: `wake` is called when the records are committed.
     const acks = areRecordsRepeatable ? 0 : 'internal'
     const result = this.#partition.append({ ...place, acks, timeoutMs: Infinity, ...guard })
     if (result.kind === 'refused') {

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'
 import { assignOffset, buildEndTransactionBatch } from '@ottla/protocol/records'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { PromisedWaiter } from '../../partition/leader/offset-waiters.ts'
 import { NOW_MS, PartitionsFixture } from '../../testing/partitions-fixture.ts'
 import { type MarkingParts, markPartitions } from './write-markers.ts'
 
@@ -91,10 +92,11 @@ test('a duplicate with acks=1 is not acknowledged before its first copy is writt
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   const buffer = testBatch({ ...PRODUCER, baseSequence: 0 })
-  const [first, duplicate] = [0, 1].map(() =>
-    one.find('T').append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 0 }),
-  )
-  assert.ok(first?.kind === 'appended' && duplicate?.kind === 'appended')
-  assert.equal(duplicate.whenSafe, first.whenSafe)
-  await one.until(first.whenSafe!)
+  const partition = one.find('T')
+  const waiter = new PromisedWaiter()
+  const request = { buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 0 } as const
+  partition.append(request)
+  partition.append({ ...request, waiter })
+  const writtenOffset = waiter.whenSafe!.then(() => partition.log.writtenOffset)
+  assert.equal(await one.until(writtenOffset), partition.logEndOffset)
 })

@@ -5,6 +5,7 @@
 import { assert } from '@ottla/base'
 import type { MetadataImage, Uuid } from '@ottla/metadata'
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
+import { PromisedWaiter } from '../../partition/leader/offset-waiters.ts'
 import type { TransactionMarker } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { type GroupCoordinator, OFFSETS_TOPIC } from '../group/group-coordinator.ts'
@@ -60,8 +61,9 @@ async function answerAt(parts: MarkingParts, { topic, index }: PartitionPlace, m
 async function mark({ groups }: MarkingParts, partition: Partition, asked: TransactionMarker): Promise<unknown> {
   const marker = partition.transactions.marking(asked)
   if (partition.topicName === OFFSETS_TOPIC) return await groups.endTransaction(partition.index, marker)
-  const result = partition.transactions.end(marker, -1)
-  if (result.kind !== 'refused') return await result.whenSafe
+  const waiter = new PromisedWaiter()
+  const result = partition.transactions.end(marker, -1, { waiter })
+  if (result.kind !== 'refused') return await waiter.whenSafe
   if (result.error === 'INVALID_PRODUCER_EPOCH') await partition.transactions.whenSafe()
   throw new ProtocolError(result.error)
 }

@@ -87,7 +87,10 @@ interface Route extends RequestCounters {
 
 type LoadedRoute = Route & { readonly served: ServedApi }
 
+/** One request, from its decoding to the encoding of its response. */
 interface Call {
+  readonly route: LoadedRoute
+  readonly context: ClientRequestContext
   readonly header: RequestHeader
   readonly client: ClientIdentity
   readonly request: RequestOf<AnyApi>
@@ -99,12 +102,6 @@ interface Call {
   busyMs: number | null
   /** Whether this request has already been logged. */
   isLogged: boolean
-}
-
-interface Done {
-  readonly reply: Reply | null
-  readonly release: (() => void) | null
-  readonly context: ClientRequestContext
 }
 
 export interface DispatcherOptions {
@@ -183,20 +180,27 @@ export class RequestDispatcher {
       )
     }
     if (!isLoaded(route)) {
-      const loaded = this.#onceLoaded(route, frame, (kept) => this.handle(client, kept, receivedMs))
+      const loaded = this.#handleOnceLoaded(route, { client, frame, receivedMs })
       return { ...loaded, admitsNext: route.pipelining?.admitsNext(request) === true }
     }
-    const elements = reader.elements
-    const context = new ClientRequestContext(client, { ...header, receivedMs })
-    client.clientId = header.clientId
+    const { apiVersion, clientId } = header
+    const { elements } = reader
+    const context = new ClientRequestContext(client, { apiVersion, clientId, receivedMs })
+    client.clientId = clientId
     route.requests.add()
     const isCounted = this.#quotas?.areAny === true
     if (!isCounted) client.uncountedMs = 0
     const throttledUntilMs = isCounted ? this.#chargeSent(route, client, { request, frame }) : 0
-    return this.#run(route, context, {
-      ...{ header, client, request, elements, throttledUntilMs },
-      isLogged: false,
+    return this.#run({
+      route,
+      context,
+      header,
+      client,
+      request,
+      elements,
+      throttledUntilMs,
       busyMs: null,
+      isLogged: false,
     })
   }
 
@@ -210,6 +214,14 @@ export class RequestDispatcher {
     const failure = { code: errorCode(error.error), message: error.message, version }
     const reply = served.failedReply(api.request.at(version).read(reader), failure)
     return { reply: { parts: encodeResponse(api, version, correlationId, reply), release: null } }
+  }
+
+  /** This is not part of `handle`, because V8 would allocate the variables of the closure for every request. */
+  #handleOnceLoaded(
+    route: Route,
+    { client, frame, receivedMs }: { client: ClientIdentity; frame: Frame; receivedMs: number },
+  ): Dispatched {
+    return this.#onceLoaded(route, frame, (kept) => this.handle(client, kept, receivedMs))
   }
 
   /** The first request to an API waits for the API's module to load, and so do later requests on its connection. */
@@ -281,26 +293,25 @@ export class RequestDispatcher {
     return null
   }
 
-  #run(route: LoadedRoute, context: ClientRequestContext, call: Call): Dispatched {
+  #run(call: Call): Dispatched {
+    const { route, context, client, request, elements } = call
     let reply: Handled<Reply>
     let admitsNext = false
     try {
-      const { client, request, elements } = call
       // Null for almost all requests, which are handled in one piece.
       const divided = this.#divided.handle({ served: route.served, context, client, request, elements })
       admitsNext = divided === null && route.pipelining?.admitsNext(request) === true
       reply = divided ?? route.served.handle(context, request)
     } catch (error) {
-      reply = this.#failed(route, call, error)
+      reply = this.#failed(call, error)
     }
     const { hold, release } = context
-    if (!(reply instanceof Promise))
-      return { admitsNext, hold, reply: this.#encode(route, call, { reply, release, context }) }
+    if (!(reply instanceof Promise)) return { admitsNext, hold, reply: this.#encode(call, reply, release) }
     const encoded = reply.then(
-      (value) => this.#encode(route, call, { reply: value, release, context }),
+      (value) => this.#encode(call, value, release),
       (error) => {
         release?.()
-        return this.#encode(route, call, { reply: this.#failed(route, call, error), release: null, context })
+        return this.#encode(call, this.#failed(call, error), null)
       },
     )
     // The response may be encoded much later. That wait is not work for this client, so its quota is charged only for the time until now.
@@ -308,40 +319,38 @@ export class RequestDispatcher {
     return { admitsNext, hold, reply: encoded }
   }
 
-  #encode(route: LoadedRoute, call: Call, done: Done): EncodedReply | null {
+  #encode(call: Call, reply: Reply | null, release: EncodedReply['release']): EncodedReply | null {
+    const { route, context, client } = call
     const nowMs = this.#clock.monotonicMs()
-    route.latencyMs.record(nowMs - done.context.receivedMs)
+    route.latencyMs.record(nowMs - context.receivedMs)
     // Without a response, the connection releases nothing, so release the memory here.
-    if (done.reply === null) {
-      this.#chargeAnswered(route, call, { replyBytes: 0, done, nowMs })
-      done.release?.()
+    if (reply === null) {
+      this.#chargeAnswered(call, { replyBytes: 0, nowMs })
+      release?.()
       return null
     }
-    const { apiVersion, correlationId } = call.header
-    if (!call.isLogged && (done.context.wasDenied || route.served.mayHaveRejections(done.reply))) {
-      this.#rejections.note(route.api.name, call.client, done.reply)
+    if (!call.isLogged && (context.wasDenied || route.served.mayHaveRejections(reply))) {
+      this.#rejections.note(route.api.name, client, reply)
     }
-    if (route.isChange) this.#changes.note(route.api.name, call.client, { request: call.request, reply: done.reply })
+    if (route.isChange) this.#changes.note(route.api.name, client, { request: call.request, reply })
     try {
-      const parts = encodeResponse(route.api, apiVersion, correlationId, done.reply, this.#writer)
-      if (!this.#quotas?.areAny) return { parts, release: done.release }
+      const parts = this.#partsOf(call, reply)
+      if (!this.#quotas?.areAny) return { parts, release }
       const encodedMs = this.#clock.monotonicMs()
-      call.client.uncountedMs += encodedMs - nowMs
-      const throttleTimeMs = this.#chargeAnswered(route, call, { replyBytes: bytesOf({ parts }), done, nowMs })
-      if (throttleTimeMs === 0) return { parts, release: done.release }
-      const throttled = encodeResponse(
-        route.api,
-        apiVersion,
-        correlationId,
-        { ...done.reply, throttleTimeMs },
-        this.#writer,
-      )
-      call.client.uncountedMs += this.#clock.monotonicMs() - encodedMs
-      return { parts: throttled, release: done.release }
+      client.uncountedMs += encodedMs - nowMs
+      const throttleTimeMs = this.#chargeAnswered(call, { replyBytes: bytesOf({ parts }), nowMs })
+      if (throttleTimeMs === 0) return { parts, release }
+      const throttled = this.#partsOf(call, { ...reply, throttleTimeMs })
+      client.uncountedMs += this.#clock.monotonicMs() - encodedMs
+      return { parts: throttled, release }
     } catch (error) {
-      done.release?.()
+      release?.()
       throw error
     }
+  }
+
+  #partsOf({ route, header }: Call, reply: Reply): Buffer[] {
+    return encodeResponse(route.api, header.apiVersion, header.correlationId, reply, this.#writer)
   }
 
   /** Returns the time until which the client is throttled. Until then, nothing more is read from a producer that has exceeded its quota. */
@@ -359,9 +368,8 @@ export class RequestDispatcher {
 
   /** Charges the request to the client's quotas. If the client exceeds a quota, its connection is throttled for the returned time. */
   #chargeAnswered(
-    route: LoadedRoute,
-    { client, request, throttledUntilMs, busyMs }: Call,
-    { replyBytes, done, nowMs }: { replyBytes: number; done: Done; nowMs: number },
+    { route, context, client, request, throttledUntilMs, busyMs }: Call,
+    { replyBytes, nowMs }: { replyBytes: number; nowMs: number },
   ): number {
     if (!this.#quotas?.areAny) return 0
     const { uncountedMs } = client
@@ -370,8 +378,8 @@ export class RequestDispatcher {
       served: route.served,
       request,
       replyBytes,
-      busyMs: (busyMs ?? nowMs - done.context.receivedMs) + uncountedMs,
-      owedMs: Math.max(done.context.pauseMs, Math.round(throttledUntilMs - nowMs)),
+      busyMs: (busyMs ?? nowMs - context.receivedMs) + uncountedMs,
+      owedMs: Math.max(context.pauseMs, Math.round(throttledUntilMs - nowMs)),
     }
     const pauseMs = this.#quotas.charge(client, answered, nowMs)
     if (pauseMs === 0) return 0
@@ -380,7 +388,8 @@ export class RequestDispatcher {
     return pauseMs
   }
 
-  #failed(route: LoadedRoute, call: Call, error: unknown): Reply {
+  #failed(call: Call, error: unknown): Reply {
+    const { route } = call
     if (error instanceof ConnectionCloseError) throw error
     route.failures.add()
     if (error instanceof ProtocolError) {

@@ -3,8 +3,10 @@
  * durable as `acks` requires, the error is written into that entry.
  */
 
+import { type Deferred, deferred } from '@ottla/base'
 import { type ErrorName, errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'
 import type { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import type { BatchWaiter } from '../../partition/leader/offset-waiters.ts'
 import type { AppendResult } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { LeaderHints } from '../partitions/leader-hint.ts'
@@ -13,15 +15,8 @@ import type { BrokerParts } from '../request/broker-parts.ts'
 import { ConnectionCloseError } from '../request/connection-close.ts'
 import type { Draft, RequestContext } from '../request/context.ts'
 
-export type ProduceReply = Draft<ResponseInputOf<typeof Produce>>
+type ProduceReply = Draft<ResponseInputOf<typeof Produce>>
 export type Row = Draft<ProduceReply['responses'][number]['partitionResponses'][number]>
-
-/** An appended batch that is not yet as durable as its producer requires. */
-export interface UnsafeBatch {
-  readonly partition: Partition
-  readonly row: Row
-  readonly whenSafe: Promise<void>
-}
 
 /** The first versions in which the response contains the current leader, and in which the request identifies topics by id. */
 const HINTS_FROM = 10
@@ -56,32 +51,98 @@ export function rowOf(partition: Partition, result: AppendResult): Row {
   }
 }
 
-/**
- * Resolves with the response when all batches are durable. A batch that fails after the append, because of a timeout or a disk error, fails
- * only its own partition. `onFailed` is called once if there is such a batch.
- */
-export function replyWhenSafe(
-  batches: readonly UnsafeBatch[],
-  reply: ProduceReply,
-  onFailed: () => void,
-): Promise<ProduceReply> {
-  const complete = (): ProduceReply => {
-    if (batches.some(({ row }) => row.errorCode !== 0)) onFailed()
-    return reply
-  }
-  const completeWithErrors = (): Promise<ProduceReply> => Promise.all(batches.map(noteFailure)).then(complete)
-  const allSafe = batches.length === 1 ? batches[0]!.whenSafe : Promise.all(batches.map(({ whenSafe }) => whenSafe))
-  return allSafe.then(complete, completeWithErrors)
+type HintParts = Pick<BrokerParts, 'image' | 'partitions'>
+
+interface LateFailure {
+  readonly batch: PendingBatch
+  readonly error: Error
 }
 
-function noteFailure({ row, whenSafe, partition }: UnsafeBatch): Promise<void> {
-  return whenSafe.catch((error) => {
-    Object.assign(row, failedRow(row.index, lateError(partition, error)))
-  })
+/**
+ * The response to one request. Counts the batches that are not yet as durable as `acks` requires, so the request needs only one promise. A
+ * batch that fails after the append, because of a timeout or a disk error, fails only its own partition.
+ */
+export class PendingReply {
+  readonly reply: ProduceReply = { responses: [] }
+  readonly #parts: HintParts
+  readonly #context: RequestContext
+  #pendingCount = 0
+  /** They are applied last, because a batch of a diskless topic may fail before its entry is filled in. */
+  #failures: LateFailure[] | null = null
+  /** Null until all batches of the request are appended. */
+  #done: Deferred<ProduceReply> | null = null
+
+  constructor(parts: HintParts, context: RequestContext) {
+    this.#parts = parts
+    this.#context = context
+  }
+
+  /** The response waits for one more call of `settle`. */
+  expect(): void {
+    this.#pendingCount++
+  }
+
+  settle(batch: PendingBatch, error: Error | null): void {
+    if (error !== null) {
+      this.#failures ??= []
+      this.#failures.push({ batch, error })
+    }
+    if (--this.#pendingCount === 0) this.#done?.resolve(this.#complete())
+  }
+
+  /** Called once, when each batch has its entry. */
+  whenSafe(): ProduceReply | Promise<ProduceReply> {
+    hintLeaders(this.#parts, this.#context, this.reply)
+    if (this.#pendingCount === 0) return this.#complete()
+    this.#done = deferred()
+    return this.#done.promise
+  }
+
+  #complete(): ProduceReply | Promise<ProduceReply> {
+    return this.#failures === null ? this.reply : this.#withFailures(this.#failures)
+  }
+
+  async #withFailures(failures: readonly LateFailure[]): Promise<ProduceReply> {
+    // A leader fails its batches while the image with its successor is being published. The hints need that image.
+    await undefined
+    for (const { batch, error } of failures) {
+      Object.assign(batch.row!, failedRow(batch.partition.index, lateError(batch.partition, error)))
+    }
+    hintLeaders(this.#parts, this.#context, this.reply)
+    return this.reply
+  }
+}
+
+/** Connects a batch in a partition with its entry in the response. */
+export class PendingBatch implements BatchWaiter {
+  readonly partition: Partition
+  /** Null until the partition has returned the result of the append. */
+  row: Row | null = null
+  readonly #reply: PendingReply
+
+  constructor(reply: PendingReply, partition: Partition) {
+    this.#reply = reply
+    this.partition = partition
+  }
+
+  expect(): void {
+    this.#reply.expect()
+  }
+
+  settle(error: Error | null): void {
+    this.#reply.settle(this, error)
+  }
+}
+
+export function hasRejectedBatch({ responses }: ResponseInputOf<typeof Produce>): boolean {
+  for (const { partitionResponses } of responses) {
+    for (const { errorCode } of partitionResponses) if (errorCode !== 0) return true
+  }
+  return false
 }
 
 /** A producer that waits for the followers of a deposed leader receives NOT_LEADER_OR_FOLLOWER, so that it looks up the new leader. */
-function lateError(partition: Partition, error: unknown): ErrorName {
+function lateError(partition: Partition, error: Error): ErrorName {
   if (!(error instanceof ProtocolError)) return 'KAFKA_STORAGE_ERROR'
   const isAbandoned = partition.leaderRole?.isAbandoned === true
   return error.error === 'REQUEST_TIMED_OUT' && isAbandoned ? 'NOT_LEADER_OR_FOLLOWER' : error.error
@@ -97,12 +158,8 @@ export function closedOnError({ responses }: ProduceReply): null {
 }
 
 /** From version 10, a producer that contacted the wrong broker receives the current leader (KIP-951), if this broker knows it. */
-export function hintLeaders(
-  { image: imageNow, partitions }: Pick<BrokerParts, 'image' | 'partitions'>,
-  context: RequestContext,
-  reply: ProduceReply,
-): void {
-  if (context.apiVersion < HINTS_FROM) return
+function hintLeaders({ image: imageNow, partitions }: HintParts, context: RequestContext, reply: ProduceReply): void {
+  if (context.apiVersion < HINTS_FROM || !hasRejectedBatch(reply)) return
   const image = imageNow()
   const hints = new LeaderHints(image, context.listener)
   for (const topic of reply.responses) {

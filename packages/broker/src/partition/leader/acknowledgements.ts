@@ -6,26 +6,35 @@
 import { assert } from '@ottla/base'
 import type { Clock, Timers } from '@ottla/base/time'
 import type { Log } from '@ottla/storage'
-import { OffsetWaiters } from './offset-waiters.ts'
-import type { AppendRequest } from './partition-requests.ts'
+import { type BatchWaiter, OffsetWaiters } from './offset-waiters.ts'
+import type { AckRequest } from './partition-requests.ts'
+
+interface AcknowledgementsOptions {
+  readonly log: Log
+  readonly clock: Clock
+  readonly timers: Timers
+}
 
 export class Acknowledgements {
+  readonly #log: Log
   readonly #clock: Clock
   readonly #timers: Timers
   readonly #unsynced = new UnsyncedBatches()
-  /** Allocated when the first producer waits, because most partitions have none. */
-  #waiters: OffsetWaiters | null = null
+  /** The waiters with `acks=1`, and those with `acks=all`. Each queue is allocated for its first waiter, because most partitions have none. */
+  #unwritten: OffsetWaiters | null = null
+  #uncommitted: OffsetWaiters | null = null
   /** Base offset of the newest batch that this leader has appended. */
   #lastBaseOffset = -1
 
-  constructor(options: { clock: Clock; timers: Timers }) {
+  constructor(options: AcknowledgementsOptions) {
+    this.#log = options.log
     this.#clock = options.clock
     this.#timers = options.timers
   }
 
   /** The number of waiting producers. */
   get count(): number {
-    return this.#waiters?.count ?? 0
+    return (this.#unwritten?.count ?? 0) + (this.#uncommitted?.count ?? 0)
   }
 
   /** Base offset of the first `acks=all` batch that is not fsynced; Infinity if there is none. */
@@ -33,67 +42,81 @@ export class Acknowledgements {
     return this.#unsynced.from
   }
 
-  /**
-   * Resolves when the batch that was just appended can be acknowledged: with `acks=1` when the log has written it, with `acks=all` when
-   * `committed` is called with its end offset. Returns null if the producer does not wait.
-   */
-  whenSafe(request: AppendRequest, baseOffset: number, log: Log): Promise<void> | null {
+  /** Called for the batch that was just appended. With `acks=1` it waits for `written`, and with `acks=all` for `committed`. */
+  appended(request: AckRequest, baseOffset: number): void {
     this.#lastBaseOffset = baseOffset
-    const { acks, timeoutMs } = request
-    if (acks === 0 || acks === 1) return acks === 1 ? log.whenWritten() : null
-    if (!log.isCaching) this.#startSync(baseOffset, log)
-    return acks === 'internal' ? null : this.#wait(log.logEndOffset, timeoutMs)
+    if (request.acks === 0) return
+    if (request.acks === 1) return this.#awaitWrite(request)
+    this.#startSync(baseOffset)
+    if (request.acks === -1) this.#awaitCommit(request)
   }
 
   /**
-   * Resolves when a duplicate batch with `acks=all` can be acknowledged; null if it already can. The original may have had different
-   * `acks`, so it can be visible before it is durable.
+   * Called for a duplicate of the batch that ends at `lastOffset`. The original may have had different `acks`, so it can be visible before
+   * it is durable. A duplicate waits for the end of the log instead of the end of the batch, because waiters need ascending offsets.
    */
-  whenDuplicateIsSafe(
-    batch: { lastOffset: number; timeoutMs: number },
-    log: Log,
-    highWatermark: number,
-  ): Promise<void> | null {
-    const { syncedOffset, logEndOffset, isCaching } = log
-    const { lastOffset, timeoutMs } = batch
+  duplicate(request: AckRequest, { lastOffset, highWatermark }: { lastOffset: number; highWatermark: number }): void {
+    const { acks, waiter } = request
+    const { releasedOffset, syncedOffset, logEndOffset, isCaching } = this.#log
+    if (acks === 1 && lastOffset >= releasedOffset) this.#awaitWrite(request)
+    if (acks !== -1 || waiter === undefined) return
     // Both conditions are needed: an fsynced batch may be missing on followers, and a committed one may not be fsynced here.
-    const isCommitted = lastOffset < highWatermark
-    if (isCommitted && (isCaching || lastOffset < syncedOffset)) return null
-    if (!isCaching) {
-      // A waiter for an offset that the high watermark has already passed would never be woken.
-      if (highWatermark >= logEndOffset) return log.whenSynced()
-      this.#startSync(this.#lastBaseOffset, log)
-    }
-    // Wait for the end of the log instead of the end of the batch, because waiters need ascending offsets.
-    return this.#wait(logEndOffset, timeoutMs)
+    if (lastOffset < highWatermark && (isCaching || lastOffset < syncedOffset)) return
+    // A waiter for an offset that the high watermark has already passed would never be woken.
+    if (!isCaching && highWatermark >= logEndOffset) return this.#awaitSync(waiter)
+    this.#startSync(this.#lastBaseOffset)
+    this.#awaitCommit(request)
   }
 
   /** Starts an fsync for an `acks=all` batch that begins at `baseOffset`. One fsync serves all such batches of an event loop turn. */
-  #startSync(baseOffset: number, log: Log): void {
-    if (this.#unsynced.add(baseOffset, log)) log.startSync()
+  #startSync(baseOffset: number): void {
+    const log = this.#log
+    if (!log.isCaching && this.#unsynced.add(baseOffset, log)) log.startSync()
   }
 
-  #wait(offset: number, timeoutMs: number): Promise<void> {
-    this.#waiters ??= new OffsetWaiters({ clock: this.#clock, timers: this.#timers })
-    return this.#waiters.wait(offset, timeoutMs)
+  #awaitWrite({ waiter }: AckRequest): void {
+    if (waiter === undefined) return
+    this.#unwritten ??= new OffsetWaiters({ clock: this.#clock, timers: this.#timers })
+    this.#unwritten.add(waiter, { offset: this.#log.logEndOffset, timeoutMs: Infinity })
+    this.#log.reportWrite()
   }
 
-  /** Called when the log is fsynced up to `offset`. */
-  synced(offset: number): void {
-    this.#unsynced.synced(offset)
+  #awaitSync(waiter: BatchWaiter): void {
+    waiter.expect()
+    this.#log.whenSynced().then(
+      () => waiter.settle(null),
+      (error) => waiter.settle(error),
+    )
+  }
+
+  #awaitCommit({ waiter, timeoutMs }: AckRequest): void {
+    if (waiter === undefined) return
+    this.#uncommitted ??= new OffsetWaiters({ clock: this.#clock, timers: this.#timers })
+    this.#uncommitted.add(waiter, { offset: this.#log.logEndOffset, timeoutMs })
+  }
+
+  /** Called when the log's `releasedOffset` may have advanced. */
+  written(): void {
+    this.#unwritten?.passed(this.#log.releasedOffset)
+  }
+
+  /** Called when the log's `syncedOffset` has advanced. */
+  synced(): void {
+    this.#unsynced.synced(this.#log.syncedOffset)
   }
 
   /** Called when everything below `offset` is committed. */
   committed(offset: number): void {
-    this.#waiters?.passed(offset)
+    this.#uncommitted?.passed(offset)
   }
 
-  verify(highWatermark: number, log: Log): void {
-    this.#waiters?.verify({ passedOffset: highWatermark, logEndOffset: log.logEndOffset })
+  verify(highWatermark: number): void {
+    this.#uncommitted?.verify({ passedOffset: highWatermark, logEndOffset: this.#log.logEndOffset })
   }
 
   fail(error: Error): void {
-    this.#waiters?.fail(error)
+    this.#unwritten?.fail(error)
+    this.#uncommitted?.fail(error)
   }
 }
 

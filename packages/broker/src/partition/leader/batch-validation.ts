@@ -157,8 +157,9 @@ function checkBatch(batch: BatchToValidate, rules: AppendRules): Inspection {
   const scan = scanRecords(section.buffer, section.start, section.end, batchRecordCount(buffer, at))
   if (!scan.ok && scan.reason === 'offset-delta') return rewriteRenumbered(batch, rules, codec)
   if (!scan.ok) return malformedRecord(scan.index, scan.reason)
+  const mayBeTooLarge = codec !== 'none' && section.end - section.start > rules.maxDecompressedMessageBytes
   return (
-    checkUnpackedSizes(batch, rules, section) ??
+    (mayBeTooLarge ? checkUnpackedSizes(batch, rules, section) : null) ??
     checkRecords(batch, rules, section, scan) ??
     inTopicCodec(batch, rules, { codec, section, scan })
   )
@@ -232,13 +233,11 @@ function malformedRecord(index: number, fault: RecordFault): BatchRefusal {
   return { kind: 'refused', error: 'INVALID_RECORD', message, recordErrors: [{ batchIndex: index, message }] }
 }
 
-/** Reads the records only if one of them may be too large. */
 function checkUnpackedSizes(
   { buffer, at }: BatchToValidate,
   { maxDecompressedMessageBytes: bytesMax }: AppendRules,
   section: Section,
 ): BatchRefusal | null {
-  if (section.buffer === buffer || section.end - section.start <= bytesMax) return null
   const bad = badRecords(section, batchRecordCount(buffer, at), ({ startAt, position }) => {
     const bytes = position - startAt
     const message = `The record has ${bytes} bytes, max.decompressed.message.bytes allows ${bytesMax}`
@@ -267,7 +266,12 @@ function checkRecords(
   // A record without a timestamp (−1) hides the minimum of the other records, so such a batch is also scanned again.
   const oldestIsOutside = base + scan.minTimestampDelta < times.earliestMs
   const timeIsSuspect = times.flagged || oldestIsOutside || isOutside(base + scan.maxTimestampDelta, times)
-  if (!lacksKey && !timeIsSuspect) return null
+  return lacksKey || timeIsSuspect ? checkEachRecord(batch, rules, section) : null
+}
+
+function checkEachRecord(batch: BatchToValidate, rules: AppendRules, section: Section): BatchRefusal | null {
+  const times = timeRules(batch, rules)
+  const base = batchBaseTimestamp(batch.buffer, batch.at)
   const bad = badRecords(section, batchRecordCount(batch.buffer, batch.at), (cursor) => {
     if (rules.compacted && cursor.keyLength < 0) return KEY_MISSING
     if (times.flagged) return FLAG_FORBIDDEN

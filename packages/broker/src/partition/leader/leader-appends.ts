@@ -18,9 +18,9 @@ import {
 } from '@ottla/protocol/records'
 import type { Log, ProducerStates, SequenceCheck } from '@ottla/storage'
 import type { DisklessRecords } from '../storage/diskless-records.ts'
-import { unlessFailing } from '../storage/unless-failing.ts'
+import { isStorageFailure, unlessFailing } from '../storage/unless-failing.ts'
 import { type AppendRules, type BatchRefusal, refuse, type ValidBatch, validateBatch } from './batch-validation.ts'
-import type { AppendAnswer, AppendRequest, AppendResult, TransactionMarker } from './partition-requests.ts'
+import type { AckRequest, AppendAnswer, AppendRequest, AppendResult, TransactionMarker } from './partition-requests.ts'
 import { type BatchSequence, RejectedBatches, sequenceOf } from './rejected-batches.ts'
 import { TransactionGuards } from './transaction-guards.ts'
 
@@ -37,8 +37,8 @@ interface AppendingLeader {
   readonly epochStartOffset: number
   readonly isUnderMinIsr: boolean
   readonly isOver: boolean
-  appended(request: AppendRequest, baseOffset: number): Promise<void> | null
-  whenDuplicateIsSafe(lastOffset: number, timeoutMs: number): Promise<void> | null
+  appended(request: AckRequest, baseOffset: number): void
+  awaitAppended(request: AckRequest, lastOffset: number): void
 }
 
 export interface LeaderAppendsOptions {
@@ -107,14 +107,23 @@ export class LeaderAppends {
   }
 
   /** Appends a batch, or the reference to it. */
-  #appendValid(
+  #appendValid(request: AppendRequest, batch: ValidBatch, nowMs: number): AppendResult {
+    try {
+      return this.#appendInSequence(request, batch, nowMs)
+    } catch (error) {
+      if (isStorageFailure(error)) return refuse('KAFKA_STORAGE_ERROR')
+      throw error
+    }
+  }
+
+  /** Throws if the log fails. */
+  #appendInSequence(
     request: AppendRequest,
     { buffer: batch, at, logAppendTimeMs }: ValidBatch,
     nowMs: number,
   ): AppendResult {
     const log = this.#log
-    const sequence = unlessFailing(() => log.checkSequence(batch, at, nowMs))
-    if (sequence === null) return refuse('KAFKA_STORAGE_ERROR')
+    const sequence = log.checkSequence(batch, at, nowMs)
     if (sequence.kind === 'duplicate') return this.#alreadyAppended(request, sequence)
     const producerId = batchProducerId(batch, at)
     if (producerId >= 0) {
@@ -132,12 +141,13 @@ export class LeaderAppends {
       if (ended?.kind === 'refused') return ended
     }
     const { leaderEpoch } = this.#leader
-    const baseOffset = unlessFailing(() => log.append(batch, at, { leaderEpoch, appendTimeMs: nowMs }))
+    const baseOffset = log.append(batch, at, { leaderEpoch, appendTimeMs: nowMs })
     // A full segment or a long turn makes the log write to the disk immediately, which may fail.
-    if (baseOffset === null || log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
+    if (log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
     if (baseOffset === this.#leader.epochStartOffset) this.#probes?.reach('leader.first-append')
     if (request.guard !== undefined) this.guards.begun(producerId, batchProducerEpoch(batch, at))
-    return { kind: 'appended', baseOffset, logAppendTimeMs, whenSafe: this.#leader.appended(request, baseOffset) }
+    this.#leader.appended(request, baseOffset)
+    return { kind: 'appended', baseOffset, logAppendTimeMs }
   }
 
   /**
@@ -145,12 +155,12 @@ export class LeaderAppends {
    * sequence and transaction are checked after the upload.
    */
   #store(objects: DisklessRecords, request: AppendRequest, { buffer, at, logAppendTimeMs }: ValidBatch): AppendAnswer {
-    const { acks, timeoutMs, guard } = request
+    const { acks, timeoutMs, waiter, guard } = request
     const { promise: result, resolve } = deferred<AppendResult>()
     const append = (reference: Buffer): AppendResult => {
       const error = this.#leader.isOver ? 'NOT_LEADER_OR_FOLLOWER' : this.#refusal()
       if (error !== null) return refuse(error)
-      const later = { buffer: reference, at: 0, end: reference.length, acks, timeoutMs, guard }
+      const later = { buffer: reference, at: 0, end: reference.length, acks, timeoutMs, waiter, guard }
       const refusal = this.#refusalOf(later)
       if (refusal !== null) return refusal
       return this.#appendValid(
@@ -176,14 +186,11 @@ export class LeaderAppends {
    * Appends the marker that ends a producer's transaction in this partition. A producer that has written nothing here also gets one, which
    * records its epoch and fences its predecessor.
    */
-  appendMarker(
-    marker: TransactionMarker,
-    { acks, timeoutMs }: Pick<AppendRequest, 'acks' | 'timeoutMs'>,
-  ): AppendResult {
+  appendMarker(marker: TransactionMarker, request: AckRequest): AppendResult {
+    const { acks, timeoutMs } = request
     const log = this.#log
     // The producer's batches were rejected, so there is no transaction to end.
-    if (this.#leader.rules.isMirror)
-      return { kind: 'appended', baseOffset: log.logEndOffset, logAppendTimeMs: -1, whenSafe: null }
+    if (this.#leader.rules.isMirror) return { kind: 'appended', baseOffset: log.logEndOffset, logAppendTimeMs: -1 }
     if (acks === -1 && this.#leader.isUnderMinIsr) return refuse('NOT_ENOUGH_REPLICAS')
     const refusal = unlessFailing(() => markerError(log.producers, marker))
     if (refusal === null) return refuse('KAFKA_STORAGE_ERROR')
@@ -203,26 +210,20 @@ export class LeaderAppends {
     if (baseOffset === null || log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
     this.guards.ended(producerId, producerEpoch)
     this.#probes?.reach('transaction.marker-appended')
-    const request = { buffer: batch, at: 0, end: batch.length, acks, timeoutMs }
-    const whenSafe = this.#leader.appended(request, baseOffset)
-    if (marker.replacesLost === true) this.#onLostMarker(producerId)
     // Simulates a retry whose original was followed by a newer epoch.
-    if (acks === -1 && this.#probes?.buggify('transaction.marker-rejected')) {
-      whenSafe?.catch(() => {})
-      return refuse('INVALID_PRODUCER_EPOCH')
-    }
-    return { kind: 'appended', baseOffset, logAppendTimeMs: -1, whenSafe }
+    const isRejected = acks === -1 && this.#probes?.buggify('transaction.marker-rejected')
+    this.#leader.appended(isRejected ? { acks, timeoutMs } : request, baseOffset)
+    if (marker.replacesLost === true) this.#onLostMarker(producerId)
+    return isRejected ? refuse('INVALID_PRODUCER_EPOCH') : { kind: 'appended', baseOffset, logAppendTimeMs: -1 }
   }
 
   /** Handles a duplicate batch: nothing is written, and the response is the same as for the original. */
   #alreadyAppended(request: AppendRequest, batch: Extract<SequenceCheck, { kind: 'duplicate' }>): AppendResult {
-    const { acks, timeoutMs } = request
-    const whenWritten = acks === 1 && batch.lastOffset >= this.#log.writtenOffset ? this.#log.whenWritten() : null
+    this.#leader.awaitAppended(request, batch.lastOffset)
     return {
       kind: 'appended',
       baseOffset: batch.baseOffset,
       logAppendTimeMs: this.#leader.rules.timestampType === 'LogAppendTime' ? batch.appendTimeMs : -1,
-      whenSafe: acks === -1 ? this.#leader.whenDuplicateIsSafe(batch.lastOffset, timeoutMs) : whenWritten,
     }
   }
 }

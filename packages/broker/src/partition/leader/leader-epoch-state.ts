@@ -120,6 +120,7 @@ export const UNRESPONSIVE_FOLLOWER_MS = 1000
 /** An out-of-sync follower that has made no progress for this long is considered absent. */
 const CATCH_UP_PAUSE_MS_MAX = 60 * 60 * 1000
 
+const NO_BROKERS: readonly number[] = []
 /** Shared by all partitions with a single replica. */
 const NO_FOLLOWERS: ReadonlyMap<number, Follower> = new Map()
 
@@ -169,7 +170,7 @@ export class LeaderEpochState {
    * committed without them. The controller's `min.insync.replicas` can differ from this broker's during a rolling change.
    */
   isUnderMinIsr(minInSyncReplicas: number): boolean {
-    const { isr, elr = [], lastKnownElr = [] } = this.#set
+    const { isr, elr = NO_BROKERS, lastKnownElr = NO_BROKERS } = this.#set
     return elr.length > 0 || lastKnownElr.length > 0 || isr.length < requiredInSync(this.#set, minInSyncReplicas)
   }
 

@@ -20,7 +20,7 @@ import type { HighWatermark } from './high-watermark.ts'
 import type { ProposedIsr } from './isr-changes.ts'
 import { LeaderAppends, type LeaderAppendsOptions, type LeaderRules } from './leader-appends.ts'
 import { type IsrProposal, type JoiningRules, type KnownBrokers, LeaderEpochState } from './leader-epoch-state.ts'
-import type { AppendRequest, FollowerProgress } from './partition-requests.ts'
+import type { AckRequest, FollowerProgress } from './partition-requests.ts'
 
 /** What the leader of a partition needs from the cluster. */
 export interface LeaderCluster extends WithProbes {
@@ -62,8 +62,6 @@ export class LeaderRole {
   #image: PartitionImage
   #rules: LeaderRules
   #term: LeaderEpochState
-  /** The promise of this turn's write, to which `advance` is already attached. */
-  #watchedWrite: Promise<void> | null = null
   /** This broker no longer hosts the partition. */
   #isResigned = false
   #isOver = false
@@ -195,38 +193,38 @@ export class LeaderRole {
     return this.#acknowledgements.count
   }
 
-  /** Resolves when the already appended records up to `lastOffset` satisfy `acks=all`; null if they already do. */
-  whenDuplicateIsSafe(lastOffset: number, timeoutMs: number): Promise<void> | null {
-    return this.#acknowledgements.whenDuplicateIsSafe({ lastOffset, timeoutMs }, this.#log, this.#highWatermark.offset)
-  }
-
-  /** Must be called for each appended batch. Settles when the batch satisfies its `acks`; null if the sender does not wait. */
-  appended(request: AppendRequest, baseOffset: number): Promise<void> | null {
+  /** Must be called for each appended batch. Notifies the request's waiter when the batch satisfies its `acks`. */
+  appended(request: AckRequest, baseOffset: number): void {
     // Without followers, a batch that is committed by its fsync needs no action when it is written.
     const isCommittedBySync = request.acks === -1 && !this.#log.isCaching
-    if (!isCommittedBySync || !this.#term.isAlone) this.#advanceWhenWritten()
-    return this.#acknowledgements.whenSafe(request, baseOffset, this.#log)
+    if (!isCommittedBySync || !this.#term.isAlone) this.#log.reportWrite()
+    this.#acknowledgements.appended(request, baseOffset)
   }
 
-  #advanceWhenWritten(): void {
-    const written = this.#log.whenWritten()
-    if (this.#watchedWrite === written) return
-    this.#watchedWrite = written
-    // This runs before the producer is acknowledged, so that an acknowledged record is readable. If the write fails, the log reports that
-    // to the partition.
-    written.then(this.advance, () => {})
+  /** Notifies the request's waiter when the records up to `lastOffset`, which are already in the log, satisfy its `acks`. */
+  awaitAppended(request: AckRequest, lastOffset: number): void {
+    this.#acknowledgements.duplicate(request, { lastOffset, highWatermark: this.#highWatermark.offset })
+  }
+
+  /** Called when the log has written the batches of a turn. */
+  written(): void {
+    // This comes before the acknowledgement, so that an acknowledged record is readable.
+    this.advance()
+    this.#acknowledgements.written()
   }
 
   /** Called when the log is durable up to its `syncedOffset`. */
   synced(): void {
-    this.#acknowledgements.synced(this.#log.syncedOffset)
+    this.#acknowledgements.synced()
     this.advance()
+    // With `flush.messages`, `acks=1` waits for the fsync too.
+    this.#acknowledgements.written()
   }
 
   /**
    * Advances the high watermark as far as the ISR allows, and completes the requests that waited for it. Called after every event that may
    * advance a leader's high watermark:
-   * 1. a write has completed (`#advanceWhenWritten`),
+   * 1. a write has completed (`written`),
    * 2. an fsync has completed (`synced`),
    * 3. a follower has fetched, and so confirmed its offset (`observeFollower`),
    * 4. a new image, possibly with a different ISR (`update`),
@@ -368,10 +366,10 @@ export class LeaderRole {
   verify(): void {
     assert(!this.#isOver, 'The leader role has not ended')
     this.#term.verify(this.#log.logEndOffset)
-    this.#acknowledgements.verify(this.#highWatermark.offset, this.#log)
+    this.#acknowledgements.verify(this.#highWatermark.offset)
   }
 
-  /** Fails the producers that wait for `acks=all`. */
+  /** Fails the producers that wait for an acknowledgement. */
   failProducers(error: Error): void {
     this.#acknowledgements.fail(error)
   }

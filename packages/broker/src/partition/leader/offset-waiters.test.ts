@@ -8,11 +8,11 @@ function fixture() {
   const time = new FakeTime()
   const waiters = new OffsetWaiters({ clock: time, timers: time })
   const outcomes: string[] = []
-  const wait = (name: string, offset: number, timeoutMs: number) =>
-    void waiters.wait(offset, timeoutMs).then(
-      () => outcomes.push(`${name} passed`),
-      (error) => outcomes.push(`${name} ${error instanceof ProtocolError ? error.error : error.message}`),
-    )
+  const wait = (name: string, offset: number, timeoutMs: number) => {
+    const settle = (error: Error | null) =>
+      outcomes.push(`${name} ${error instanceof ProtocolError ? error.error : (error?.message ?? 'passed')}`)
+    waiters.add({ expect: () => {}, settle }, { offset, timeoutMs })
+  }
   return { time, waiters, outcomes, wait }
 }
 
@@ -64,13 +64,6 @@ test('a wait with a timeout of 0 fails soon, unless the offset passes first', as
   assert.equal(outcomes.at(-1), 'first passed')
 })
 
-test('waits for the same offset and deadline share a promise', () => {
-  const { waiters } = fixture()
-  assert.equal(waiters.wait(4, 1000), waiters.wait(4, 1000))
-  assert.notEqual(waiters.wait(4, 1000), waiters.wait(4, 2000))
-  assert.equal(waiters.count, 2)
-})
-
 test('a failure rejects all waiters and leaves no timer', async () => {
   const { time, waiters, outcomes, wait } = fixture()
   wait('a', 5, 1000)
@@ -85,21 +78,20 @@ test('a failure rejects all waiters and leaves no timer', async () => {
 })
 
 test('waiters need ascending offsets', () => {
-  const { waiters } = fixture()
-  void waiters.wait(5, 1000)
-  assert.throws(() => void waiters.wait(4, 1000), /ascending offset order/)
+  const { wait } = fixture()
+  wait('a', 5, 1000)
+  assert.throws(() => wait('b', 4, 1000), /ascending offset order/)
 })
 
 test('completed waiters do not accumulate in the queue', async () => {
-  const { time, waiters } = fixture()
-  const waits: Promise<void>[] = []
+  const { time, waiters, outcomes, wait } = fixture()
   for (let offset = 1; offset <= 5000; offset++) {
-    waits.push(waiters.wait(offset, 1000))
+    wait('each', offset, 1000)
     if (offset > 10) waiters.passed(offset - 10)
   }
   assert.equal(waiters.count, 10)
   waiters.passed(5000)
-  await Promise.all(waits)
+  assert.equal(outcomes.length, 5000)
   await time.run(2000)
   assert.deepEqual([waiters.count, time.pendingTimers], [0, 0])
 })

@@ -1,24 +1,53 @@
 /**
- * The `acks=all` produce requests that wait until the high watermark of one partition reaches an offset.
+ * The batches that wait until an offset of one partition, such as the high watermark, has passed them.
  *
- * Waiters arrive in ascending offset order, so the queue is sorted. One timer, for the earliest deadline, serves all of them. Requests of
- * one turn with the same offset and deadline share one promise.
+ * Waiters arrive in ascending offset order, so the queue is sorted. One timer, for the earliest deadline, serves all of them. A waiter is a
+ * callback instead of a promise, so that a request with a thousand batches needs only one promise.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
 
-interface Waiter {
+/** Waits until one batch satisfies its `acks`. The leader calls these methods in the middle of its work, so they must not use a partition's log. */
+export interface BatchWaiter {
+  /** Called when the batch is appended, unless it already satisfies its `acks`. Exactly one call of `settle` follows. */
+  expect(): void
+  /** `error` is null if the batch satisfies its `acks`. */
+  settle(error: Error | null): void
+}
+
+/** For a caller that awaits a single batch. */
+export class PromisedWaiter implements BatchWaiter {
+  #done: Deferred<void> | null = null
+
+  /** Settles when the batch satisfies its `acks`; null if it did when it was appended. */
+  get whenSafe(): Promise<void> | null {
+    return this.#done?.promise ?? null
+  }
+
+  expect(): void {
+    this.#done = deferred()
+  }
+
+  settle(error: Error | null): void {
+    if (error === null) this.#done!.resolve()
+    else this.#done!.reject(error)
+  }
+}
+
+interface Entry {
   readonly offset: number
   readonly deadlineMs: number
-  readonly done: Deferred<void>
+  readonly waiter: BatchWaiter
+  next: Entry | null
 }
 
 export class OffsetWaiters {
   readonly #clock: Clock
   readonly #timers: Timers
-  #waiters: Waiter[] = []
-  #head = 0
+  #first: Entry | null = null
+  #last: Entry | null = null
+  #count = 0
   #timer: Timer | null = null
   #timerMs = Infinity
 
@@ -28,78 +57,85 @@ export class OffsetWaiters {
   }
 
   get count(): number {
-    return this.#waiters.length - this.#head
+    return this.#count
   }
 
   /**
-   * Resolves when `passed` is called with this offset or a higher one. Rejects with REQUEST_TIMED_OUT, or with the error passed to `fail`.
+   * Settles the waiter when `passed` is called with this offset or a higher one. Fails it with REQUEST_TIMED_OUT, or with the error passed
+   * to `fail`.
    */
-  wait(offset: number, timeoutMs: number): Promise<void> {
-    const deadlineMs = Math.ceil(this.#clock.monotonicMs() + timeoutMs)
-    const last = this.count > 0 ? this.#waiters[this.#waiters.length - 1]! : null
-    assert(last === null || last.offset <= offset, 'Waiters are added in ascending offset order')
-    if (last !== null && last.offset === offset && last.deadlineMs === deadlineMs) return last.done.promise
-    const waiter = { offset, deadlineMs, done: deferred<void>() }
-    this.#waiters.push(waiter)
+  add(waiter: BatchWaiter, { offset, timeoutMs }: { readonly offset: number; readonly timeoutMs: number }): void {
+    const deadlineMs = timeoutMs === Infinity ? Infinity : Math.ceil(this.#clock.monotonicMs() + timeoutMs)
+    waiter.expect()
+    this.#enqueue({ offset, deadlineMs, waiter, next: null })
     this.#setTimer(deadlineMs)
-    return waiter.done.promise
   }
 
   /** Completes the waiters up to `offset`. */
   passed(offset: number): void {
-    while (this.count > 0 && this.#waiters[this.#head]!.offset <= offset) this.#waiters[this.#head++]!.done.resolve()
-    this.#compact()
+    for (let entry = this.#first; entry !== null && entry.offset <= offset; entry = this.#first) {
+      this.#first = entry.next
+      if (entry.next === null) this.#last = null
+      // Otherwise an entry in V8's old generation would keep all later entries alive until the next full collection.
+      entry.next = null
+      this.#count--
+      entry.waiter.settle(null)
+    }
   }
 
   fail(error: Error): void {
-    const failed = this.#waiters.slice(this.#head)
-    this.#waiters = []
-    this.#head = 0
-    this.#clearTimer()
-    for (const waiter of failed) waiter.done.reject(error)
+    for (const { waiter } of this.#takeAll()) waiter.settle(error)
   }
 
   /** Checks that no waiter has an offset that `passed` has reached, or that is beyond the log end. O(waiters). */
   verify({ passedOffset, logEndOffset }: { readonly passedOffset: number; readonly logEndOffset: number }): void {
-    let lastOffset = passedOffset + 1
-    for (const { offset } of this.#waiters.slice(this.#head)) {
+    for (const { offset } of this.#entries()) {
       assert(offset > passedOffset, 'No waiter is left for an offset that has been passed')
-      assert(offset >= lastOffset && offset <= logEndOffset, 'Waiters are in the order of the log')
-      lastOffset = offset
+      assert(offset <= logEndOffset, 'No waiter waits for an offset beyond the log end')
     }
   }
 
-  #compact(): void {
-    if (this.count === 0) {
-      this.#waiters.length = 0
-      this.#head = 0
-    } else if (this.#head > 1024) {
-      this.#waiters.splice(0, this.#head)
-      this.#head = 0
-    }
+  #enqueue(entry: Entry): void {
+    const last = this.#last
+    assert(last === null || last.offset <= entry.offset, 'Waiters are added in ascending offset order')
+    if (last === null) this.#first = entry
+    else last.next = entry
+    this.#last = entry
+    this.#count++
   }
 
-  #setTimer(deadlineMs: number): void {
-    if (deadlineMs >= this.#timerMs || deadlineMs === Infinity) return
-    this.#timer?.cancel()
-    this.#timerMs = deadlineMs
-    this.#timer = this.#timers.after(Math.max(0, deadlineMs - this.#clock.monotonicMs()), () => this.#expire())
+  #entries(): Entry[] {
+    const entries: Entry[] = []
+    for (let entry = this.#first; entry !== null; entry = entry.next) entries.push(entry)
+    return entries
   }
 
-  #clearTimer(): void {
+  #takeAll(): Entry[] {
+    const entries = this.#entries()
+    this.#first = null
+    this.#last = null
+    this.#count = 0
     this.#timer?.cancel()
     this.#timer = null
     this.#timerMs = Infinity
+    return entries
+  }
+
+  #setTimer(deadlineMs: number): void {
+    if (deadlineMs >= this.#timerMs) return
+    this.#timer?.cancel()
+    this.#timerMs = deadlineMs
+    this.#timer = this.#timers.after(Math.max(0, deadlineMs - this.#clock.monotonicMs()), this.#expire.bind(this))
   }
 
   /** The timer is not cancelled when waiters complete. If it fires for a completed waiter, it is set again here. */
   #expire(): void {
-    this.#clearTimer()
-    const now = this.#clock.monotonicMs()
-    const live = this.#waiters.slice(this.#head)
-    this.#waiters = live.filter((waiter) => waiter.deadlineMs > now)
-    this.#head = 0
-    this.#setTimer(this.#waiters.reduce((least, waiter) => Math.min(least, waiter.deadlineMs), Infinity))
-    for (const waiter of live) if (waiter.deadlineMs <= now) waiter.done.reject(new ProtocolError('REQUEST_TIMED_OUT'))
+    const nowMs = this.#clock.monotonicMs()
+    const entries = this.#takeAll()
+    const remaining = entries.filter(({ deadlineMs }) => deadlineMs > nowMs)
+    for (const entry of remaining) this.#enqueue({ ...entry, next: null })
+    this.#setTimer(remaining.reduce((least, { deadlineMs }) => Math.min(least, deadlineMs), Infinity))
+    for (const { deadlineMs, waiter } of entries)
+      if (deadlineMs <= nowMs) waiter.settle(new ProtocolError('REQUEST_TIMED_OUT'))
   }
 }

@@ -3,20 +3,27 @@
 import type { WhenFull } from '@ottla/storage'
 import type { BatchRefusal, Inspection } from './batch-validation.ts'
 import type { StandingClaim } from './leader-epoch-state.ts'
+import type { BatchWaiter } from './offset-waiters.ts'
 import type { TransactionGuard } from './transaction-guards.ts'
 
 /**
  * `internal` is for a coordinator's records. As with −1, they are committed only once they are fsynced. But they are appended regardless of
- * the ISR size, and the result has no promise: the coordinator watches the high watermark.
+ * the ISR size, and have no waiter: the coordinator watches the high watermark.
  */
 export type Acks = -1 | 0 | 1 | 'internal'
 
-export interface AppendRequest {
+/** What the sender of a batch waits for. */
+export interface AckRequest {
+  readonly acks: Acks
+  readonly timeoutMs: number
+  /** Notified when the batch satisfies `acks` of 1 or −1. It is not used if the batch is rejected. */
+  readonly waiter?: BatchWaiter | undefined
+}
+
+export interface AppendRequest extends AckRequest {
   readonly buffer: Buffer
   readonly at: number
   readonly end: number
-  readonly acks: Acks
-  readonly timeoutMs: number
   /** The result of `inspectBatch` with the leader's `rules`. If omitted, the leader inspects the batch. */
   readonly inspection?: Inspection | undefined
   /**
@@ -56,8 +63,6 @@ export interface Appended {
   readonly baseOffset: number
   /** −1 if the topic keeps the producer's timestamps. */
   readonly logAppendTimeMs: number
-  /** Settles when the batch satisfies its `acks`; null if it already does. */
-  readonly whenSafe: Promise<void> | null
 }
 
 export interface ReadRequest {

@@ -15,7 +15,11 @@ export function unlessRejected<T>(acting: Promise<T>): Promise<T | null> {
   return acting.catch(nullFor)
 }
 
+export function isStorageFailure(error: unknown): boolean {
+  return error instanceof LogOfflineError || error instanceof DiskError
+}
+
 function nullFor(error: unknown): null {
-  if (error instanceof LogOfflineError || error instanceof DiskError) return null
+  if (isStorageFailure(error)) return null
   throw error
 }

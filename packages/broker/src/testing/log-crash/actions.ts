@@ -10,6 +10,7 @@ import { DiskError, type DiskOperation } from '@ottla/base/disk'
 import { batchesIn, batchLastOffset } from '@ottla/protocol/records'
 import type { ReadLease } from '@ottla/storage'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { PromisedWaiter } from '../../partition/leader/offset-waiters.ts'
 import type { AppendResult } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { EventName } from './events.ts'
@@ -132,13 +133,14 @@ function appendTo(
   { process }: Scene,
   model: LogModel,
   { source, acks }: { source: Buffer; acks: -1 | 0 | 1 },
-): AppendResult {
+): AppendResult & Pick<PromisedWaiter, 'whenSafe'> {
   // The broker reuses its read buffer at once.
   const buffer = Buffer.from(source)
-  const result = process.find(model).append({ buffer, at: 0, end: buffer.length, acks, timeoutMs: TIMEOUT_MS })
+  const waiter = new PromisedWaiter()
+  const result = process.find(model).append({ buffer, at: 0, end: buffer.length, acks, timeoutMs: TIMEOUT_MS, waiter })
   buffer.fill(0xaa)
   assert(result.kind !== 'storing', 'The records are in the log itself')
-  return result
+  return { ...result, whenSafe: waiter.whenSafe }
 }
 
 /** Updates the model when the producer gets its response. */

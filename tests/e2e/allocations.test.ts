@@ -1,0 +1,94 @@
+/**
+ * Bounds what the broker allocates for a Produce request, because garbage evicts the partitions' state from the processor's caches.
+ *
+ * The counts do not depend on the machine's load: the optimizing compilers are off, and the heap profiler samples at fixed intervals. The
+ * interpreter allocates more than optimized code, so the bounds are higher than the figures of a running broker.
+ */
+import assert from 'node:assert/strict'
+import type { HeapProfiler } from 'node:inspector'
+import { Session } from 'node:inspector/promises'
+import { test } from 'node:test'
+import { promiseHooks, setFlagsFromString } from 'node:v8'
+import { Broker } from '@ottla/broker'
+import { decodeResponse, encodeRequest } from '@ottla/protocol'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { RawConnection } from '../support/raw-connection.ts'
+import { batchOf, connect, createTopic } from '../support/requests.ts'
+
+const VERSION = 12
+const TOPIC = 'orders'
+const PARTITIONS = 50
+const REQUESTS = 20
+/** About a tenth above the measured values. */
+const BOUNDS = [
+  { acks: 1, requestBytesMax: 12_800, batchBytesMax: 6_000 },
+  { acks: -1, requestBytesMax: 21_800, batchBytesMax: 7_800 },
+]
+
+for (const flag of ['--no-maglev', '--no-turbofan', '--sampling-heap-profiler-suppress-randomness'])
+  setFlagsFromString(flag)
+
+for (const { acks, requestBytesMax, batchBytesMax } of BOUNDS) {
+  test(`a Produce request with acks=${acks} allocates a bounded number of bytes, and no promise for each batch`, async () => {
+    await using broker = await Broker.start({ storage: 'memory', port: 0, settings: { 'log.journal': 'true' } })
+    const address = { host: '127.0.0.1', port: broker.port }
+    await using admin = await connect(address)
+    await createTopic(admin, { name: TOPIC, partitions: PARTITIONS })
+    using connection = await RawConnection.open(address)
+
+    await costOf(connection, { acks, batches: PARTITIONS })
+    const one = await costOf(connection, { acks, batches: 1 })
+    const many = await costOf(connection, { acks, batches: PARTITIONS })
+
+    const batchBytes = Math.round((many.bytes - one.bytes) / (PARTITIONS - 1))
+    assert(one.bytes <= requestBytesMax, `A request with one batch allocates ${one.bytes} bytes`)
+    assert(batchBytes <= batchBytesMax, `Each further batch allocates ${batchBytes} bytes`)
+    assert.equal(many.promises, one.promises)
+  })
+}
+
+/** The median number of promises of a request, which ignores the broker's periodic tasks, and the average number of bytes. */
+async function costOf(connection: RawConnection, { acks, batches }: { acks: number; batches: number }) {
+  const partitionData = Array.from({ length: batches }, (_, index) => ({ index, records: batchOf(['x'.repeat(100)]) }))
+  const request = { acks, timeoutMs: 30_000, topicData: [{ name: TOPIC, partitionData }] }
+  const frame = Buffer.concat(encodeRequest(Produce, VERSION, { correlationId: 0, clientId: 'test' }, request))
+  const send = async (): Promise<void> => {
+    connection.write(frame)
+    const { responses } = decodeResponse(Produce, VERSION, (await connection.frame())!)
+    assert(responses[0]!.partitionResponses.every(({ errorCode }) => errorCode === 0))
+  }
+  const bytes = await bytesDuring(async () => {
+    for (let i = 0; i < REQUESTS; i++) await send()
+  })
+  const counts: number[] = []
+  for (let i = 0; i < 11; i++) counts.push(await promisesDuring(send))
+  return { bytes: Math.round(bytes / REQUESTS), promises: counts.sort((a, b) => a - b)[5] }
+}
+
+async function promisesDuring(work: () => Promise<void>): Promise<number> {
+  let count = 0
+  const stop = promiseHooks.onInit(() => count++)
+  await work().finally(() => stop())
+  return count
+}
+
+async function bytesDuring(work: () => Promise<void>): Promise<number> {
+  const session = new Session()
+  session.connect()
+  try {
+    const withGarbage = { includeObjectsCollectedByMajorGC: true, includeObjectsCollectedByMinorGC: true }
+    await session.post('HeapProfiler.startSampling', { samplingInterval: 1024, ...withGarbage })
+    await work()
+    return brokerBytesOf((await session.post('HeapProfiler.stopSampling')).profile.head, false)
+  } finally {
+    session.disconnect()
+  }
+}
+
+/** Counts the broker's functions and all that they call, except for the simulated disk. The test's client runs in the same process. */
+function brokerBytesOf(node: HeapProfiler.SamplingHeapProfileNode, isCalledByBroker: boolean): number {
+  const { url } = node.callFrame
+  if (/\/tests\/(e2e|support)\/|\/base\/src\/disk\/memory-/.test(url)) return 0
+  const isBroker = isCalledByBroker || /\/packages\/(broker|storage)\/src\//.test(url)
+  return node.children.reduce((sum, child) => sum + brokerBytesOf(child, isBroker), isBroker ? node.selfSize : 0)
+}
