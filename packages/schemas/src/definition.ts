@@ -15,7 +15,7 @@ export class InvalidSchemaError extends Error {
 }
 
 export interface ParseOptions {
-  /** Whether the schema is already registered. Its Avro defaults are then not validated, because other registries accept invalid ones. */
+  /** Whether the schema is already registered. Avro defaults and protoc's rules are then not enforced, because other registries do not. */
   readonly isStored?: boolean
 }
 

@@ -2,7 +2,7 @@
 import { parseAvroDefinition } from './avro-definition/avro-definition.ts'
 import type { ParseOptions, ReferencedSchema, SchemaDefinition, SchemaType } from './definition.ts'
 import { parseJsonDefinition } from './json-definition/json-definition.ts'
-import { ProtobufDefinition } from './protobuf/protobuf-definition.ts'
+import { parseProtobufDefinition } from './protobuf/protobuf-definition.ts'
 
 export {
   type CompatibilityOptions,
@@ -19,7 +19,7 @@ type Parse = (text: string, references: readonly ReferencedSchema[], options: Pa
 const PARSERS: Readonly<Record<SchemaType, Parse>> = {
   AVRO: parseAvroDefinition,
   JSON: parseJsonDefinition,
-  PROTOBUF: (text, references) => new ProtobufDefinition(text, references),
+  PROTOBUF: parseProtobufDefinition,
 }
 
 /** Throws InvalidSchemaError if the schema or one of its references is invalid or exceeds a bound. */

@@ -78,6 +78,14 @@ test('messages may move, but the package may not change', () => {
   )
 })
 
+test('a stored schema that protoc rejects keeps its text, and can be compared', () => {
+  const text = 'syntax = "proto3"; message A { int32 a_b = 1 [(unknown) = 1]; int32 aB = 2; }'
+  const stored = parseDefinition('PROTOBUF', text, [], { isStored: true })
+  assert.deepEqual([stored.text, stored.normalizedText()], [text, text])
+  const reader = parseDefinition('PROTOBUF', 'syntax = "proto3"; message A { string a_b = 1; }')
+  assert.equal(rulesOf(reader.checkCanRead(stored, { policy: 'STRICT' })), 'FIELD_SCALAR_KIND_CHANGED')
+})
+
 test('a change in a referenced message is found, and the message says what to change', () => {
   const withLine = (type: string) =>
     parseDefinition('PROTOBUF', 'import "line.proto"; message Order { repeated shop.Line lines = 1; }', [

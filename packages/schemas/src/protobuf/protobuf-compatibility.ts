@@ -144,8 +144,8 @@ class Comparison {
     }
     if (reader.proto.options?.mapEntry && place === field) {
       const entry = fieldsOf(writer)
-      return [...fieldsOf(reader)].every(([number, part]) =>
-        this.#compareTypes(part, { written: entry.get(number)!, place }),
+      return [...fieldsOf(reader)].every(
+        ([number, part]) => !entry.has(number) || this.#compareTypes(part, { written: entry.get(number)!, place }),
       )
     }
     if (localName(reader) !== localName(writer)) return mismatch('FIELD_NAMED_TYPE_CHANGED', 'Keep the type')

@@ -3,38 +3,69 @@ import { createHash } from 'node:crypto'
 import { toBinary } from '@bufbuild/protobuf'
 import { type DescriptorProto, FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt'
 import { assert, getOrInsert } from '@ottla/base'
-import type { Finding, ReferencedSchema, SchemaDefinition } from '../definition.ts'
-import { type CompiledSchema, checkLength, compile } from './compiler/compiler.ts'
+import {
+  type Finding,
+  InvalidSchemaError,
+  type ParseOptions,
+  type ReferencedSchema,
+  type SchemaDefinition,
+} from '../definition.ts'
+import { type CompiledSchema, checkLength, compile, compileTypes } from './compiler/compiler.ts'
 import { moveOneofsLast, normalize } from './compiler/normal-form.ts'
 import { type PrintStyle, printFile } from './compiler/printer.ts'
 import { compatibilityFindings } from './protobuf-compatibility.ts'
 
-export class ProtobufDefinition implements SchemaDefinition {
+/** `given` is `.proto` text or a base64 FileDescriptorProto. Throws InvalidSchemaError. */
+export function parseProtobufDefinition(
+  given: string,
+  references: readonly ReferencedSchema[],
+  { isStored }: ParseOptions,
+): SchemaDefinition {
+  try {
+    const schema = compile(given, references)
+    const text = storedText(schema, 'written')
+    // The other forms derive from the stored text, so they do not depend on how a code generator or an author encoded the options.
+    return new ProtobufDefinition(given === text ? schema : compile(text, references), {
+      text,
+      references,
+      isValid: true,
+    })
+  } catch (error) {
+    if (!isStored || !(error instanceof InvalidSchemaError)) throw error
+    // Other registries accept files that protoc rejects. Such a version must still be comparable with the next one.
+    return new ProtobufDefinition(compileTypes(given, references), { text: given, references, isValid: false })
+  }
+}
+
+class ProtobufDefinition implements SchemaDefinition {
   readonly type = 'PROTOBUF'
   readonly text: string
   readonly #schema: CompiledSchema
   readonly #references: readonly ReferencedSchema[]
+  /** An invalid schema has no other text than the one that was stored. */
+  readonly #isValid: boolean
 
-  /** `given` is `.proto` text or a base64 FileDescriptorProto. Throws InvalidSchemaError. */
-  constructor(given: string, references: readonly ReferencedSchema[]) {
-    const schema = compile(given, references)
-    this.text = storedText(schema, 'written')
-    // The other forms derive from the stored text, so they do not depend on how a code generator or an author encoded the options.
-    this.#schema = given === this.text ? schema : compile(this.text, references)
-    this.#references = references
+  constructor(
+    schema: CompiledSchema,
+    parts: { text: string; references: readonly ReferencedSchema[]; isValid: boolean },
+  ) {
+    this.#schema = schema
+    this.text = parts.text
+    this.#references = parts.references
+    this.#isValid = parts.isValid
   }
 
   normalizedText(): string {
+    if (!this.#isValid) return this.text
     const schema = this.#copy()
     normalize(schema)
     return storedText(schema, 'full')
   }
 
   identity(): string {
-    const schema = this.#copy()
-    moveOneofsLast(schema)
-    const text = printFile(schema, { names: 'full', isImplied: () => true, runtimeOnly: true })
-    return createHash('sha256').update(text).digest('base64')
+    return createHash('sha256')
+      .update(this.#isValid ? this.#runtimeText() : this.text)
+      .digest('base64')
   }
 
   format(name: string): string {
@@ -45,6 +76,12 @@ export class ProtobufDefinition implements SchemaDefinition {
   checkCanRead(writer: SchemaDefinition): Finding[] {
     assert(writer instanceof ProtobufDefinition, 'the writer must be a Protobuf schema')
     return compatibilityFindings(this.#schema, writer.#schema)
+  }
+
+  #runtimeText(): string {
+    const schema = this.#copy()
+    moveOneofsLast(schema)
+    return printFile(schema, { names: 'full', isImplied: () => true, runtimeOnly: true })
   }
 
   /** Returns a copy that the caller may reorder. */

@@ -50,7 +50,12 @@ const STANDARD_SYMBOLS = standardSymbols()
 
 /** Throws InvalidSchemaError if the schema breaks a rule of protoc or exceeds a bound. */
 export function compile(text: string, references: readonly ReferencedSchema[]): CompiledSchema {
-  return new Compilation(references).compile(text)
+  return new Compilation(references).compile(text, { validates: true })
+}
+
+/** Resolves only the types and the standard options. The result may break protoc's other rules, and cannot be printed. */
+export function compileTypes(text: string, references: readonly ReferencedSchema[]): CompiledSchema {
+  return new Compilation(references).compile(text, { validates: false })
 }
 
 /** Valid text always has a brace or a semicolon, which base64 lacks. */
@@ -72,16 +77,18 @@ class Compilation {
     this.#references = new Map(references.map(({ name, text }) => [name, text]))
   }
 
-  compile(text: string): CompiledSchema {
+  compile(text: string, { validates }: { validates: boolean }): CompiledSchema {
     const file = this.#declare(this.#read(text, FILE_NAME))
     const symbols = this.#symbols
     const writtenNames = this.#link(file)
-    validate(file, symbols)
     const optionTypes = optionTypesOf(
       [...this.#files.values(), file].map(({ proto }) => proto),
       this.#budget,
     )
-    interpretOptions('custom', { ...this.#standardContext(file), optionTypes })
+    if (validates) {
+      validate(file, symbols)
+      interpretOptions('custom', { ...this.#standardContext(file), optionTypes })
+    }
     return { file, symbols, writtenNames, optionTypes }
   }
 
