@@ -13,13 +13,15 @@ import { isDelimited } from './features.ts'
 import { describeEnum, describeType, scalarOf } from './literals.ts'
 import type { OptionTypes } from './option-types.ts'
 import { keywordOf, Label, type Literal, type OptionStatement, Type } from './source-file.ts'
-import { type Declared, type DeclaredFile, nameOf, type Scope, type Symbols } from './symbols.ts'
+import { type Declaration, type Declared, type DeclaredFile, nameOf, type Scope, type Symbols } from './symbols.ts'
 import { positionOf } from './tokens.ts'
+
+type OwnerKind = Declaration['kind'] | 'range'
 
 const Target = wkt.FieldOptions_OptionTargetType
 
 /** The options message of each kind of element, and the value of `targets` that allows an option on it. */
-const OWNERS = {
+const OWNERS: Readonly<Record<OwnerKind, { schema: DescMessage; target: wkt.FieldOptions_OptionTargetType }>> = {
   package: { schema: wkt.FileOptionsSchema, target: Target.TARGET_TYPE_FILE },
   message: { schema: wkt.MessageOptionsSchema, target: Target.TARGET_TYPE_MESSAGE },
   range: { schema: wkt.ExtensionRangeOptionsSchema, target: Target.TARGET_TYPE_EXTENSION_RANGE },
@@ -29,11 +31,11 @@ const OWNERS = {
   'enum value': { schema: wkt.EnumValueOptionsSchema, target: Target.TARGET_TYPE_ENUM_ENTRY },
   service: { schema: wkt.ServiceOptionsSchema, target: Target.TARGET_TYPE_SERVICE },
   method: { schema: wkt.MethodOptionsSchema, target: Target.TARGET_TYPE_METHOD },
-} as const
+}
 
 /** An element that can have options. */
 export interface OptionOwner {
-  readonly kind: keyof typeof OWNERS
+  readonly kind: OwnerKind
   readonly proto: { options?: (Message & { features?: wkt.FeatureSet | undefined }) | undefined }
   /** The scope in which the names of custom options are resolved. */
   readonly parent: Scope
@@ -65,7 +67,7 @@ export function interpretOptions(pass: 'standard' | 'custom', context: OptionCon
     if (due.length === 0) continue
     const encoder = new OptionEncoder(owner, context)
     const bytes = Buffer.concat(due.map((statement) => encoder.encode(statement)))
-    const schema: DescMessage = OWNERS[owner.kind].schema
+    const { schema } = OWNERS[owner.kind]
     const { options } = owner.proto
     owner.proto.options = options === undefined ? fromBinary(schema, bytes) : mergeFromBinary(schema, options, bytes)
   }
