@@ -53,6 +53,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     },
     { name: 'cli, server, console, nestjs', files: ['packages/{cli,server,service,insight,console,nestjs}/src/**/*'] },
     { name: 'streams', files: ['packages/streams/src/**/*'] },
+    { name: 'sql', files: ['packages/sql/src/**/*'] },
     { name: 'protocol', files: ['packages/protocol/src/**/*'] },
     { name: 'base', files: ['packages/{base,ottla}/src/**/*'] },
     // These inspect their process: the first counts its timers and sockets, the second searches its heap.

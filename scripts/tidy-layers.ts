@@ -19,7 +19,8 @@ const PRODUCT: Readonly<Record<string, readonly string[]>> = {
   service: ['base', 'protocol', 'client'],
   console: ['base', 'protocol', 'client', 'insight', 'service'],
   server: ['base', 'protocol', 'metadata', 'config', 'client', 'broker', 'service', 'console'],
-  cli: ['base', 'storage', 'config', 'bucket', 'client', 'insight', 'server'],
+  sql: ['base', 'schemas', 'client'],
+  cli: ['base', 'sql', 'storage', 'config', 'bucket', 'client', 'insight', 'server'],
   nestjs: ['base', 'protocol', 'client'],
   streams: ['base', 'protocol', 'client'],
   testing: ['base', 'protocol', 'metadata', 'config', 'client', 'broker'],
@@ -57,6 +58,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'compaction',
     'inspection',
   ],
+  'packages/sql/src/': ['query', 'rows'],
   'packages/metadata/src/': ['store', 'image'],
   'packages/broker/src/': [
     'cluster security quotas',

@@ -60,6 +60,8 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   // Each metadata store is a port of its own.
   'packages/metadata/src/store/sqlite-store.ts': ['node:sqlite'],
   'packages/metadata/src/store/etcd/etcd-connection.ts': ['@grpc/grpc-js', 'node:net', 'node:tls'],
+  // DuckDB opens these files by their paths.
+  'packages/sql/src/files.ts': ['node:fs', 'node:os', 'process'],
   // These files read the arguments, handle signals and set the exit code.
   'packages/server/src/main.ts': ['process'],
   'packages/server/src/start-arguments.ts': ['process'],

@@ -1,6 +1,6 @@
 /** Owns a command's I/O ports. Tests replace them, and so need no process and no network. */
 import type { Disk } from '@ottla/base/disk'
-import type { Stdio, Terminal, TerminalListener } from '@ottla/base/terminal'
+import type { Prompt, Stdio, Terminal, TerminalListener } from '@ottla/base/terminal'
 import type { Clock } from '@ottla/base/time'
 import type { ClientTls } from '@ottla/base/tls'
 import type { Client, ClientOptions } from '@ottla/client'
@@ -22,6 +22,8 @@ export interface CommandContext {
   readonly environment?: { readonly [name: string]: string | undefined }
   /** Reads a line without echoing it. Absent if standard input is not a terminal. */
   readonly readSecretLine?: () => Promise<string>
+  /** Opens a line editor. Absent if standard input is not a terminal. */
+  readonly openPrompt?: (onInterrupt: () => void) => Promise<Prompt>
   /** Opens a full-screen terminal. Absent if input or output is not a terminal. */
   readonly openTerminal?: (listener: TerminalListener) => Promise<Terminal>
 }

@@ -22,6 +22,9 @@ const openTerminal: CommandContext['openTerminal'] = async (listener) =>
 const readSecretLine: CommandContext['readSecretLine'] = async () =>
   (await import('@ottla/base/terminal')).readSecretLine(interrupt.signal)
 
+const openPrompt: CommandContext['openPrompt'] = async (onInterrupt) =>
+  (await import('@ottla/base/terminal')).openPrompt(onInterrupt)
+
 const running = runCommand(process.argv.slice(2), {
   streams,
   clock: systemClock,
@@ -35,7 +38,7 @@ const running = runCommand(process.argv.slice(2), {
   },
   clustersFile: () => readClustersFile(disk, process.env),
   environment: process.env,
-  ...(streams.inputIsTerminal ? { readSecretLine } : {}),
+  ...(streams.inputIsTerminal ? { readSecretLine, openPrompt } : {}),
   ...(streams.inputIsTerminal && streams.outputIsTerminal ? { openTerminal } : {}),
 })
 void running.then((exitCode) => {

@@ -77,14 +77,14 @@ export class Progress {
     this.#shownMs = this.#startMs
   }
 
-  update(records: number, bytes: number): void {
+  update(records: number, bytes: number, label = ''): void {
     const nowMs = this.#clock.monotonicMs()
     if (!this.#streams.errorIsTerminal || nowMs - this.#shownMs < PROGRESS_INTERVAL_MS) return
     this.#shownMs = nowMs
     this.#isShown = true
     const seconds = (nowMs - this.#startMs) / 1000
     const rates = `${countText(records / seconds)} records/s, ${bytesText(bytes / seconds)}/s`
-    this.#streams.writeError(`\r\x1b[2K${countText(records)} records, ${bytesText(bytes)}; ${rates}`)
+    this.#streams.writeError(`\r\x1b[2K${label}${countText(records)} records, ${bytesText(bytes)}; ${rates}`)
   }
 
   /** Removes the line. */

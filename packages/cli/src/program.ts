@@ -27,6 +27,7 @@ import { addBroker, addCluster, addTop } from './program-cluster.ts'
 import { addLink } from './program-link.ts'
 import { addQueue } from './program-queue.ts'
 import { addQuota } from './program-quota.ts'
+import { addSql } from './program-sql.ts'
 import { addTelemetry } from './program-telemetry.ts'
 import { addUser } from './program-user.ts'
 
@@ -71,6 +72,7 @@ export function buildProgram(runner: Runner): Command {
   addTopic(program, run)
   addProduce(program, run)
   addConsume(program, run)
+  addSql(program, run)
   addGroup(program, run)
   addQueue(program, run)
   addTransaction(program, run)

@@ -1,6 +1,6 @@
 /** The client of a cluster: connections, metadata, authentication, retries and errors. */
 export { blameOf } from './blame.ts'
-export { AddressError } from './bootstrap.ts'
+export { AddressError, parseBootstrap } from './bootstrap.ts'
 export { Client, type ClientOptions, openClient } from './client.ts'
 export type { ClientEvent, ClientEventData, ClientFacts, ClientMetrics, EventName } from './client-events.ts'
 export { Coordinator } from './coordinator.ts'

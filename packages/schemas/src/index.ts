@@ -14,5 +14,5 @@ export {
   type SchemaWriter,
 } from './schema-kind.ts'
 export { timeText } from './time-text.ts'
-export { uuidText, type ValueMaker } from './value-maker.ts'
+export { type StoredTime, uuidText, type ValueMaker } from './value-maker.ts'
 export { guidHeader, readMark, readSchema, schemaHeader, withId } from './wire-format.ts'

@@ -1,4 +1,4 @@
 /** The Avro schema parser, encoder and decoder. */
 export { AvroKind } from './avro-kind.ts'
 export { avroReader } from './avro-reader.ts'
-export { parseAvro } from './avro-schema.ts'
+export { type AvroType, parseAvro } from './avro-schema.ts'

@@ -1,0 +1,72 @@
+/** Owns the text formats of `ottla sql`. A value stays text: no terminal obeys it, and no spreadsheet evaluates it. */
+import { printable } from '@ottla/base'
+import type { QueryResult, ResultColumn } from '@ottla/sql'
+import { padded, widthOf } from '../text-width.ts'
+
+export type TextFormat = 'table' | 'csv' | 'jsonl'
+
+export interface ResultStyle {
+  readonly format: TextFormat
+  readonly keepsFormulas: boolean
+  readonly isTerminal: boolean
+  readonly signal: AbortSignal
+}
+
+type Row = readonly (string | null)[]
+
+/** A longer cell is not truncated, but does not widen the other rows. */
+const PADDING_MAX = 80
+const FORMULA = /^(\s*[=+\-@]|[\t\r])/
+const NUMBER = /^[-+]?\d+(\.\d+)?$/
+/** DuckDB writes these words without quotes, which is not JSON. Matches strings too, so that they are skipped. */
+const NON_FINITE = /"[^"\\]*(?:\\.[^"\\]*)*"|NaN|-?Infinity/g
+
+export function resultText(result: QueryResult, style: ResultStyle): AsyncGenerator<string> {
+  return { table: tableText, csv: csvText, jsonl: jsonLines }[style.format](result, style)
+}
+
+/** The first 2,048 rows determine the widths, so that memory does not grow with the result. */
+async function* tableText(result: QueryResult, { signal }: ResultStyle): AsyncGenerator<string> {
+  const { columns } = result
+  const names = columns.map(({ name }) => printable(name))
+  let widths: number[] | null = null
+  const line = (cells: readonly string[]): string => {
+    const texts = cells.map((cell, i) => padded(cell, widths![i]!, { toTheRight: columns[i]!.isNumeric }))
+    return `${texts.join('  ').trimEnd()}\n`
+  }
+  for await (const rows of result.rows('text', { signal })) {
+    const cells = rows.map((row) => row.map((cell) => (cell === null ? 'NULL' : printable(cell))))
+    if (widths === null) {
+      cells.unshift(names)
+      widths = names.map((_, i) => Math.min(PADDING_MAX, Math.max(...cells.map((row) => widthOf(row[i]!)))))
+    }
+    yield cells.map(line).join('')
+  }
+  if (widths === null) yield `${names.join('  ')}\n`
+}
+
+/** RFC 4180 with LF. NULL is an empty field, and an empty string is `""`. */
+async function* csvText(result: QueryResult, style: ResultStyle): AsyncGenerator<string> {
+  const { columns } = result
+  const field = (cell: string | null, column?: ResultColumn): string => {
+    if (cell === null || column?.isNumeric === true) return cell ?? ''
+    const inert = !style.keepsFormulas && FORMULA.test(cell) && !NUMBER.test(cell) ? `'${cell}` : cell
+    const text = style.isTerminal ? printable(inert, { lines: true }) : inert
+    return text === '' || /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
+  }
+  yield `${columns.map(({ name }) => field(name)).join(',')}\n`
+  const line = (row: Row): string => `${row.map((cell, i) => field(cell, columns[i])).join(',')}\n`
+  for await (const rows of result.rows('text', style)) yield rows.map(line).join('')
+}
+
+async function* jsonLines(result: QueryResult, { signal }: ResultStyle): AsyncGenerator<string> {
+  const labels = result.columns.map(({ name }) => `${JSON.stringify(name)}:`)
+  const line = (row: Row): string => `{${row.map((cell, i) => labels[i] + strictJson(cell ?? 'null')).join(',')}}\n`
+  for await (const rows of result.rows('json', { signal })) yield printable(rows.map(line).join(''), { lines: true })
+}
+
+function strictJson(json: string): string {
+  // A value of the type JSON keeps its original whitespace, which may break the line.
+  if (!/NaN|Infinity|[\t\r\n]/.test(json)) return json
+  return json.replace(NON_FINITE, (match) => (match.startsWith('"') ? match : `"${match}"`)).replace(/[\t\r\n]/g, ' ')
+}

@@ -1,0 +1,92 @@
+/** Owns the embedded DuckDB: loads the optional package, configures it so that it downloads nothing, and runs interruptible statements. */
+import { join } from 'node:path'
+import type * as duckdb from '@duckdb/node-api'
+import { LazyModule, MissingModuleError } from '@ottla/base'
+import { literal } from './query/sql-text.ts'
+
+const library = new LazyModule<typeof duckdb>('@duckdb/node-api')
+
+const INSTALL_ADVICE = `Install it beside ottla:
+  npm install --global @duckdb/node-api    if ottla is installed globally
+  npm install @duckdb/node-api             if ottla is installed in a project`
+/** The syntax tree that `query/` reads has another form in earlier versions. */
+const MAJOR_VERSION_MIN = 2
+/** What `SET` may change. The other settings are locked, because some of them enable downloads. */
+const OPEN_SETTINGS = ['TimeZone', 'Calendar', 'memory_limit', 'threads', 'preserve_insertion_order']
+
+export interface DatabaseOptions {
+  /** Where DuckDB spills what exceeds its memory. */
+  readonly directory: string
+  /** Such as `1GB`. */
+  readonly memory: string
+}
+
+export class Database implements Disposable {
+  readonly #instance: duckdb.DuckDBInstance
+  readonly #connection: duckdb.DuckDBConnection
+
+  /** Throws MissingModuleError, with advice, unless a suitable version of DuckDB is installed. */
+  static load(): typeof duckdb {
+    let module: typeof duckdb
+    try {
+      module = library.load()
+    } catch (error) {
+      const reason = String(((error as Error).cause as Error).message).split('\n')[0]
+      throw new MissingModuleError(`SQL needs the package @duckdb/node-api (${reason}). ${INSTALL_ADVICE}`)
+    }
+    const version = module.version()
+    if (Number.parseInt(version.slice(1), 10) >= MAJOR_VERSION_MIN) return module
+    throw new MissingModuleError(`SQL needs @duckdb/node-api 2 or later, but found ${version}. ${INSTALL_ADVICE}`)
+  }
+
+  static async open({ directory, memory }: DatabaseOptions): Promise<Database> {
+    const instance = await Database.load().DuckDBInstance.create(':memory:', {
+      autoinstall_known_extensions: 'false',
+      autoload_known_extensions: 'false',
+      custom_extension_repository: directory,
+      temp_directory: join(directory, 'spill'),
+    })
+    const database = new Database(instance, await instance.connect())
+    try {
+      await database.rows(`set memory_limit = ${literal(memory)}`)
+      await database.rows(`set TimeZone = 'UTC'; set allowed_configs = [${OPEN_SETTINGS.map(literal).join(', ')}]`)
+      return database
+    } catch (error) {
+      database[Symbol.dispose]()
+      throw error
+    }
+  }
+
+  private constructor(instance: duckdb.DuckDBInstance, connection: duckdb.DuckDBConnection) {
+    this.#instance = instance
+    this.#connection = connection
+  }
+
+  /** For statements with small results. */
+  async rows(sql: string): Promise<duckdb.DuckDBValue[][]> {
+    return await (await this.#connection.run(sql)).getRows()
+  }
+
+  /** Rejects with the signal's reason if the signal interrupts the statement. */
+  async run(sql: string, { signal }: { readonly signal: AbortSignal }): Promise<duckdb.DuckDBResult> {
+    signal.throwIfAborted()
+    const interrupt = (): void => this.#connection.interrupt()
+    signal.addEventListener('abort', interrupt)
+    try {
+      return await this.#connection.run(sql)
+    } finally {
+      signal.removeEventListener('abort', interrupt)
+      signal.throwIfAborted()
+    }
+  }
+
+  /** The result must be read before the next statement runs. */
+  async stream(sql: string): Promise<duckdb.DuckDBResult> {
+    return await this.#connection.stream(sql)
+  }
+
+  [Symbol.dispose](): void {
+    this.#connection.closeSync()
+    this.#instance.closeSync()
+  }
+}

@@ -1,0 +1,79 @@
+/** Owns the files that a session writes. DuckDB opens them by path, so they do not go through the Disk port. */
+import * as fs from 'node:fs'
+import { tmpdir } from 'node:os'
+import { basename, dirname, join, resolve } from 'node:path'
+
+/** A directory that only the user can read. It is removed on disposal, and when the terminal hangs up. */
+export class PrivateDirectory implements Disposable {
+  readonly path: string
+
+  constructor(parent = tmpdir()) {
+    try {
+      this.path = fs.mkdtempSync(join(resolve(parent), '.ottla-sql-'))
+    } catch (cause) {
+      throw new Error(`Cannot create a file in ${parent}: ${(cause as NodeJS.ErrnoException).code}`, { cause })
+    }
+    process.on('SIGHUP', this.#onHangUp)
+  }
+
+  /** The signal ends the process as usual, once the last directory has removed its listener. */
+  readonly #onHangUp = (): void => {
+    this[Symbol.dispose]()
+    process.kill(process.pid, 'SIGHUP')
+  };
+
+  [Symbol.dispose](): void {
+    fs.rmSync(this.path, { recursive: true, force: true, maxRetries: 3 })
+    process.off('SIGHUP', this.#onHangUp)
+  }
+}
+
+/** Creates the file if necessary. */
+export function appendTo(path: string, bytes: Uint8Array | string): void {
+  try {
+    fs.appendFileSync(path, bytes)
+  } catch (cause) {
+    throw new Error(`Cannot write ${path}: ${(cause as Error).message}`, { cause })
+  }
+}
+
+export function removeFile(path: string): void {
+  fs.rmSync(path, { force: true })
+}
+
+/** An output file that appears complete or not at all: it is written beside its target, fsynced, and renamed. */
+export class PendingFile implements Disposable {
+  /** Where the content is written until `commit`. */
+  readonly path: string
+  readonly #target: string
+  readonly #directory: PrivateDirectory
+
+  constructor(target: string) {
+    const existing = fs.statSync(target, { throwIfNoEntry: false })
+    if (existing?.isFile() === false) throw new Error(`Cannot write to ${target}: it is not a regular file`)
+    this.#target = existing === undefined ? target : fs.realpathSync(target)
+    this.#directory = new PrivateDirectory(dirname(this.#target))
+    this.path = join(this.#directory.path, basename(this.#target))
+  }
+
+  append(text: string): void {
+    appendTo(this.path, text)
+  }
+
+  /** Replaces the target. An existing target keeps its permissions. */
+  commit(): void {
+    const file = fs.openSync(this.path, 'a')
+    try {
+      const existing = fs.statSync(this.#target, { throwIfNoEntry: false })
+      if (existing !== undefined) fs.fchmodSync(file, existing.mode)
+      fs.fsyncSync(file)
+    } finally {
+      fs.closeSync(file)
+    }
+    fs.renameSync(this.path, this.#target)
+  }
+
+  [Symbol.dispose](): void {
+    this.#directory[Symbol.dispose]()
+  }
+}

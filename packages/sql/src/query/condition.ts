@@ -1,0 +1,71 @@
+/**
+ * Owns what a WHERE clause implies about `_partition`, `_offset` and `_timestamp`. The bounds of a condition contain every record for which
+ * it is true. DuckDB still evaluates the whole clause, so bounds that are too wide cost only time.
+ */
+
+export type BoundedColumn = '_partition' | '_offset' | '_timestamp'
+export type Operator = '=' | '<>' | '<' | '<=' | '>' | '>='
+
+/** A timestamp is in ms since the Unix epoch. `and` without children is true; it stands for whatever cannot be analyzed. */
+export type Condition =
+  | { readonly kind: 'and' | 'or'; readonly children: readonly Condition[] }
+  | { readonly kind: 'compare'; readonly column: BoundedColumn; readonly operator: Operator; readonly value: number }
+
+export const ALWAYS: Condition = { kind: 'and', children: [] }
+
+/** All bounds are inclusive. */
+export interface Bounds {
+  readonly offsetMin: number
+  readonly offsetMax: number
+  readonly timestampMsMin: number
+  readonly timestampMsMax: number
+}
+
+const UNBOUNDED: Bounds = {
+  offsetMin: -Infinity,
+  offsetMax: Infinity,
+  timestampMsMin: -Infinity,
+  timestampMsMax: Infinity,
+}
+
+/** Null if no record of the partition can satisfy the condition. */
+export function boundsOf(condition: Condition, partition: number): Bounds | null {
+  if (condition.kind === 'compare') {
+    const { column, operator, value } = condition
+    if (operator === '<>') return column === '_partition' && value === partition ? null : UNBOUNDED
+    const [min, max] = rangeOf(operator, value)
+    if (column === '_partition') return partition >= min && partition <= max ? UNBOUNDED : null
+    if (column === '_offset') return { ...UNBOUNDED, offsetMin: min, offsetMax: max }
+    return { ...UNBOUNDED, timestampMsMin: min, timestampMsMax: max }
+  }
+  const children = condition.children.map((child) => boundsOf(child, partition))
+  const possible = children.filter((bounds) => bounds !== null)
+  if (condition.kind === 'or') return possible.length === 0 ? null : possible.reduce(combined(Math.min, Math.max))
+  if (possible.length < children.length) return null
+  const bounds = possible.reduce(combined(Math.max, Math.min), UNBOUNDED)
+  return bounds.offsetMin > bounds.offsetMax || bounds.timestampMsMin > bounds.timestampMsMax ? null : bounds
+}
+
+/** A fraction is rounded outwards, because DuckDB may round it either way when it casts it to the type of the column. */
+function rangeOf(operator: Exclude<Operator, '<>'>, value: number): [min: number, max: number] {
+  const [below, above] = [Math.floor(value), Math.ceil(value)]
+  if (operator === '=') return [below, above]
+  if (operator === '<' || operator === '<=') return [-Infinity, operator === '<' ? above - 1 : above]
+  return [operator === '>' ? below + 1 : below, Infinity]
+}
+
+function combined(lower: typeof Math.min, upper: typeof Math.min): (a: Bounds, b: Bounds) => Bounds {
+  return (a, b) => ({
+    offsetMin: lower(a.offsetMin, b.offsetMin),
+    offsetMax: upper(a.offsetMax, b.offsetMax),
+    timestampMsMin: lower(a.timestampMsMin, b.timestampMsMin),
+    timestampMsMax: upper(a.timestampMsMax, b.timestampMsMax),
+  })
+}
+
+/** For the latest value of each key: a later record may replace one that satisfies the condition, so the scan must reach the end. */
+export function withoutUpperBounds(condition: Condition): Condition {
+  if (condition.kind !== 'compare') return { ...condition, children: condition.children.map(withoutUpperBounds) }
+  if (condition.column === '_partition' || condition.operator.startsWith('>')) return condition
+  return condition.operator === '=' ? { ...condition, operator: '>=' } : ALWAYS
+}

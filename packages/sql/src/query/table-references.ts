@@ -1,0 +1,205 @@
+/** Finds the tables of a query in DuckDB's syntax tree (`json_serialize_sql`), each with the part of it that the query can observe. */
+import { ALWAYS, type BoundedColumn, type Condition, type Operator } from './condition.ts'
+
+/** The members of the tree's nodes that are read here. Empty members are omitted. */
+export interface SyntaxNode {
+  readonly class?: string
+  readonly type?: string
+  readonly alias?: string
+  readonly qualified_name?: { readonly path?: readonly string[] }
+  readonly column_name_alias?: readonly string[]
+  readonly cte_map?: { readonly map?: readonly { readonly key: string; readonly value: SyntaxNode }[] }
+  readonly select_list?: readonly SyntaxNode[]
+  readonly from_table?: SyntaxNode
+  readonly where_clause?: SyntaxNode
+  readonly modifiers?: readonly SyntaxNode[]
+  readonly limit?: SyntaxNode
+  readonly offset?: SyntaxNode
+  readonly sample?: unknown
+  readonly join_type?: string
+  readonly ref_type?: string
+  readonly left?: SyntaxNode
+  readonly right?: SyntaxNode
+  readonly input?: SyntaxNode
+  readonly lower?: SyntaxNode
+  readonly upper?: SyntaxNode
+  readonly child?: SyntaxNode
+  readonly children?: readonly SyntaxNode[]
+  readonly column_names?: readonly string[]
+  readonly function_name?: string
+  readonly arguments?: readonly { readonly expression: SyntaxNode }[]
+  readonly literal?: { readonly kind: string; readonly text?: string }
+}
+
+export interface TableReference {
+  /** The parts of the dotted name. */
+  readonly path: readonly string[]
+  readonly condition: Condition
+  /** Any this many rows give a correct result. Infinity unless the query is a plain SELECT with a LIMIT. */
+  readonly rowsMax: number
+}
+
+/** Computes a constant expression as a value of the column. Resolves with null if it has none. */
+export type Evaluate = (expression: SyntaxNode, column: BoundedColumn) => Promise<number | null>
+
+const COLUMNS: readonly BoundedColumn[] = ['_partition', '_offset', '_timestamp']
+const OPERATORS: Readonly<Record<string, Operator>> = {
+  COMPARE_EQUAL: '=',
+  COMPARE_NOTEQUAL: '<>',
+  COMPARE_LESSTHAN: '<',
+  COMPARE_LESSTHANOREQUALTO: '<=',
+  COMPARE_GREATERTHAN: '>',
+  COMPARE_GREATERTHANOREQUALTO: '>=',
+}
+const NEGATED = { '=': '<>', '<>': '=', '<': '>=', '<=': '>', '>': '<=', '>=': '<' } as const
+const MIRRORED = { '=': '=', '<>': '<>', '<': '>', '<=': '>=', '>': '<', '>=': '<=' } as const
+/** Functions whose results do not change within a transaction. */
+const STABLE_FUNCTION =
+  /^([-+*/]|now|today|trunc|date_trunc|epoch_ms|make_(date|timestamp(tz)?)|to_(timestamp|[a-z]+s))$/i
+const CURRENT_TIME = /^current_(date|timestamp)$/i
+/** The members of a SELECT that returns one row for each row of its table, apart from LIMIT. */
+const PLAIN_MEMBERS = ['type', 'cte_map', 'select_list', 'from_table', 'modifiers', 'aggregate_handling']
+
+export async function tableReferences(tree: SyntaxNode, evaluate: Evaluate): Promise<TableReference[]> {
+  const finder = new TableFinder()
+  finder.visit(tree, new Set())
+  const references: TableReference[] = []
+  for (const table of finder.tables) {
+    const path = table.qualified_name?.path ?? []
+    const select = finder.hasHiddenTables ? undefined : finder.selects.get(table)
+    const scope = { name: (table.alias || path.at(-1)!).toLowerCase(), isAlone: select?.from_table === table, evaluate }
+    const where = select?.where_clause
+    const condition = where === undefined ? ALWAYS : await new ConditionReader(scope).read(where, false)
+    references.push({ path, condition, rowsMax: select !== undefined && scope.isAlone ? rowsMaxOf(select) : Infinity })
+  }
+  return references
+}
+
+class TableFinder {
+  readonly tables: SyntaxNode[] = []
+  /** For a table, the SELECT whose WHERE clause may be applied to it before its joins. */
+  readonly selects = new Map<SyntaxNode, SyntaxNode>()
+  /** `query()` and `query_table()` name tables in strings, and may need the rows that another reference excludes. */
+  hasHiddenTables = false
+
+  visit(value: unknown, outerCtes: ReadonlySet<string>): void {
+    if (typeof value !== 'object' || value === null) return
+    const { cte_map: cteMap, ...node } = value as SyntaxNode
+    const ctes = this.#visitCtes(cteMap, outerCtes)
+    if (/^query(_table)?$/i.test(node.function_name ?? '')) this.hasHiddenTables = true
+    if (node.type === 'SELECT_NODE' && node.sample === undefined) {
+      for (const table of filterableTables(node.from_table)) this.selects.set(table, value)
+    }
+    const [first = '', ...others] = node.qualified_name?.path ?? []
+    if (node.type === 'BASE_TABLE' && (others.length > 0 || !ctes.has(first.toLowerCase()))) this.tables.push(value)
+    for (const child of Object.values(node)) this.visit(child, ctes)
+  }
+
+  /** A CTE hides a table from the CTEs after it and from the query. A recursive reference counts as a table, which costs at most a scan. */
+  #visitCtes(cteMap: SyntaxNode['cte_map'], outer: ReadonlySet<string>): ReadonlySet<string> {
+    let ctes = outer
+    for (const { key, value } of cteMap?.map ?? []) {
+      this.visit(value, ctes)
+      ctes = new Set([...ctes, key.toLowerCase()])
+    }
+    return ctes
+  }
+}
+
+/**
+ * Outer joins qualify, because a comparison is never true for the NULLs that replace an excluded row. With samples, and with ASOF and
+ * POSITIONAL joins, the excluded rows determine which other rows appear.
+ */
+function filterableTables(from: SyntaxNode | undefined): SyntaxNode[] {
+  if (from === undefined || from.sample !== undefined || from.column_name_alias !== undefined) return []
+  if (from.type === 'BASE_TABLE') return [from]
+  const isPlainJoin = /^(REGULAR|CROSS) (INNER|LEFT|RIGHT|FULL|OUTER)$/.test(`${from.ref_type} ${from.join_type}`)
+  return isPlainJoin && !from.alias ? [...filterableTables(from.left), ...filterableTables(from.right)] : []
+}
+
+function rowsMaxOf(select: SyntaxNode): number {
+  const [modifier, ...others] = select.modifiers ?? []
+  const isColumn = (node: SyntaxNode): boolean =>
+    node.class === 'COLUMN_REF' || (node.class === 'STAR' && !('replace_list' in node))
+  const isPlain =
+    Object.keys(select).every((member) => PLAIN_MEMBERS.includes(member)) && select.select_list!.every(isColumn)
+  if (!isPlain || modifier?.type !== 'LIMIT_MODIFIER' || others.length > 0) return Infinity
+  if (/percent/i.test(JSON.stringify(Object.values(modifier)))) return Infinity
+  const skipped = modifier.offset === undefined ? 0 : integerOf(modifier.offset)
+  return (integerOf(modifier.limit) ?? Infinity) + (skipped ?? Infinity)
+}
+
+function integerOf(node: SyntaxNode | undefined): number | null {
+  const value = node?.literal?.kind === 'INTEGER' ? Number(node.literal.text) : Number.NaN
+  return Number.isSafeInteger(value) ? value : null
+}
+
+interface Scope {
+  /** The table's alias or name, in lower case. */
+  readonly name: string
+  /** Whether it is the only table of its SELECT, so that unqualified columns belong to it. */
+  readonly isAlone: boolean
+  readonly evaluate: Evaluate
+}
+
+class ConditionReader {
+  readonly #scope: Scope
+
+  constructor(scope: Scope) {
+    this.#scope = scope
+  }
+
+  /** NOT is pushed down to the comparisons, because the complement of a superset is not a superset of the complement. */
+  async read(node: SyntaxNode, isNegated: boolean): Promise<Condition> {
+    const { type = '', children = [] } = node
+    if (type === 'OPERATOR_NOT') return await this.read(children[0]!, !isNegated)
+    if (type === 'COMPARE_NOT_IN') return await this.read({ ...node, type: 'COMPARE_IN' }, !isNegated)
+    if (Object.hasOwn(OPERATORS, type) && node.class === 'COMPARISON') {
+      return await this.#comparison(node, isNegated ? NEGATED[OPERATORS[type]!] : OPERATORS[type]!)
+    }
+    const junction = junctionOf(node)
+    if (junction === null) return ALWAYS
+    const conditions: Condition[] = []
+    for (const part of junction.parts) conditions.push(await this.read(part, isNegated))
+    return { kind: junction.isAnd === isNegated ? 'or' : 'and', children: conditions }
+  }
+
+  async #comparison({ left, right }: SyntaxNode, operator: Operator): Promise<Condition> {
+    const isMirrored = this.#columnOf(left!) === undefined
+    const [column, other] = isMirrored ? [this.#columnOf(right!), left!] : [this.#columnOf(left!), right!]
+    if (column === undefined || !isConstant(other)) return ALWAYS
+    const value = (column === '_timestamp' ? null : integerOf(other)) ?? (await this.#scope.evaluate(other, column))
+    if (value === null || !(Math.abs(value) <= Number.MAX_SAFE_INTEGER)) return ALWAYS
+    return { kind: 'compare', column, operator: isMirrored ? MIRRORED[operator] : operator, value }
+  }
+
+  #columnOf({ column_names: names = [] }: SyntaxNode): BoundedColumn | undefined {
+    const { name, isAlone } = this.#scope
+    const isOwn = names.length === 1 ? isAlone : names.length === 2 && names[0]!.toLowerCase() === name
+    return isOwn ? COLUMNS.find((column) => column === names.at(-1)!.toLowerCase()) : undefined
+  }
+}
+
+/** AND, OR, BETWEEN and IN as lists of simpler conditions. */
+function junctionOf(node: SyntaxNode): { isAnd: boolean; parts: readonly SyntaxNode[] } | null {
+  const { type, children = [] } = node
+  if (type === 'CONJUNCTION_AND' || type === 'CONJUNCTION_OR') {
+    return { isAnd: type === 'CONJUNCTION_AND', parts: children }
+  }
+  const left = node.input ?? children[0]!
+  const compare = (how: string, right: SyntaxNode): SyntaxNode => ({ class: 'COMPARISON', type: how, left, right })
+  if (type === 'COMPARE_IN') return { isAnd: false, parts: children.slice(1).map((to) => compare('COMPARE_EQUAL', to)) }
+  if (type !== 'COMPARE_BETWEEN') return null
+  const parts = [
+    compare('COMPARE_GREATERTHANOREQUALTO', node.lower!),
+    compare('COMPARE_LESSTHANOREQUALTO', node.upper!),
+  ]
+  return { isAnd: true, parts }
+}
+
+function isConstant(node: SyntaxNode): boolean {
+  if (node.class === 'CAST') return isConstant(node.child!)
+  if (node.class === 'COLUMN_REF') return CURRENT_TIME.test(node.column_names!.join('.'))
+  if (node.class !== 'FUNCTION') return node.class === 'CONSTANT'
+  return STABLE_FUNCTION.test(node.function_name!) && (node.arguments ?? []).every((one) => isConstant(one.expression))
+}

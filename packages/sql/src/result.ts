@@ -1,0 +1,66 @@
+/**
+ * Owns the result of a query. It is complete in a temporary table, which spills to disk, before its first row is read. So a query that
+ * fails prints nothing.
+ */
+import { assert } from '@ottla/base'
+import type { Database } from './database.ts'
+import { identifier, literal } from './query/sql-text.ts'
+
+export const RESULT_TABLE = 'temp.main.ottla_result'
+
+export interface ResultColumn {
+  readonly name: string
+  readonly type: string
+  readonly isNumeric: boolean
+}
+
+const NUMERIC = /^(U?(TINY|SMALL|BIG|HUGE)INT|U?INTEGER|FLOAT|DOUBLE|BIGNUM|DECIMAL\(\d+, ?\d+\))$/
+/** Matches quoted field names too, so that they are skipped. */
+const HUGE_INTEGER = /"[^"]*"|\bU?HUGEINT\b(?! [A-Z])/g
+
+/** Valid until the session runs its next statement. */
+export class QueryResult {
+  readonly columns: readonly ResultColumn[]
+  readonly rowCount: number
+  readonly #database: Database
+
+  static async open(database: Database): Promise<QueryResult> {
+    const described = await database.rows(`describe ${RESULT_TABLE}`)
+    const columns = described.map(([name, type]) => ({
+      name: String(name),
+      type: String(type),
+      isNumeric: NUMERIC.test(String(type)),
+    }))
+    const [count] = await database.rows(`select count(*) from ${RESULT_TABLE}`)
+    return new QueryResult(database, columns, Number(count![0]))
+  }
+
+  private constructor(database: Database, columns: readonly ResultColumn[], rowCount: number) {
+    this.#database = database
+    this.columns = columns
+    this.rowCount = rowCount
+  }
+
+  /** Yields up to 2,048 rows at a time. A cell is the text of its value, or its JSON; null is NULL. */
+  async *rows(as: 'text' | 'json', { signal }: { readonly signal: AbortSignal }): AsyncGenerator<(string | null)[][]> {
+    const cells = this.columns.map(({ name }) => `${as === 'json' ? 'to_json' : ''}(${identifier(name)})::varchar`)
+    const result = await this.#database.stream(`select ${cells.join(', ')} from ${RESULT_TABLE}`)
+    let count = 0
+    for await (const rows of result.yieldRows()) {
+      signal.throwIfAborted()
+      count += rows.length
+      yield rows as (string | null)[][]
+    }
+    assert(count === this.rowCount, 'DuckDB returns every row of a result')
+  }
+
+  async writeParquet(path: string, { signal }: { readonly signal: AbortSignal }): Promise<void> {
+    // DuckDB would write 128-bit integers, such as the sum of a BIGINT column, as doubles.
+    const cells = this.columns.map(({ name, type }) => {
+      const exact = type.replace(HUGE_INTEGER, (match) => (match.startsWith('"') ? match : 'DECIMAL(38,0)'))
+      return exact === type ? identifier(name) : `${identifier(name)}::${exact} as ${identifier(name)}`
+    })
+    const query = `select ${cells.join(', ')} from ${RESULT_TABLE}`
+    await this.#database.run(`copy (${query}) to ${literal(path)} (format parquet, compression zstd)`, { signal })
+  }
+}

@@ -1,0 +1,224 @@
+/**
+ * Turns the records of one topic into the lines of a spool, and collects their columns. Every record becomes one line: the fields of its
+ * value, then `_key`, `_timestamp`, `_partition`, `_offset` and `_headers`. A line may also have:
+ *
+ * | member | meaning |
+ * | --- | --- |
+ * | `_key_bytes` | the key in hexadecimal if `_key` is not its text, because the bytes identify a key |
+ * | `_tombstone` | the value is null |
+ * | `_error` | why the value does not fit; the line has none of its fields |
+ * | `_raw` | the value as text, if it was not decoded |
+ */
+import { decodeText, markedEncoding } from '@ottla/base'
+import type { ConsumerRecord } from '@ottla/client/consumer'
+import { readMark, schemaHeader } from '@ottla/schemas'
+import { bytesJson, plainText } from '@ottla/schemas/display'
+import { JsonCopier } from './json-copier.ts'
+import { stringJson } from './json-values.ts'
+import { type RegistrySource, SchemaDecoders } from './schema-decoders.ts'
+import { type Extremes, Shape, type SqlType } from './shape.ts'
+import type { Spool } from './spool.ts'
+
+/** Records that do not fit for the same reason, and the first of them. */
+export interface Rejection {
+  readonly reason: string
+  readonly partition: number
+  readonly offset: number
+  count: number
+}
+
+export interface Column extends SqlType {
+  readonly name: string
+  /** The name in the records. */
+  readonly field: string
+}
+
+export interface RowWriterOptions {
+  readonly topic: string
+  /** Whether values are left undecoded. */
+  readonly isRaw: boolean
+  readonly registry: RegistrySource
+}
+
+const REASONS_MAX = 5
+/** The magic byte and the id. */
+const SCHEMA_PREFIX_BYTES = 5
+const SCHEMA_HEADERS = { key: schemaHeader('key'), value: schemaHeader('value') }
+
+export class RowWriter {
+  /** The records that fit, including tombstones. */
+  rowCount = 0
+  rejectedCount = 0
+  keylessCount = 0
+  /** The first few reasons. */
+  readonly rejections: Rejection[] = []
+  readonly #spool: Spool
+  readonly #options: RowWriterOptions
+  readonly #row = new Shape()
+  readonly #extremes: Extremes = { hasUnsafeInteger: false, hasNanos: false, hasDistantTime: false }
+  readonly #copier: JsonCopier
+  readonly #values: SchemaDecoders
+  readonly #keys: SchemaDecoders
+  /** Whether the subject TOPIC-key exists. Without it, a key that looks like the wire format is more likely a binary number. */
+  #hasKeySchema: boolean | null = null
+  /** Why the value of the current record does not fit. */
+  #reason: string | null = null
+  #checkedFieldCount = 0
+  #hasRenamedField = false
+
+  constructor(spool: Spool, options: RowWriterOptions) {
+    this.#spool = spool
+    this.#options = options
+    this.#copier = new JsonCopier(spool, this.#row)
+    this.#values = new SchemaDecoders(options.registry, { row: this.#row, extremes: this.#extremes })
+    this.#keys = new SchemaDecoders(options.registry, { row: null, extremes: { ...this.#extremes } })
+  }
+
+  /** Why the assumed registry could not be used, if that affects most records so far. */
+  get registryFailure(): Error | null {
+    return this.rejectedCount > this.rowCount ? this.#values.failure : null
+  }
+
+  columns(): Column[] {
+    return Array.from(this.#row.fields, ([field, { column, shape }]) => ({
+      name: column,
+      field,
+      ...shape.sqlType(this.#extremes),
+    }))
+  }
+
+  /** For a topic without records: takes the columns from the subject TOPIC-value. */
+  async declareLatestSchema(): Promise<void> {
+    await this.#values.loadSubject(`${this.#options.topic}-value`)
+  }
+
+  /** Returns null if it has written the record. Otherwise a schema is loading: await the promise, and call again. */
+  write(record: ConsumerRecord): Promise<unknown> | null {
+    const loading = this.#writeValue(record) ?? this.#writeKey(record)
+    const spool = this.#spool
+    if (loading !== null) {
+      spool.discardLine()
+      return loading
+    }
+    spool.ascii('"_timestamp":')
+    spool.integer(record.timestampMs)
+    spool.ascii(',"_partition":')
+    spool.integer(record.partition)
+    spool.ascii(',"_offset":')
+    spool.integer(record.offset)
+    if (record.headers.length > 0) spool.text(`,"_headers":[${record.headers.map(headerJson).join(',')}]`)
+    spool.endLine()
+    this.#count(record)
+    return null
+  }
+
+  #writeValue(record: ConsumerRecord): Promise<void> | null {
+    const { value } = record
+    const spool = this.#spool
+    this.#reason = null
+    if (value === null) spool.ascii('{"_tombstone":true,')
+    else if (this.#options.isRaw) spool.text(`{"_raw":${bytesJson(value)},`)
+    else {
+      try {
+        return this.#decode(value, record)
+      } catch (error) {
+        this.#reason = (error as Error).message
+        spool.discardLine()
+        spool.text(`{"_error":${stringJson(this.#reason)},"_raw":${bytesJson(value)},`)
+      }
+    }
+    return null
+  }
+
+  #decode(value: Buffer, record: ConsumerRecord): Promise<void> | null {
+    let json: Buffer | string = value
+    if (hasSchemaId(record, 'value')) {
+      const { schema, head, body } = readMark(value, { part: 'value', headers: record.headers })
+      const decode = this.#values.get(schema)
+      if (decode === undefined) return this.#values.load(schema)
+      json = decode(head, body)
+    }
+    if (typeof json !== 'string') {
+      this.#copier.copy(markedEncoding(json) === null ? json : Buffer.from(decodeText(json).text), true)
+    } else if (this.#needsRenaming()) this.#copier.copy(Buffer.from(json), false)
+    else this.#spool.text(json)
+    this.#spool.reopenObject()
+    return null
+  }
+
+  #needsRenaming(): boolean {
+    const { fields } = this.#row
+    if (fields.size > this.#checkedFieldCount) this.#hasRenamedField = fields.values().some((field) => field.isRenamed)
+    this.#checkedFieldCount = fields.size
+    return this.#hasRenamedField
+  }
+
+  #writeKey(record: ConsumerRecord): Promise<unknown> | null {
+    const { key } = record
+    if (key === null) return null
+    const spool = this.#spool
+    const mayHaveSchema = !this.#options.isRaw && this.#hasKeySchema !== false && hasSchemaId(record, 'key')
+    if (!mayHaveSchema && isPlainAscii(key)) {
+      spool.ascii('"_key":"')
+      spool.bytes(key, 0, key.length)
+      spool.ascii('",')
+      return null
+    }
+    const decoded = mayHaveSchema ? this.#decodeKey(key, record) : null
+    if (decoded instanceof Promise) return decoded
+    const text = decoded === null ? plainText(key) : null
+    if (text === null) spool.ascii(`"_key_bytes":"${key.toString('hex')}",`)
+    spool.text(`"_key":${stringJson(text ?? decoded ?? `0x${key.toString('hex')}`)},`)
+    return null
+  }
+
+  /** A string is its text, and another value its JSON. Null if the key cannot be decoded, so that it is shown as bytes. */
+  #decodeKey(key: Buffer, { topic, headers }: ConsumerRecord): string | null | Promise<unknown> {
+    if (this.#hasKeySchema === null) return this.#findKeySchema(topic)
+    try {
+      const { schema, head, body } = readMark(key, { part: 'key', headers })
+      const decode = this.#keys.get(schema)
+      if (decode === undefined) return this.#keys.load(schema)
+      const json = String(decode(head, body))
+      return json.startsWith('"') ? JSON.parse(json) : json
+    } catch {
+      return null
+    }
+  }
+
+  async #findKeySchema(topic: string): Promise<void> {
+    this.#hasKeySchema = await this.#keys.loadSubject(`${topic}-key`)
+  }
+
+  #count({ key, partition, offset }: ConsumerRecord): void {
+    const reason = this.#reason
+    if (key === null) this.keylessCount++
+    if (reason === null) {
+      this.rowCount++
+      return
+    }
+    this.rejectedCount++
+    const known = this.rejections.find((rejection) => rejection.reason === reason)
+    if (known !== undefined) known.count++
+    else if (this.rejections.length < REASONS_MAX) this.rejections.push({ reason, partition, offset, count: 1 })
+  }
+}
+
+function hasSchemaId(record: ConsumerRecord, part: 'key' | 'value'): boolean {
+  const bytes = part === 'key' ? record.key! : record.value!
+  if (bytes.length >= SCHEMA_PREFIX_BYTES && bytes[0]! <= 1) return true
+  return record.headers.length > 0 && record.headers.some(({ key }) => key === SCHEMA_HEADERS[part])
+}
+
+/** Whether the bytes can stand between JSON quotes as they are. */
+function isPlainAscii(bytes: Buffer): boolean {
+  for (let i = 0; i < bytes.length; i++) {
+    const byte = bytes[i]!
+    if (byte < 0x20 || byte > 0x7e || byte === 0x22 || byte === 0x5c) return false
+  }
+  return true
+}
+
+function headerJson({ key, value }: ConsumerRecord['headers'][number]): string {
+  return `{"key":${stringJson(key)},"value":${value === null ? 'null' : bytesJson(value)}}`
+}

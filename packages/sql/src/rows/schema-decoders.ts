@@ -1,0 +1,137 @@
+/** Owns the schemas of one scan: fetches each from the registry once, adds its fields to the columns, and compiles a decoder to JSON text. */
+import { getOrInsert } from '@ottla/base'
+import { SchemaRegistryError } from '@ottla/client/errors'
+import { type RegistryConnection, schemaOf } from '@ottla/client/registry'
+import { type ByteReader, FormatError, type RegisteredSchema, type ValueMaker } from '@ottla/schemas'
+import { jsonValues } from './json-values.ts'
+import { declareAvro, declareJson, declareProtobuf, PROTOBUF_TIMESTAMP } from './schema-shapes.ts'
+import { COLUMNS_MAX, type Extremes, type Shape } from './shape.ts'
+
+export interface RegistrySource extends Pick<RegistryConnection, 'ask'> {
+  /** The user has named no registry, so it is no error if none exists. */
+  readonly isAssumed: boolean
+  /** What to do if a request fails. */
+  readonly advice: string
+}
+
+/** Returns JSON: a string for Avro and Protobuf, whose columns are declared, or the bytes of a value with a JSON Schema. */
+export type Decoder = (head: ByteReader, body: ByteReader) => string | Buffer
+
+/** The column of a value that is not a record. */
+export const VALUE_COLUMN = '_value'
+/** Binary values that merely start with a zero byte would otherwise cause a request each. */
+const SCHEMAS_MAX = 2_000
+
+export class SchemaDecoders {
+  /** Why the assumed registry could not be used. */
+  failure: Error | null = null
+  readonly #registry: RegistrySource
+  /** Null for keys, which have no columns. */
+  readonly #row: Shape | null
+  readonly #make: ValueMaker<string>
+  readonly #decoders = new Map<string, Decoder>()
+
+  constructor(registry: RegistrySource, { row, extremes }: { row: Shape | null; extremes: Extremes }) {
+    this.#registry = registry
+    this.#row = row
+    this.#make = jsonValues(extremes)
+  }
+
+  /** `schema` is as `readMark` returns it. Returns undefined if `load` must be called first. */
+  get(schema: string): Decoder | undefined {
+    const decoder = this.#decoders.get(schema)
+    if (decoder !== undefined) return decoder
+    if (this.failure !== null) return rejecting(this.failure.message)
+    return this.#decoders.size < SCHEMAS_MAX ? undefined : rejecting(`the topic has over ${SCHEMAS_MAX} schema ids`)
+  }
+
+  /** Rejects if a registry that the user has named is unavailable, because the records are not at fault. */
+  async load(schema: string): Promise<void> {
+    try {
+      const registered = await schemaOf(this.#registry, await this.#registry.ask({ path: `/schemas/${schema}` }))
+      this.#decoders.set(schema, await this.#compile(registered))
+    } catch (cause) {
+      const { message } = cause as Error
+      if (!(cause instanceof SchemaRegistryError) || cause.code === 'unknown') {
+        this.#decoders.set(schema, rejecting(`the schema ${schema} is unusable: ${message}`))
+        return
+      }
+      this.failure = new Error(`Cannot get the schema ${schema}: ${message}. ${this.#registry.advice}`, { cause })
+      if (!this.#registry.isAssumed) throw this.failure
+    }
+  }
+
+  /** Returns whether the subject exists, and declares the columns of its latest schema. */
+  async loadSubject(subject: string): Promise<boolean> {
+    try {
+      const answer = await this.#registry.ask({ path: `/subjects/${encodeURIComponent(subject)}/versions/latest` })
+      await this.#compile(await schemaOf(this.#registry, answer), { declaresFirstMessage: true })
+      return true
+    } catch (cause) {
+      if (!(cause instanceof SchemaRegistryError) || cause.code === 'unknown' || this.#registry.isAssumed) return false
+      throw new Error(`Cannot get the subject ${subject}: ${cause.message}. ${this.#registry.advice}`, { cause })
+    }
+  }
+
+  async #compile(schema: RegisteredSchema, { declaresFirstMessage = false } = {}): Promise<Decoder> {
+    if (schema.type === 'AVRO') return await this.#avro(schema)
+    if (schema.type === 'PROTOBUF') return await this.#protobuf(schema, declaresFirstMessage)
+    if (schema.type !== 'JSON') throw new FormatError(`its type ${schema.type} is not supported`)
+    declareJson(this.#row, JSON.parse(schema.text))
+    return (_head, body) => body.take(body.left)
+  }
+
+  async #avro({ text, references }: RegisteredSchema): Promise<Decoder> {
+    const { avroReader, parseAvro } = await import('@ottla/schemas/avro')
+    const type = parseAvro(
+      text,
+      references.map((reference) => reference.text),
+    )
+    const make = this.#make
+    const map: typeof make.map = (names, values) => {
+      if (names.length > 1 && new Set(names).size < names.length) throw new FormatError('a map has a key twice')
+      return make.map(names, values)
+    }
+    const read = avroReader({ ...make, map }, type)
+    const asRow = this.#declare(type.kind === 'record' ? type.fields : null, (shape) => declareAvro(shape, type))
+    return (_head, body) => {
+      const json = read(body)
+      body.end()
+      return asRow(json)
+    }
+  }
+
+  async #protobuf({ text, references }: RegisteredSchema, declaresFirstMessage: boolean): Promise<Decoder> {
+    const { MessageReader, messageAt, parseProtobuf, readPlace } = await import('@ottla/schemas/protobuf')
+    const schema = parseProtobuf(text, references)
+    const reader = new MessageReader(this.#make, { names: 'proto', showsEmpty: true })
+    type Message = ReturnType<typeof messageAt>
+    const declared = new Map<Message, (json: string) => string>()
+    const declare = (type: Message) =>
+      this.#declare(type.fullName === PROTOBUF_TIMESTAMP ? null : type.fieldsArray, (shape) =>
+        declareProtobuf(shape, type),
+      )
+    if (declaresFirstMessage) declare(messageAt(schema, [0]))
+    return (head, body) => {
+      const type = messageAt(schema, readPlace(head))
+      const json = reader.read(type, body.take(body.left))
+      return getOrInsert(declared, type, () => declare(type))(json)
+    }
+  }
+
+  /** Declares the columns of a type, whose `fields` are null unless it is a record. Returns what turns one of its values into a row. */
+  #declare(fields: readonly { name: string }[] | null, declare: (shape: Shape) => void): (json: string) => string {
+    const row = this.#row
+    if (row === null) return (json) => json
+    const columns = (fields ?? [{ name: VALUE_COLUMN }]).map(({ name }) => row.field(name))
+    if (columns.includes(null)) return rejecting(`the table would have over ${COLUMNS_MAX} columns`)
+    declare(fields === null ? columns[0]!.shape : row)
+    return fields === null ? (json) => `{"${VALUE_COLUMN}":${json}}` : (json) => json
+  }
+}
+
+function rejecting(reason: string): () => never {
+  return () => {
+    throw new FormatError(reason)
+  }
+}

@@ -1,0 +1,99 @@
+/** Owns the buffered writing of a spool: the file of JSON lines, one for each record, from which DuckDB reads a topic. */
+
+const FLUSH_BYTES = 1 << 20
+const [NEWLINE, RETURN, SPACE, ZERO] = [10, 13, 32, 48]
+/** Below this length a loop is faster than a call into Node. */
+const SHORT_LENGTH = 48
+
+export class Spool {
+  /** The length of the longest line, in bytes. */
+  lineBytesMax = 0
+  readonly #write: (bytes: Buffer) => void
+  #buffer = Buffer.allocUnsafe(2 * FLUSH_BYTES)
+  #at = 0
+  #lineStart = 0
+
+  /** `write` must not retain the bytes. */
+  constructor(write: (bytes: Buffer) => void) {
+    this.#write = write
+  }
+
+  text(text: string): void {
+    this.#reserve(3 * text.length)
+    this.#at += this.#buffer.write(text, this.#at)
+  }
+
+  ascii(text: string): void {
+    this.#reserve(text.length)
+    const buffer = this.#buffer
+    let at = this.#at
+    for (let i = 0; i < text.length; i++) buffer[at++] = text.charCodeAt(i)
+    this.#at = at
+  }
+
+  bytes(source: Buffer, start: number, end: number): void {
+    this.#reserve(end - start)
+    const buffer = this.#buffer
+    if (end - start > SHORT_LENGTH)
+      buffer.set(end - start === source.length ? source : source.subarray(start, end), this.#at)
+    else for (let from = start, to = this.#at; from < end; ) buffer[to++] = source[from++]!
+    this.#at += end - start
+  }
+
+  integer(value: number): void {
+    if (!(value >= 0 && value <= Number.MAX_SAFE_INTEGER)) {
+      this.ascii(String(value))
+      return
+    }
+    let length = 1
+    for (let bound = 10; bound <= value; bound *= 10) length++
+    this.#reserve(length)
+    const buffer = this.#buffer
+    for (let at = this.#at + length - 1, rest = value; at >= this.#at; at--) {
+      const tenth = Math.floor(rest / 10)
+      buffer[at] = ZERO + (rest - tenth * 10)
+      rest = tenth
+    }
+    this.#at += length
+  }
+
+  /** Replaces the line breaks in the current line with spaces. Valid JSON has them only between tokens. */
+  unfoldLine(): void {
+    const buffer = this.#buffer
+    for (let at = this.#lineStart; at < this.#at; at++) {
+      if (buffer[at] === NEWLINE || buffer[at] === RETURN) buffer[at] = SPACE
+    }
+  }
+
+  /** The current line ends with a JSON object. Replaces its closing brace, so that more members can follow. */
+  reopenObject(): void {
+    let last = this.#at - 2
+    while (this.#buffer[last]! <= SPACE) last--
+    this.#at--
+    if (last > this.#lineStart) this.ascii(',')
+  }
+
+  discardLine(): void {
+    this.#at = this.#lineStart
+  }
+
+  endLine(): void {
+    this.ascii('}\n')
+    this.lineBytesMax = Math.max(this.lineBytesMax, this.#at - this.#lineStart)
+    this.#lineStart = this.#at
+    if (this.#at >= FLUSH_BYTES) this.flush()
+  }
+
+  flush(): void {
+    this.#write(this.#buffer.subarray(0, this.#at))
+    this.#at = 0
+    this.#lineStart = 0
+  }
+
+  #reserve(bytes: number): void {
+    if (this.#at + bytes <= this.#buffer.length) return
+    const larger = Buffer.allocUnsafe(Math.max(2 * this.#buffer.length, this.#at + bytes))
+    this.#buffer.copy(larger, 0, 0, this.#at)
+    this.#buffer = larger
+  }
+}

@@ -1,0 +1,190 @@
+/** Owns the reading of a topic: which offsets a statement needs, and fetching their committed records into a spool. */
+import { type Client, listOffsets, type OffsetSpec } from '@ottla/client'
+import { AssignedConsumer, type ConsumerRecord } from '@ottla/client/consumer'
+import { boundsOf, type Condition } from './query/condition.ts'
+import type { RowWriter } from './rows/row-writer.ts'
+
+export interface OffsetRange {
+  readonly partition: number
+  readonly from: number
+  /** Exclusive. */
+  readonly until: number
+}
+
+export interface ScanRange extends OffsetRange {
+  /** Later records need not be decoded. They must be fetched, because timestamps may be out of order. */
+  readonly timestampMsMax: number
+}
+
+export interface ScanPlan {
+  readonly ranges: readonly ScanRange[]
+  /** The scan may stop after this many rows. */
+  readonly rowsMax: number
+}
+
+export interface ScanProgress {
+  readonly topic: string
+  readonly records: number
+  readonly bytes: number
+  /** From 0 to 1. */
+  readonly fraction: number
+}
+
+export interface Source {
+  readonly client: Client
+  readonly topic: string
+  readonly signal: AbortSignal
+}
+
+/** A scan keeps at least this many of the rows that it fetches, even if the statement needs none, so that the table has columns. */
+const SAMPLE_ROWS = 1_000
+const PROGRESS_RECORDS = 4_096
+
+/** The offsets of the committed records of each partition. They end before the first open transaction. */
+export async function extentOf(source: Source, partitions: readonly number[]): Promise<OffsetRange[]> {
+  const offsets = (at: OffsetSpec) =>
+    offsetsOf(
+      source,
+      partitions.map((partition) => ({ partition, at })),
+    )
+  const [starts, ends] = await Promise.all([offsets('beginning'), offsets('end')])
+  return partitions.map((partition, i) => ({ partition, from: starts[i]!, until: ends[i]! }))
+}
+
+async function offsetsOf(
+  { client, topic, signal }: Source,
+  queries: readonly { partition: number; at: OffsetSpec }[],
+): Promise<number[]> {
+  const own = queries.map((query) => ({ ...query, topic }))
+  return (await listOffsets(client, own, { isolation: 'read_committed', signal })).map(({ offset }) => offset)
+}
+
+export function fullPlan(extent: readonly OffsetRange[]): ScanPlan {
+  const ranges = extent.filter(({ from, until }) => from < until)
+  return { ranges: ranges.map((range) => ({ ...range, timestampMsMax: Infinity })), rowsMax: Infinity }
+}
+
+/** The ranges contain every record of the extent that satisfies the condition. */
+export async function narrowedPlan(
+  source: Source,
+  { extent, condition, rowsMax }: { extent: readonly OffsetRange[]; condition: Condition; rowsMax: number },
+): Promise<ScanPlan> {
+  const all = fullPlan(extent).ranges
+  const bounded = all.flatMap((range) => {
+    const bounds = boundsOf(condition, range.partition)
+    return bounds === null ? [] : [{ ...range, ...bounds }]
+  })
+  const timed = bounded.filter(({ timestampMsMin }) => timestampMsMin > 0)
+  const queries = timed.map(({ partition, timestampMsMin }) => ({ partition, at: { timestampMs: timestampMsMin } }))
+  // A broker returns the first offset with such a timestamp, so no earlier record qualifies, or −1 if no record does.
+  const firsts = new Map((await offsetsOf(source, queries)).map((offset, i) => [timed[i]!.partition, offset]))
+  const ranges = bounded
+    .filter(({ partition }) => firsts.get(partition) !== -1)
+    .map(({ partition, from, until, offsetMin, offsetMax, timestampMsMax }) => ({
+      partition,
+      from: Math.max(from, offsetMin, firsts.get(partition) ?? 0),
+      until: Math.min(until, offsetMax + 1),
+      timestampMsMax,
+    }))
+    .filter(({ from, until }) => from < until)
+  const sample = all.slice(0, 1).map((range) => ({ ...range, from: Math.max(range.from, range.until - SAMPLE_ROWS) }))
+  return { ranges: ranges.length > 0 ? ranges : sample, rowsMax: Math.max(rowsMax, SAMPLE_ROWS) }
+}
+
+export interface ScanOptions {
+  readonly plan: ScanPlan
+  readonly writer: RowWriter
+  readonly onProgress: (progress: ScanProgress) => void
+}
+
+export class Scan {
+  readonly #source: Source
+  readonly #options: ScanOptions
+  /** By partition. `from` advances as records are read. */
+  readonly #ranges: Map<number, Omit<ScanRange, 'from'> & { from: number }>
+  readonly #offsetCount: number
+  #offsetsRead = 0
+  #records = 0
+  #reportedRecords = 0
+  #bytes = 0
+
+  constructor(source: Source, options: ScanOptions) {
+    this.#source = source
+    this.#options = options
+    this.#ranges = new Map(options.plan.ranges.map((range) => [range.partition, { ...range }]))
+    this.#offsetCount = options.plan.ranges.reduce((sum, { from, until }) => sum + until - from, 0)
+  }
+
+  /** Resolves with the ranges that were deleted, by retention for example, before the scan reached them. */
+  async run(): Promise<OffsetRange[]> {
+    const deleted: OffsetRange[] = []
+    for (;;) {
+      try {
+        await this.#fetch()
+        return deleted
+      } catch (error) {
+        const isOutOfRange = (error as { error?: unknown }).error === 'OFFSET_OUT_OF_RANGE'
+        const skipped = isOutOfRange ? await this.#skipDeleted() : []
+        if (skipped.length === 0) throw error
+        deleted.push(...skipped)
+      }
+    }
+  }
+
+  #unread() {
+    return [...this.#ranges.values()].filter(({ from, until }) => from < until)
+  }
+
+  async #fetch(): Promise<void> {
+    const { client, topic, signal } = this.#source
+    const { plan, writer } = this.#options
+    const assignments = this.#unread().map(({ partition, from, until }) => ({ topic, partition, from, until }))
+    if (assignments.length === 0) return
+    await using consumer = await AssignedConsumer.open(client, { assignments, isolation: 'read_committed' }, { signal })
+    for await (const batch of consumer.batches({ signal })) {
+      const range = this.#ranges.get(batch.partition)!
+      const records = batch.records()
+      await this.#write(records, range.timestampMsMax)
+      this.#offsetsRead += batch.nextOffset - range.from
+      range.from = batch.nextOffset
+      this.#report(records.length, batch.sizeBytes)
+      if (writer.rowCount >= plan.rowsMax) return
+      if (writer.rejectedCount > SAMPLE_ROWS && writer.registryFailure !== null) return
+    }
+  }
+
+  async #write(records: readonly ConsumerRecord[], timestampMsMax: number): Promise<void> {
+    const { writer } = this.#options
+    for (const record of records) {
+      if (record.timestampMs > timestampMsMax && writer.rowCount >= SAMPLE_ROWS) continue
+      for (let loading = writer.write(record); loading !== null; loading = writer.write(record)) {
+        await loading
+        this.#source.signal.throwIfAborted()
+      }
+    }
+  }
+
+  #report(records: number, bytes: number): void {
+    this.#records += records
+    this.#bytes += bytes
+    if (this.#records - this.#reportedRecords < PROGRESS_RECORDS && bytes < PROGRESS_RECORDS) return
+    this.#reportedRecords = this.#records
+    const fraction = this.#offsetsRead / this.#offsetCount
+    this.#options.onProgress({ topic: this.#source.topic, records: this.#records, bytes: this.#bytes, fraction })
+  }
+
+  async #skipDeleted(): Promise<OffsetRange[]> {
+    const unread = this.#unread()
+    const queries = unread.map(({ partition }) => ({ partition, at: 'beginning' as const }))
+    const starts = await offsetsOf(this.#source, queries)
+    const skipped: OffsetRange[] = []
+    for (const [i, range] of unread.entries()) {
+      const until = Math.min(starts[i]!, range.until)
+      if (until <= range.from) continue
+      skipped.push({ partition: range.partition, from: range.from, until })
+      this.#offsetsRead += until - range.from
+      range.from = until
+    }
+    return skipped
+  }
+}

@@ -1,0 +1,228 @@
+/**
+ * Runs SQL statements in which topics are tables. For each statement it fixes the end offsets of the topics, scans them, and creates their
+ * views, which exist only while the statement runs.
+ */
+import { nearest } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { listTopics } from '@ottla/client/admin'
+import { Database } from './database.ts'
+import { PrivateDirectory } from './files.ts'
+import { identifier, literal } from './query/sql-text.ts'
+import type { TableReference } from './query/table-references.ts'
+import { QueryResult, RESULT_TABLE } from './result.ts'
+import { Statement } from './statement.ts'
+import { type Notice, VIEWS } from './topic-snapshot.ts'
+import {
+  resolveTopic,
+  snapshotKey,
+  type TopicReference,
+  type TopicState,
+  TopicTables,
+  type TopicTablesOptions,
+} from './topic-tables.ts'
+
+export interface SessionOptions extends Omit<TopicTablesOptions, 'directory'> {
+  /** DuckDB's memory limit, such as `1GB`. */
+  readonly memory: string
+  /** The parent of the session's private directory. Default: the system's temporary directory. */
+  readonly tempDirectory?: string | undefined
+  /** Whether a statement fails if records are missing from one of its tables. */
+  readonly isStrict: boolean
+  /** Whether conditions and LIMIT may narrow a scan. */
+  readonly narrows: boolean
+  readonly onNotice: (text: string) => void
+}
+
+/** A query has a result. Other statements may have text for the user, such as the plan of EXPLAIN. */
+export type Outcome = QueryResult | string
+
+interface Execution {
+  readonly statement: Statement
+  readonly topics: readonly string[]
+  readonly states: ReadonlyMap<string, TopicState>
+  readonly narrows: boolean
+  readonly signal: AbortSignal
+}
+
+const SETUP = `${VIEWS.map((view) => `create schema ${view};`).join(' ')}
+  create macro header(headers, name) as list_filter(headers, lambda h: h.key = name)[-1].value;
+  set search_path = 'main,topics';
+  set lock_configuration = true`
+const USER_TABLES = `select lower(table_name), lower(table_schema) from information_schema.tables`
+
+export class SqlSession implements Disposable {
+  readonly #options: SessionOptions
+  readonly #client: Client
+  readonly #directory: PrivateDirectory
+  readonly #database: Database
+  readonly #tables: TopicTables
+  /** The statements that created the user's views and macros, which may read topics. */
+  readonly #definitions = new Map<string, Statement>()
+
+  /** Throws MissingModuleError unless DuckDB is installed. */
+  static checkInstallation(): void {
+    Database.load()
+  }
+
+  static async open(options: SessionOptions): Promise<SqlSession> {
+    const directory = new PrivateDirectory(options.tempDirectory)
+    try {
+      const database = await Database.open({ directory: directory.path, memory: options.memory })
+      await database.rows(SETUP)
+      return new SqlSession(options, directory, database)
+    } catch (error) {
+      directory[Symbol.dispose]()
+      throw error
+    }
+  }
+
+  private constructor(options: SessionOptions, directory: PrivateDirectory, database: Database) {
+    this.#options = options
+    this.#client = options.client
+    this.#directory = directory
+    this.#database = database
+    this.#tables = new TopicTables({ ...options, directory: directory.path })
+  }
+
+  /** Runs one statement. The session remains usable after an error or an interruption. */
+  async run(sql: string, { signal }: { readonly signal: AbortSignal }): Promise<Outcome> {
+    await this.#database.rows(`drop table if exists ${RESULT_TABLE}`)
+    const topics = (await listTopics(this.#client, { signal })).map(({ name }) => name)
+    try {
+      const parsed = await Statement.parse(this.#database, sql)
+      const isListing = parsed.outline === 'show tables'
+      const statement = isListing ? await Statement.parse(this.#database, listingOf(topics)) : parsed
+      const states = new Map<string, TopicState>()
+      for (const { topic } of await this.#resolve(await statement.tables(), { statement, topics })) {
+        if (!states.has(topic)) states.set(topic, await this.#tables.stateOf(topic, { signal }))
+      }
+      const outcome =
+        states.size === 0
+          ? await this.#execute(statement, signal)
+          : await this.#executeOnTopics({ statement, topics, states, narrows: this.#options.narrows, signal })
+      if (statement.definedName !== null) this.#definitions.set(statement.definedName, statement)
+      return outcome ?? (await QueryResult.open(this.#database))
+    } catch (error) {
+      throw explained(error as Error, { sql, topics })
+    }
+  }
+
+  /** Adds the tables of the views and macros that the statement mentions. The user's own tables hide topics. */
+  async #resolve(
+    tables: readonly TableReference[],
+    { statement, topics }: Pick<Execution, 'statement' | 'topics'>,
+  ): Promise<TopicReference[]> {
+    const all = [...tables]
+    const mentioned = new Set([statement])
+    for (const { tokens } of mentioned) {
+      for (const { text } of tokens) {
+        const definition = this.#definitions.get(text.toLowerCase())
+        if (definition === undefined || mentioned.has(definition)) continue
+        mentioned.add(definition)
+        all.push(...(await definition.tables()))
+      }
+    }
+    const own = await this.#database.rows(USER_TABLES)
+    const hidden = new Set(own.flatMap(([name, schema]) => [`${schema}.${name}`, schema === 'main' ? name : null]))
+    return all.flatMap((table) =>
+      hidden.has(table.path.join('.').toLowerCase()) ? [] : (resolveTopic(table, topics) ?? []),
+    )
+  }
+
+  async #executeOnTopics(execution: Execution): Promise<string | null> {
+    const { statement, signal } = execution
+    const database = this.#database
+    let bound: { views: string[]; notices: Notice[]; isPartial: boolean } | null = null
+    await database.rows('begin')
+    try {
+      bound = await this.#createViews(execution)
+      const loss = bound.notices.find(({ isLoss }) => isLoss && this.#options.isStrict)
+      if (loss !== undefined) {
+        bound = null
+        throw new Error(loss.text)
+      }
+      const outcome = await this.#execute(statement, signal)
+      await database.rows(`${bound.views.map((view) => `drop view if exists ${view};`).join(' ')} commit`)
+      return outcome
+    } catch (error) {
+      await database.rows('rollback')
+      // The statement may need a column or a type that only the records outside the narrowed range have.
+      if (bound?.isPartial !== true || !/^(Binder|Conversion) Error/.test((error as Error).message)) throw error
+      bound = null
+      return await this.#executeOnTopics({ ...execution, narrows: false })
+    } finally {
+      for (const text of new Set(bound?.notices.map((notice) => notice.text))) this.#options.onNotice(text)
+    }
+  }
+
+  async #createViews(execution: Execution): Promise<{ views: string[]; notices: Notice[]; isPartial: boolean }> {
+    const { statement, states, narrows, signal } = execution
+    const references = await this.#resolve(await statement.tablesWithConditions(), execution)
+    const topicByView = new Map<string, string>()
+    const notices: Notice[] = []
+    let isPartial = false
+    for (const group of Map.groupBy(references, snapshotKey).values()) {
+      const taken = await this.#tables.snapshotFor(group, { state: states.get(group[0]!.topic)!, narrows, signal })
+      isPartial ||= taken.isPartial
+      for (const { topic, view, schema, name } of group) {
+        const qualified = `memory.${identifier(schema)}.${identifier(name)}`.toLowerCase()
+        const other = topicByView.get(qualified)
+        if (other === topic) continue
+        if (other !== undefined)
+          throw new Error(`One statement cannot read both "${other}" and "${topic}": SQL ignores case`)
+        topicByView.set(qualified, topic)
+        const creation = `create view ${qualified} as ${taken.snapshot.sql(view)}`
+        await this.#database.rows(`create schema if not exists memory.${identifier(schema)}; ${creation}`)
+        notices.push(...taken.snapshot.notices(view))
+      }
+    }
+    return { views: [...topicByView.keys()], notices, isPartial }
+  }
+
+  /** Resolves with null if the result is in RESULT_TABLE. */
+  async #execute({ sql, isQuery, outline }: Statement, signal: AbortSignal): Promise<string | null> {
+    if (isQuery) {
+      await this.#database.run(`create temp table ${RESULT_TABLE} as from (\n${sql}\n)`, { signal }).catch((error) => {
+        // The first line is not the user's.
+        error.message = error.message.replace(/^LINE (\d+):/m, (_: string, line: string) => `LINE ${Number(line) - 1}:`)
+        throw error
+      })
+      return null
+    }
+    const result = await this.#database.run(sql, { signal })
+    if (result.returnType !== Database.load().ResultReturnType.QUERY_RESULT) return ''
+    const rows = await result.getRows()
+    return rows.map((row) => `${outline.startsWith('explain') ? row.at(-1) : row.join('  ')}\n`).join('')
+  }
+
+  [Symbol.dispose](): void {
+    this.#database[Symbol.dispose]()
+    this.#directory[Symbol.dispose]()
+  }
+}
+
+function listingOf(topics: readonly string[]): string {
+  const names = topics.filter((topic) => !topic.startsWith('__')).map(literal)
+  return `select unnest([${names.join(', ')}]::varchar[]) as name union select table_name from information_schema.tables order by 1`
+}
+
+/** The table is neither a topic nor one of the user's. The command line maps this name to its exit code. */
+class NotFoundError extends Error {
+  override readonly name = 'NotFoundError'
+}
+
+/** Adds what DuckDB cannot know: the names of the topics. */
+function explained(error: Error, { sql, topics }: { sql: string; topics: readonly string[] }): Error {
+  const { message = '' } = error
+  if (message.startsWith('Out of Memory Error'))
+    return new Error(`${message.split('\n')[0]}\nRaise the limit with --memory`)
+  const missing = /^Catalog Error: Table with name "?(.+?)"? does not exist/.exec(message)?.[1]
+  if (missing === undefined && !/^Parser Error|^(Binder|Catalog) Error: (Catalog|Schema)/.test(message)) return error
+  const words = new Set(sql.split(/[\s,();]+/))
+  const unquoted = topics.find((topic) => /-|^\d|\..*\./.test(topic) && words.has(topic))
+  if (unquoted !== undefined) return new Error(`${message}\nWrite this topic's name in double quotes: "${unquoted}"`)
+  if (missing === undefined) return error
+  const meant = nearest(missing, topics)
+  const advice = meant === null ? '"show tables" lists the topics' : `did you mean "${meant}"?`
+  return new NotFoundError(`The topic or table "${missing}" does not exist, or you may not describe it: ${advice}`)
+}

@@ -1,0 +1,103 @@
+/** Resolves the table names of a statement to topics, and provides a snapshot of each. A snapshot is reused while its topic is unchanged. */
+import { join } from 'node:path'
+import type { Client } from '@ottla/client'
+import { describeTopics } from '@ottla/client/admin'
+import { type Condition, withoutUpperBounds } from './query/condition.ts'
+import type { TableReference } from './query/table-references.ts'
+import type { RegistrySource } from './rows/schema-decoders.ts'
+import { extentOf, fullPlan, narrowedPlan, type OffsetRange, type ScanProgress } from './scan.ts'
+import { TopicSnapshot, VIEWS, type View } from './topic-snapshot.ts'
+
+export interface TopicReference extends TableReference {
+  readonly topic: string
+  readonly view: View
+  /** Where the view must be created for the reference to find it. */
+  readonly schema: string
+  readonly name: string
+}
+
+/** A topic at the start of a statement. */
+export interface TopicState {
+  readonly id: string
+  readonly extent: readonly OffsetRange[]
+}
+
+export interface TopicTablesOptions {
+  readonly client: Client
+  readonly registry: RegistrySource
+  readonly directory: string
+  readonly onProgress: (progress: ScanProgress) => void
+}
+
+/** Returns null if the reference names no topic. An exact match takes precedence over one that ignores case. */
+export function resolveTopic(reference: TableReference, topics: readonly string[]): TopicReference | null {
+  const { path } = reference
+  if (path.length > 2) return null
+  const name = path.at(-1)!
+  const schema = path.length === 1 ? 'topics' : path[0]!
+  const view = VIEWS.find((one) => one === schema.toLowerCase())
+  const find = (wanted: string): string | undefined => {
+    const matches = topics.filter((topic) => topic.toLowerCase() === wanted.toLowerCase())
+    if (matches.includes(wanted)) return wanted
+    if (matches.length > 1) throw new Error(`"${wanted}" is ambiguous: write one of ${matches.join(', ')}`)
+    return matches[0]
+  }
+  const topic = view === undefined ? undefined : find(name)
+  if (topic !== undefined) return { ...reference, topic, view: view!, schema, name }
+  const dotted = path.length === 2 ? find(path.join('.')) : undefined
+  return dotted === undefined ? null : { ...reference, topic: dotted, view: 'topics', schema, name }
+}
+
+export class TopicTables {
+  readonly #options: TopicTablesOptions
+  /** The last snapshot of each topic, raw or decoded, and a description of what it holds. */
+  readonly #snapshots = new Map<string, { readonly content: string; readonly snapshot: TopicSnapshot }>()
+  #fileCount = 0
+
+  constructor(options: TopicTablesOptions) {
+    this.#options = options
+  }
+
+  async stateOf(topic: string, { signal }: { signal: AbortSignal }): Promise<TopicState> {
+    const { client } = this.#options
+    const { error, partitions, topicId } = (await describeTopics(client, [topic], { signal }))[0]!
+    if (error !== null) throw error
+    const numbers = partitions.map(({ partition }) => partition)
+    return { id: topicId, extent: await extentOf({ client, topic, signal }, numbers) }
+  }
+
+  /** One snapshot serves all references, which name the same topic and are all raw or all decoded. */
+  async snapshotFor(
+    references: readonly TopicReference[],
+    { state, narrows, signal }: { state: TopicState; narrows: boolean; signal: AbortSignal },
+  ): Promise<{ snapshot: TopicSnapshot; isPartial: boolean }> {
+    const { topic, view } = references[0]!
+    const source = { client: this.#options.client, topic, signal }
+    const key = snapshotKey(references[0]!)
+    const cached = this.#snapshots.get(key)
+    const full = fullPlan(state.extent)
+    const fullContent = JSON.stringify([state.id, full])
+    // The columns of an empty topic come from the registry, which may have changed.
+    if (cached?.content === fullContent && full.ranges.length > 0) return { ...cached, isPartial: false }
+    const plan = narrows ? await narrowedPlan(source, { extent: state.extent, ...needsOf(references) }) : full
+    const content = JSON.stringify([state.id, plan])
+    cached?.snapshot[Symbol.dispose]()
+    this.#snapshots.delete(key)
+    const path = join(this.#options.directory, `${this.#fileCount++}.jsonl`)
+    const snapshot = await TopicSnapshot.take(source, { ...this.#options, plan, path, isRaw: view === 'raw' })
+    this.#snapshots.set(key, { content, snapshot })
+    return { snapshot, isPartial: content !== fullContent }
+  }
+}
+
+export function snapshotKey({ topic, view }: TopicReference): string {
+  return view === 'raw' ? `raw/${topic}` : topic
+}
+
+function needsOf(references: readonly TopicReference[]): { condition: Condition; rowsMax: number } {
+  const children = references.map(({ view, condition }) =>
+    view === 'latest' ? withoutUpperBounds(condition) : condition,
+  )
+  const limits = references.map(({ view, rowsMax }) => (view === 'topics' || view === 'raw' ? rowsMax : Infinity))
+  return { condition: { kind: 'or', children }, rowsMax: Math.max(...limits) }
+}

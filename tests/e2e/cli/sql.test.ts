@@ -1,0 +1,393 @@
+/** `ottla sql`, on a broker and a schema registry in this process. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { after, test } from 'node:test'
+import { MemoryDisk } from '@ottla/base/disk'
+import { systemClock } from '@ottla/base/time'
+import { LocalCluster } from '@ottla/broker/local-cluster'
+import { fakeStreams } from '@ottla/cli/testing/cli-fixture.ts'
+import { runCommand } from '@ottla/cli/testing/internals.ts'
+import { openClient } from '@ottla/client'
+import { createTopics, deleteRecords } from '@ottla/client/admin'
+import { Producer, type ProducerRecord } from '@ottla/client/producer'
+import { FakeRegistry } from '@ottla/client/testing/fake-registry.ts'
+import { withId } from '@ottla/schemas'
+import { AvroKind } from '@ottla/schemas/avro'
+import { ProtobufKind } from '@ottla/schemas/protobuf'
+import { SqlSession } from '@ottla/sql'
+import { ottlaAt } from '../../support/ottla-command.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+
+const cluster = await LocalCluster.start({ brokers: 1, storage: 'memory', port: 0 })
+const client = await openClient({ bootstrap: cluster.bootstrap })
+const producer = new Producer(client)
+const registry = new FakeRegistry()
+const server = createServer(async (request, response) => {
+  const { status, body } = await registry.answer('GET', request.url!.split('?')[0]!)
+  response.writeHead(status).end(JSON.stringify(body))
+})
+await once(server.listen(0, '127.0.0.1'), 'listening')
+const REGISTRY = ['--registry', `http://127.0.0.1:${(server.address() as AddressInfo).port}`]
+const ottla = ottlaAt(cluster.bootstrap)
+const directory = new TempDirectory('sql')
+after(async () => {
+  server.close()
+  await producer[Symbol.asyncDispose]()
+  await client[Symbol.asyncDispose]()
+  await cluster[Symbol.asyncDispose]()
+})
+
+async function fill(
+  name: string,
+  records: readonly (string | Buffer | ProducerRecord)[],
+  partitions = 1,
+): Promise<void> {
+  await createTopics(client, [{ name, partitions, configs: { 'retention.ms': '-1' } }])
+  const whole = records.map((value) => (typeof value === 'string' || Buffer.isBuffer(value) ? { value } : value))
+  await Promise.all(whole.map((record) => producer.send(name, record)))
+}
+
+async function csv(query: string, ...flags: string[]): Promise<string[]> {
+  return (await ottla(['sql', query, '--format', 'csv', ...REGISTRY, ...flags])).trimEnd().split('\n')
+}
+
+async function jsonl(query: string): Promise<string[]> {
+  return (await ottla(['sql', query, '--format', 'jsonl', ...REGISTRY])).trimEnd().split('\n')
+}
+
+function encoder(subject: string, type: 'AVRO' | 'PROTOBUF', schema: string | object): (value: unknown) => Buffer {
+  const text = typeof schema === 'string' ? schema : JSON.stringify(schema)
+  const id = registry.register(subject, { schema: text, schemaType: type })
+  const kind = new (type === 'AVRO' ? AvroKind : ProtobufKind)({ wanted: null, longs: 'bigint', message: null })
+  const writer = kind.writer({ type, text, references: [] })
+  return (value) => withId(id, writer.place, writer.encode(value))
+}
+
+async function openSession(options: Partial<Parameters<typeof SqlSession.open>[0]>): Promise<SqlSession> {
+  const noRegistry = { isAssumed: true, advice: '', ask: () => assert.fail('No record has a schema') }
+  const quiet = { onProgress: () => {}, onNotice: () => {} }
+  return await SqlSession.open({
+    client,
+    registry: noRegistry,
+    memory: '1GB',
+    isStrict: false,
+    narrows: true,
+    ...quiet,
+    ...options,
+  })
+}
+
+const { signal } = new AbortController()
+const VALUES = '* exclude (_key, _timestamp, _partition, _offset, _headers)'
+const START_MS = Date.UTC(2020, 0, 1)
+
+await fill('orders', [
+  '{"id":1,"country":"DE","total":2.5}',
+  '{"id":2,"country":"FR","total":4}',
+  '{"id":3,"country":"DE","total":1}',
+])
+await fill('shop.users-v1', [
+  { key: 'k', value: '{"id":1,"name":"Ada"}', timestampMs: START_MS, headers: [{ key: 'h', value: 'x' }] },
+])
+await fill('shop.Items', ['{"id":7}'])
+// Every tenth timestamp is out of order.
+await fill(
+  'events',
+  Array.from({ length: 9_000 }, (_, n) => ({
+    partition: n % 3,
+    key: `k${n % 50}`,
+    value: n === 8_999 ? `{"n":${n},"late":true}` : `{"n":${n}}`,
+    timestampMs: START_MS + 1_000 * (n % 10 === 0 ? 9_000 - n : n),
+  })),
+  3,
+)
+
+test('topics are tables in joins, CTEs and subqueries, whatever the case of their names', async () => {
+  const table = await ottla(['sql', 'select country, sum(total) as total from orders group by 1 order by 1'])
+  assert.equal(table, 'country  total\nDE         3.5\nFR         4.0\n')
+  const script = `
+    with orders as (select * from ORDERS where id < 3) select name from orders join "shop.users-v1" using (id);
+    select (select id from shop.items) as id; -- a comment; with a semicolon
+    select _key, _timestamp, _partition, _offset, header(_headers, 'h') as h from "shop.users-v1";
+    create view german as from orders where country = 'DE';
+    select count(*) as n from german, orders o where o._offset = 0;
+    pivot orders on country using count(*) group by total order by total limit 1;
+    create table orders as select 5 as id from orders limit 1;
+    from orders`
+  assert.deepEqual(await csv(script), [
+    ...['name', 'Ada', 'id', '7', '_key,_timestamp,_partition,_offset,h', 'k,2020-01-01 00:00:00+00,0,0,x'],
+    ...['n', '2', 'total,DE,FR', '1.0,1,0', 'id', '5'],
+  ])
+  assert.ok((await csv('show tables')).includes('shop.users-v1'))
+  assert.match(await ottla(['sql', 'describe orders']), /^total +DOUBLE/m)
+  assert.match(await ottla(['sql', 'from ordres'], { code: 4 }), /did you mean "orders"/)
+  assert.match(await ottla(['sql', 'from shop.users-v1'], { code: 1 }), /double quotes: "shop.users-v1"/)
+  assert.match(await ottla(['sql', 'select nope from orders'], { code: 1 }), /LINE 1: select nope from orders/)
+  assert.equal(await ottla(['sql', '--format', 'csv'], { file: '\ufeffselect 1 as a;\r\n\r\n;' }), 'a\n1\n')
+})
+
+test('JSON keeps late fields, changed types, all digits, and names that collide', async () => {
+  await fill('loose', [
+    '{"big":9007199254740993,"huge":18446744073709551617,"fine":1.1,"v":1,"o":{"a":[1]},"__proto__":1}',
+    '\ufeff {\r\n"fine":0.12345678901234567890123,"v":"x","V":2,"_key":3,"o":{"b":"é"}}\n',
+    '{ }',
+  ])
+  assert.deepEqual(await jsonl(`select ${VALUES} from loose limit 2`), [
+    'ottla: No single type holds all values of "v" in "loose": it is VARCHAR',
+    'ottla: The field "V" of "loose" is the column "V_1"',
+    'ottla: The field "_key" of "loose" is the column "_key_1"',
+    '{"big":9007199254740993,"huge":18446744073709551617,"fine":1.10000000000000000000000,"v":"1","o":{"a":[1],"b":null},"__proto__":1,"V_1":null,"_key_1":null}',
+    '{"big":null,"huge":null,"fine":0.12345678901234567890123,"v":"x","o":{"a":null,"b":"é"},"__proto__":null,"V_1":2,"_key_1":3}',
+  ])
+  assert.deepEqual(await csv('select late from events where _partition = 0 and _offset = 0'), ['late'])
+})
+
+test('records that do not fit are counted, reported and available, and add no column', async () => {
+  const unknownId = Buffer.from([0, 0, 0, 9, 9, 1])
+  await fill('dirty', ['{"a":1}', '{"a":"x","b":', 'text', unknownId, { value: null }, '{"a":2}'])
+  const lines = await csv(`select ${VALUES} from dirty where a > 0`)
+  assert.match(lines.join('\n'), /omits 3 records that did not fit:\n.*offset 1: the value is not valid JSON/)
+  assert.deepEqual(lines.slice(-3), ['a', '1', '2'])
+  assert.deepEqual(await csv('select _value from rejected.dirty where _offset > 1'), [
+    '_value',
+    'text',
+    '0x000000090901',
+  ])
+  assert.deepEqual(await csv('select count(*) as n from raw.dirty'), ['n', '6'])
+  assert.doesNotMatch(await ottla(['sql', 'from dirty', '--strict', ...REGISTRY], { code: 1 }), /_offset/)
+})
+
+test('Avro has the columns of all its schema versions, with logical types', async () => {
+  const record = (fields: object) => ({
+    type: 'record',
+    name: 'R',
+    fields: Object.entries(fields).map(([name, type]) => ({ name, type })),
+  })
+  const first = encoder('avro-value', 'AVRO', record({ id: 'int', _offset: 'string' }))
+  const second = encoder(
+    'avro-value',
+    'AVRO',
+    record({
+      id: 'long',
+      price: { type: 'bytes', logicalType: 'decimal', precision: 30, scale: 2 },
+      at: { type: 'long', logicalType: 'timestamp-nanos' },
+      day: { type: 'int', logicalType: 'date' },
+      blob: 'bytes',
+      tags: { type: 'map', values: 'double' },
+      next: ['null', 'R'],
+    }),
+  )
+  const key = encoder('avro-key', 'AVRO', '"string"')('ab')
+  const value = {
+    id: 2n ** 63n - 1n,
+    price: '1234567890123456789012345678.91',
+    at: '2026-05-01T12:00:00.123456789Z',
+    day: '2026-05-01',
+    blob: Buffer.from([0, 92, 255]),
+    tags: { x: Number.NaN },
+    next: null,
+  }
+  await fill('avro', [{ key, value: first({ id: 1, _offset: 'own' }) }, second(value)])
+  const query = 'select _key, id, _offset_1, price, "at", day, hex(blob) as blob, tags, next from avro'
+  assert.deepEqual((await jsonl(query)).slice(1), [
+    '{"_key":"ab","id":1,"_offset_1":"own","price":null,"at":null,"day":null,"blob":null,"tags":null,"next":null}',
+    '{"_key":null,"id":9223372036854775807,"_offset_1":null,"price":1234567890123456789012345678.91,"at":"2026-05-01 12:00:00.123456789+00","day":"2026-05-01","blob":"005CFF","tags":{"x":"NaN"},"next":null}',
+  ])
+  await ottla(['sql', 'from avro', '-o', directory.of('avro.parquet'), ...REGISTRY])
+  assert.deepEqual(
+    await jsonl(query.replace(/avro$/, `'${directory.of('avro.parquet')}'`)),
+    (await jsonl(query)).slice(1),
+  )
+
+  await fill('unwritten', [])
+  encoder('unwritten-value', 'AVRO', record({ total: 'long' }))
+  assert.deepEqual(await csv('select count(total) as n from unwritten'), ['n', '0'])
+})
+
+test('Protobuf and JSON Schema give typed columns, and an unusable registry fails the query', async () => {
+  const schema = `syntax = "proto3"; import "google/protobuf/timestamp.proto";
+    message M { uint64 id = 1; enum E { A = 0; B = 1; } E e = 2; map<int32, string> m = 3; repeated sint32 r = 4;
+      google.protobuf.Timestamp created_at = 5; }`
+  const encode = encoder('proto-value', 'PROTOBUF', schema)
+  await fill('proto', [
+    encode({ id: 2n ** 64n - 1n, e: 'B', m: { 1: 'x' }, r: [-1], createdAt: '0001-01-01T00:00:00Z' }),
+    encode({}),
+  ])
+  assert.deepEqual(await jsonl(`select ${VALUES} from proto`), [
+    '{"id":18446744073709551615,"e":"B","m":{"1":"x"},"r":[-1],"created_at":"0001-01-01 00:00:00+00"}',
+    '{"id":0,"e":"A","m":{},"r":[],"created_at":null}',
+  ])
+  const properties = { total: { type: 'number' }, absent: { type: 'integer' } }
+  const id = registry.register('js-value', {
+    schemaType: 'JSON',
+    schema: JSON.stringify({ type: 'object', properties }),
+  })
+  await fill('js', [withId(id, Buffer.alloc(0), Buffer.from('{"total":1,"extra":true}'))])
+  assert.deepEqual(await jsonl(`select ${VALUES} from js`), ['{"total":1.0,"absent":null,"extra":true}'])
+
+  const { intercept } = registry
+  registry.intercept = () => ({ status: 401, body: {} })
+  const denied = await ottla(['sql', 'from proto', ...REGISTRY], { code: 1 }).finally(() => {
+    registry.intercept = intercept
+  })
+  assert.match(denied, /Cannot get the schema ids\/\d+: The registry responded with 401/)
+})
+
+test('latest has the last value of each key, without deleted keys', async () => {
+  const writes = [
+    ['a', 1],
+    ['b', 2],
+    ['c', 3],
+    ['a', 4],
+    ['b', null],
+    ['0x00', 5],
+    [Buffer.of(0), 6],
+  ] as const
+  await fill(
+    'compacted',
+    writes.map(([key, n]) => ({ key, value: n === null ? null : `{"n":${n}}` })),
+  )
+  assert.deepEqual(await csv('select n from latest.compacted order by n'), ['n', '3', '4', '5', '6'])
+  assert.deepEqual(await csv('select n from latest.compacted where _offset <= 2'), ['n', '3'])
+})
+
+test('a table has no records of aborted or open transactions', async () => {
+  await fill('ledger', [])
+  await using writer = new Producer(client, { transactionalId: 'sql' })
+  await writer.transaction((transaction) => transaction.send('ledger', { value: '{"n":1}' }))
+  const aborted = writer.transaction(async (transaction) => {
+    await transaction.send('ledger', { value: '{"n":2}' })
+    throw new Error('abort')
+  })
+  await assert.rejects(aborted)
+  await writer.transaction(async (transaction) => {
+    await transaction.send('ledger', { value: '{"n":3}' })
+    assert.deepEqual(await csv('select n from ledger'), ['n', '1'])
+  })
+})
+
+test('conditions narrow the scan, and never change the result', async () => {
+  let fetched = 0
+  const onProgress = ({ records }: { records: number }): void => {
+    fetched = records
+  }
+  using narrow = await openSession({ onProgress })
+  using full = await openSession({ narrows: false })
+  const rowsOf = async (session: SqlSession, query: string) => {
+    const result = await session.run(query, { signal })
+    assert.ok(typeof result !== 'string')
+    return (await Array.fromAsync(result.rows('text', { signal }))).flat()
+  }
+  const time = `timestamptz '2020-01-01 02:00:00'`
+  const narrowing = [
+    'events where _partition = 1',
+    'events e where e._partition not in (0, 2) and 2000 < _offset',
+    'events where not (_offset < 100 or _offset >= 199.5)',
+    `events where _offset between '10' and 20 or (_partition = 2 and _offset = 99)`,
+    'events where _offset > 1e6',
+    `events where _timestamp > ${time} + interval 1 day`,
+    `events where _timestamp >= ${time} and _partition = 1 and _timestamp < '2020-01-01 02:10:00.0005'`,
+    'latest.events where _offset >= 2985 and _offset < 2990',
+    '(select a.n from events a left join events b on a.n = b.n + 30 where a._offset < 50 and b._offset < 20)',
+  ]
+  const others = [
+    'events where _offset < 5 or n > 8000',
+    'events where not (_offset < 5 and n > 3)',
+    'events where _offset not between 5 and 2990',
+    `events where _timestamp > now() or _timestamp <= ${time}`,
+    '(select a.n from events a left join events b on a.n = b.n and b._offset < 5 where b._offset is null)',
+    '(select b.n from events a join events b on a.n + 5000 = b.n where a._offset < 5)',
+    '(select a.n from events a asof join events b on a.n > b.n where a._offset = 9 and b._offset < 5)',
+    'events where _offset < 5 and n < (select avg(n) - 4490 from events)',
+    '(select n, 9 - _offset as _offset from events) where _offset < 5',
+    'events e(_offset) where e._offset > 8000',
+    '(select n from events order by n desc limit 3)',
+  ]
+  for (const from of [...narrowing, ...others]) {
+    const query = `select count(*), sum(#1) from ${from}`
+    fetched = 0
+    assert.deepEqual(await rowsOf(narrow, query), await rowsOf(full, query), from)
+    if (narrowing.includes(from)) assert.ok(fetched > 0 && fetched <= 3_000, `${from} fetched ${fetched} records`)
+    // A new record keeps the next statement from reusing this scan.
+    await producer.send('events', { partition: 0, key: 'new', value: '{"n":-1}', timestampMs: START_MS })
+  }
+  assert.equal((await rowsOf(narrow, 'from events limit 5')).length, 5)
+  assert.ok(fetched < 9_000)
+})
+
+test('records that are deleted during a scan are reported', async () => {
+  const id = registry.register('big-value', { schemaType: 'JSON', schema: '{}' })
+  const value = withId(id, Buffer.alloc(0), Buffer.from(JSON.stringify({ text: 'x'.repeat(500_000) })))
+  await fill('big', new Array(120).fill(value))
+  // The scan waits for its first schema, and meanwhile prefetches at most 32 MiB and one response.
+  const { intercept } = registry
+  registry.intercept = async () => {
+    await deleteRecords(client, [{ topic: 'big', partition: 0, beforeOffset: 118 }])
+    registry.intercept = intercept
+    return null
+  }
+  const [notice, , last] = await csv('select max(_offset) from big')
+  assert.match(notice!, /Offsets \d+ to 117 of partition 0 of "big" were deleted during the scan/)
+  assert.equal(last, '119')
+})
+
+test('text stays text in a terminal, a spreadsheet and JSON', async () => {
+  const query = `select '=1+1' as "@a", -1 as n, '' as e, null as z, 'a,"b"' as q, chr(27) || chr(155) as c`
+  assert.deepEqual(await csv(query), [`'@a,n,e,z,q,c`, `'=1+1,-1,"",,"a,""b""",\x1b\x9b`])
+  assert.match((await csv(query, '--keep-formulas'))[1]!, /^=1/)
+  assert.match(await ottla(['sql', query]), /\\u001b\\u009b/)
+  assert.match((await jsonl(query))[0]!, /"c":"\\u001b\\u009b"/i)
+})
+
+test('an export is exact, and a failed one leaves the target and no other file', async () => {
+  const [folder, temp] = [directory.of('export'), directory.of("it's [temp]")]
+  for (const path of [folder, temp]) mkdirSync(path)
+  const [parquet, text] = [`${folder}/a.parquet`, `${folder}/a.csv`]
+  await ottla(['sql', 'select sum(id) + 9007199254740993 as s from orders', '-o', parquet, '--temp-dir', temp])
+  await ottla(['sql', `from '${parquet}'`, '-o', text])
+  await ottla(['sql', `select if(n < 8000, n, error('late')) from events`, '-o', text, '--temp-dir', temp], { code: 1 })
+  assert.equal(readFileSync(text, 'utf8'), 's\n9007199254740999\n')
+  assert.deepEqual([readdirSync(folder), readdirSync(temp)], [['a.csv', 'a.parquet'], []])
+  using _session = await openSession({ tempDirectory: temp })
+  assert.equal(statSync(`${temp}/${readdirSync(temp)[0]}`).mode & 0o777, 0o700)
+})
+
+test('statements that would download an extension are rejected', async () => {
+  assert.match(await ottla(['sql', '/* c */ force install no_such_extension'], { code: 1 }), /does not download/)
+  assert.match(await ottla(['sql', 'set autoinstall_known_extensions = true'], { code: 1 }), /locked/)
+  assert.deepEqual(await csv(`set TimeZone = 'Asia/Tokyo'; select hour(_timestamp) as h from "shop.users-v1"`), [
+    'h',
+    '9',
+  ])
+})
+
+test('the prompt continues after an error and after Ctrl+C', async () => {
+  const endless = 'select sum(hash(range)) from range(1e15::bigint);'
+  const lines = [
+    'select count(*) as n',
+    'from orders;',
+    'select nope from orders;',
+    endless,
+    'select max(id) as m from orders;',
+  ]
+  let text = ''
+  const write = (more: string | Uint8Array): null => {
+    text += String(more)
+    return null
+  }
+  const openPrompt = async (interrupt: () => void) => ({
+    async readLine() {
+      if (lines[0] === endless) setTimeout(interrupt, 100)
+      return lines.shift() ?? null
+    },
+    [Symbol.dispose]() {},
+  })
+  const streams = fakeStreams({ write, writeError: write })
+  const context = { streams, clock: systemClock, disk: new MemoryDisk(), signal, openPrompt }
+  const code = await runCommand(['sql'], { ...context, openClient: () => openClient({ bootstrap: cluster.bootstrap }) })
+  assert.equal(code, 0)
+  assert.match(text, /\nn\n3\nBinder Error.*\nCancelled\nm\n3\n$/s)
+})
