@@ -11,6 +11,8 @@ const INSTALL_ADVICE = `Install it beside ottla:
   npm install @duckdb/node-api             if ottla is installed in a project`
 /** The syntax tree that `query/` reads has another form in earlier versions. */
 const MAJOR_VERSION_MIN = 2
+/** Each thread needs buffers that cannot spill, so one for each core of a large machine would exceed the default memory limit. */
+const THREADS_MAX = 8
 /** What `SET` may change. The other settings are locked, because some of them enable downloads. */
 const OPEN_SETTINGS = ['TimeZone', 'Calendar', 'memory_limit', 'threads', 'preserve_insertion_order']
 
@@ -49,6 +51,7 @@ export class Database implements Disposable {
     const database = new Database(instance, await instance.connect())
     try {
       await database.rows(`set memory_limit = ${literal(memory)}`)
+      await database.rows(`set threads = least(current_setting('threads'), ${THREADS_MAX})`)
       await database.rows(`set TimeZone = 'UTC'; set allowed_configs = [${OPEN_SETTINGS.map(literal).join(', ')}]`)
       return database
     } catch (error) {

@@ -29,8 +29,8 @@ const SPOOLED_TYPES = {
 /** Kafka uses −1 for a record without a timestamp. The upper bound is the end of DuckDB's calendar. */
 const TIMESTAMP = 'case when _timestamp between 0 and 9e15 then make_timestamptz(_timestamp * 1000) end'
 const RECORD_CELLS = ['_key', `${TIMESTAMP} as _timestamp`, '_partition', '_offset', `ifnull(_headers, []) as _headers`]
-/** DuckDB's default for the longest line. */
-const LINE_BYTES = 16 << 20
+/** DuckDB sizes the read buffer of each thread by the longest line that it must accept. */
+const LINE_BYTES_MIN = 2 << 20
 
 export class TopicSnapshot implements Disposable {
   readonly #topic: string
@@ -72,7 +72,7 @@ export class TopicSnapshot implements Disposable {
     const types = [...spooled, ...Object.entries(SPOOLED_TYPES)].map(
       ([name, type]) => `${literal(name!)}: ${literal(type!)}`,
     )
-    const lineBytes = Math.max(LINE_BYTES, this.#spool.lineBytesMax + 1)
+    const lineBytes = Math.max(LINE_BYTES_MIN, this.#spool.lineBytesMax + 1)
     const options = `columns = {${types.join(', ')}}, maximum_object_size = ${lineBytes}, hive_partitioning = false`
     const file = `read_ndjson(${literal(this.#path)}, ${options})`
     const select = (cells: readonly string[]): string =>
