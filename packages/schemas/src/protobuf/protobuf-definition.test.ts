@@ -97,6 +97,20 @@ test("the descriptor has protoc's map entries, synthetic oneofs, JSON names and 
   assert.deepEqual([field[2]!.jsonName, field[2]!.typeName], ['linesBySite', '.shop.Order.LinesBySiteEntry'])
 })
 
+test("defaults have protoc's spelling", () => {
+  const defaults = [
+    ['float', '1e-45', '1.40129846e-45'],
+    ['float', '16777217', '16777216'],
+    ['double', '0.00001', '1e-05'],
+    ['uint64', '0xffffffffffffffff', '18446744073709551615'],
+    ['bytes', '"\\xff"', '\\377'],
+  ]
+  for (const [type, literal, expected] of defaults) {
+    const { field } = descriptorOf(`message A { optional ${type} a = 1 [default = ${literal}]; }`).messageType[0]!
+    assert.equal(field[0]!.defaultValue, expected)
+  }
+})
+
 test('the identity ignores what differs between code generators, and nothing else', () => {
   const generated = changedDescriptor(ORDER, (file) => {
     file.name = 'shop/order.proto'

@@ -121,6 +121,8 @@ export class Tokens {
       if (match === null) return { kind: 'string', text, offset }
       if (match[2] !== undefined) return { kind: 'identifier', text, offset }
       if (match[4] !== undefined) return { kind: 'symbol', text, offset }
+      if (text.startsWith('/*') && text.includes('/*', 2))
+        this.fail('comments cannot be nested. Remove the inner "/*"', offset)
       if (match[3] === undefined) continue
       if (INTEGER.test(text)) return { kind: 'integer', text, offset }
       if (FLOAT.test(text)) return { kind: 'float', text, offset }

@@ -20,14 +20,7 @@ export function validate(file: DeclaredFile, symbols: Symbols): void {
       throw new InvalidSchemaError(`The options of the file are invalid: ${fault}`)
     reject(symbols.of(owner.proto), fault)
   }
-  const { options, edition } = file.proto
-  if (
-    edition >= wkt.Edition.EDITION_2024 &&
-    options &&
-    isFieldSet(options, wkt.FileOptionsSchema.field.javaMultipleFiles)
-  ) {
-    throw new InvalidSchemaError('Edition 2024 has no option java_multiple_files. Remove the option')
-  }
+  checkRemovedOptions(file.proto)
   for (const declaration of file.declarations) {
     if (declaration.kind === 'message') checkMessage(declaration, symbols)
     else if (declaration.kind === 'enum') checkEnum(declaration, symbols)
@@ -49,6 +42,21 @@ function featureFault({ kind, proto }: OptionOwner, file: wkt.FileDescriptorProt
   }
   const isRequired = features.fieldPresence === wkt.FeatureSet_FieldPresence.LEGACY_REQUIRED
   return kind === 'package' && isRequired ? 'LEGACY_REQUIRED cannot be the default. Set it on single fields' : null
+}
+
+function checkRemovedOptions({ options, edition }: wkt.FileDescriptorProto): void {
+  const { javaStringCheckUtf8, javaMultipleFiles } = wkt.FileOptionsSchema.field
+  const removals = [
+    [javaStringCheckUtf8, wkt.Edition.EDITION_2023],
+    [javaMultipleFiles, wkt.Edition.EDITION_2024],
+  ] as const
+  for (const [option, since] of removals) {
+    if (edition >= since && options !== undefined && isFieldSet(options, option)) {
+      throw new InvalidSchemaError(
+        `This edition has no option ${option.name}. Remove it, and use the features in (pb.java)`,
+      )
+    }
+  }
 }
 
 function checkExtensionNumbers(file: DeclaredFile, symbols: Symbols): void {

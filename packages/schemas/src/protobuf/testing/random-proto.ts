@@ -25,7 +25,7 @@ const SCALARS = [...INTEGERS, ...words('float double bool string bytes')]
 const IMPORTED_TYPES = words('google.protobuf.Timestamp .ext.Base ext.Rule google.type.Money')
 const IMPORTS = words('rules.proto google/protobuf/timestamp.proto google/type/money.proto')
 const FLOATS = words(
-  '0 -0 1.5 -.25 1e20 1e-7 0.1 3.14159265358979 16777217 123456.7 inf -inf nan 0x10 017 1e400 5. 1e15 1e39',
+  '0 -0 1.5 -.25 1e20 1e-7 0.1 3.14159265358979 16777217 123456.7 inf -inf nan 0x10 017 1e400 5. 1e15 1e39 1e-45',
 )
 const STRINGS = [
   '""',
