@@ -34,9 +34,10 @@ export class CombinatorRules {
       const candidates = open.filter((branch) => !this.#excludes(branch, one))
       const { branch, findings } = this.#bestBranch(candidates, one)
       if (branch === undefined) {
+        if (findings.length > 0) return findings
         const source = [...written.choices.values()].at(-1)?.path ?? `type ${kind === 'fraction' ? 'number' : kind}`
-        const message = `No branch of the reader's "${keyword}" accepts all the writer's values of ${source}. Add that branch`
-        return mergeFindings([[errorAt(path, 'MISSING_UNION_BRANCH', message)], findings])
+        const message = `No branch of the reader's "${keyword}" accepts all the writer's values of ${source}. Add or widen a branch`
+        return [errorAt(path, 'MISSING_UNION_BRANCH', message)]
       }
       const other = keyword === 'oneOf' ? candidates.find((candidate) => candidate !== branch) : undefined
       return other === undefined ? findings : mergeFindings([findings, overlap(branch, other, one)])

@@ -47,6 +47,7 @@ test('an invalid schema is rejected with its place and rule', () => {
   assertInvalid(open({ 'a/b': { type: 'text' } }), /at #\/properties\/a~1b: "type" is "text", but must be one of/)
   assertInvalid(open({ a: { required: true } }), /"required" is true, but must be an array/)
   assertInvalid({ definitions: { a: { minLength: -1 } } }, /at #\/definitions\/a: "minLength"/)
+  assertInvalid('{"maximum":1234e400}', /an exponent up to 400/)
   assertInvalid({ pattern: '(' }, /must be a valid regular expression/)
   assertInvalid({ exclusiveMinimum: true }, /must be a number/)
   assertInvalid({ $schema: DRAFT_2020, items: [STRING] }, /"prefixItems"/)
@@ -91,6 +92,8 @@ test('widening changes are compatible, and their reversals are not', () => {
     [sealed({}), sealed({ a: STRING }), 'PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL #/properties/a'],
     [closed({}), open({}), 'ADDITIONAL_PROPERTIES_REMOVED #/additionalProperties'],
     [{ oneOf: [event('a')] }, { oneOf: [event('b'), event('a', NUMBER)] }, 'MISSING_UNION_BRANCH #/oneOf'],
+    [{ anyOf: [STRING, INTEGER] }, { anyOf: [STRING, NUMBER] }, 'MISSING_UNION_BRANCH #/anyOf'],
+    [{ oneOf: [STRING, event('a')] }, { oneOf: [STRING, event('a', NUMBER)] }, 'TYPE_NARROWED #/oneOf/1/properties/id'],
     [{ not: NUMBER }, { not: INTEGER }, 'NOT_EXTENDED #/not'],
     [tree(INTEGER), tree(NUMBER), 'TYPE_NARROWED #/properties/id'],
   ]

@@ -26,6 +26,8 @@ class JsonDefinition implements SchemaDefinition {
 
   constructor(json: JsonValue, root: Subschema) {
     this.text = printJson(json, { printNumber: (number) => printDecimal(decimalOf(number)) })
+    // Printing can lengthen a number or raise its exponent, and the stored text must be within the bounds too.
+    readJson(this.text)
     this.#root = root
   }
 
