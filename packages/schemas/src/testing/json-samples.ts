@@ -137,7 +137,7 @@ export class JsonSamples {
   }
 }
 
-function subschemasOf(schema: Json): SampleSchema[] {
+export function subschemasOf(schema: Json): SampleSchema[] {
   if (typeof schema !== 'object' || schema === null) return []
   if (Array.isArray(schema)) return schema.flatMap(subschemasOf)
   const children = Object.entries(schema).flatMap(([keyword, value]) => {

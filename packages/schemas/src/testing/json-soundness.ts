@@ -3,7 +3,7 @@ import { seededRandom } from '@ottla/base'
 import { Ajv, type ValidateFunction } from 'ajv'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { type Finding, InvalidSchemaError, parseDefinition } from '../parse-definition.ts'
-import { DRAFT_2020, JsonSamples, type SampleSchema } from './json-samples.ts'
+import { DRAFT_2020, JsonSamples, type SampleSchema, subschemasOf } from './json-samples.ts'
 
 export interface SoundnessReport {
   /** The number of checks without findings, with only warnings, and with errors. Each pair is checked in both directions. */
@@ -27,7 +27,7 @@ export function checkSoundness(pairCount: number, seed: string): SoundnessReport
   }
   for (let done = 0; done < pairCount; ) {
     const [first, second] = samples.pair()
-    if (JSON.stringify(first) === JSON.stringify(second) || !isValid(first) || !isValid(second)) continue
+    if (JSON.stringify(first) === JSON.stringify(second) || ![first, second].every(isUsable)) continue
     const [one, other] = [withValidator(first), withValidator(second)]
     checkDirection({ reader: one, writer: other, samples }, report)
     checkDirection({ reader: other, writer: one, samples }, report)
@@ -68,8 +68,10 @@ function verdictOf(findings: readonly Finding[]): keyof SoundnessReport['checks'
   return findings.some(({ severity }) => severity === 'error') ? 'incompatible' : 'warned'
 }
 
-/** A random `$ref` may form a cycle that does not descend into the document. */
-function isValid(schema: SampleSchema): boolean {
+/** Excludes cycles of `$ref` that do not descend into the document, and `contains` next to a tuple, where ajv wrongly accepts `[]`. */
+function isUsable(schema: SampleSchema): boolean {
+  if (subschemasOf(schema).some((one) => one['contains'] && (one['prefixItems'] || Array.isArray(one['items']))))
+    return false
   try {
     parseDefinition('JSON', JSON.stringify(schema))
     return true
