@@ -81,6 +81,11 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
     this.#isAsync = [this.#key, value].some(({ isAsync, isLate }) => isAsync === true || isLate === true)
   }
 
+  /** For the streams library, which partitions by the key's bytes and avoids the copies that `encode` and `decode` make. @internal */
+  get formats(): Required<TopicFormats<KIn, KOut, VIn, VOut>> & { readonly isAsync: boolean } {
+    return { key: this.#key, value: this.#value, isAsync: this.#isAsync }
+  }
+
   /**
    * Encodes a record and sends it with the producer or transaction, in call order. Also rejects if the key or value does not match the
    * topic's format, and with SchemaRegistryError.

@@ -1,2 +1,32 @@
 /** The module `ottla/streams`: stateful stream processing. */
-export type { Queryable } from './topology.ts'
+export { type InputOptions, StreamsApp, type StreamsAppOptions } from './application.ts'
+export type { OutputRecord, TestDriver, TestOptions } from './driver/test-driver.ts'
+export { type Aggregated, type Aggregator, type Aggregators, average, count, max, min, sum } from './dsl/aggregators.ts'
+export type { TableReader, WindowReader } from './dsl/queries.ts'
+export type {
+  AggregateTable,
+  GroupedStream,
+  GroupedTable,
+  HandlerOptions,
+  JoinedStream,
+  JoinKey,
+  JoinOptions,
+  Keyed,
+  ProcessedStream,
+  SourceStream,
+  SourceTable,
+  Stream,
+  StreamJoinOptions,
+  Table,
+  TableOptions,
+  UpdateOptions,
+  WindowedStream,
+  WindowedTable,
+} from './dsl/streams.ts'
+export { hopping, session, sliding, tumbling, type Windows, type WindowTiming } from './dsl/windows.ts'
+export type { Duration } from './duration.ts'
+export type { StreamRecord } from './operators/operator.ts'
+export type { KeyState, KeyTimers, ProcessContext, ProcessOptions } from './operators/process.ts'
+export type { Windowed } from './operators/windowed.ts'
+export type { Undecodable } from './task/source-input.ts'
+export type { Queryable, TaskEvent } from './topology.ts'

@@ -155,6 +155,8 @@ export interface Task {
    * their repartition topics are read to end offsets that were requested after the last commit that sent anything.
    */
   readonly isFinished: boolean
+  /** Whether asynchronous work is in flight, which will call `wake`. */
+  readonly isBusy: boolean
   /** The lowest event time of the inputs, in ms since the Unix epoch, or −Infinity if an input has none yet. */
   readonly watermarkMs: number
 }

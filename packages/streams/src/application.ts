@@ -1,0 +1,85 @@
+/** A stream processing application: the inputs from which its operators are built, and the ways to run them. */
+import type { TypedTopic } from '@ottla/client'
+import { TestDriver, type TestOptions } from './driver/test-driver.ts'
+import { compile } from './dsl/compile.ts'
+import { diagram } from './dsl/diagram.ts'
+import { type Flow, Graph } from './dsl/graph.ts'
+import { checkedFunction, checkedTopic, checkOptions } from './dsl/options.ts'
+import { source } from './dsl/plan-streams.ts'
+import { SourceStream, SourceTable, type TableOptions } from './dsl/streams.ts'
+import { type Duration, positiveMs } from './duration.ts'
+import type { SourceOptions } from './task/source-input.ts'
+import type { Topology } from './topology.ts'
+
+const IDLE_MS = 30_000
+
+export interface StreamsAppOptions {
+  /** Names the consumer group, and prefixes the internal topics. All instances of an application have the same id. */
+  readonly id: string
+  /**
+   * An input partition that is read to its end and gets no record for this long is idle. It then no longer holds back event time, and the
+   * wall clock moves its time on, so that windows close. Default: 30 s.
+   */
+  readonly idle?: Duration | 'never'
+}
+
+export interface InputOptions<K, V> {
+  /** Returns the event time of a record, as a Date or in ms since the Unix epoch. Default: the record's timestamp. */
+  readonly time?: (value: V, record: { readonly key: K | null; readonly timestampMs: number }) => number | Date
+}
+
+/** A stream processing application. Define its operators, starting with `stream` and `table`, and then run or test it. */
+export class StreamsApp {
+  readonly #graph: Graph
+
+  constructor(options: StreamsAppOptions) {
+    checkOptions('StreamsApp', options, ['id', 'idle'])
+    const { id, idle = IDLE_MS } = options
+    this.#graph = new Graph(id, idle === 'never' ? Infinity : positiveMs(idle, 'idle'))
+  }
+
+  /** Reads a topic as a stream of events. Tombstones are skipped, unless `tombstones` is true. Each topic can be an input once. */
+  stream<VIn, VOut, KIn, KOut>(
+    topic: TypedTopic<VIn, VOut, KIn, KOut>,
+    options?: InputOptions<Awaited<KOut>, Awaited<VOut>> & { readonly tombstones?: false },
+  ): SourceStream<Awaited<KOut> | null, Awaited<VOut>>
+  stream<VIn, VOut, KIn, KOut>(
+    topic: TypedTopic<VIn, VOut, KIn, KOut>,
+    options: InputOptions<Awaited<KOut>, Awaited<VOut>> & { readonly tombstones: true },
+  ): SourceStream<Awaited<KOut> | null, Awaited<VOut> | null>
+  stream(topic: unknown, options: { time?: unknown; tombstones?: boolean } = {}): unknown {
+    checkOptions('stream()', options, ['time', 'tombstones'])
+    return new SourceStream(this.#source(topic, { time: options.time, keepsTombstones: options.tombstones === true }))
+  }
+
+  /** Reads a topic as a table with the latest value of each key. A tombstone deletes its key. */
+  table<VIn, VOut, KIn, KOut>(
+    name: string,
+    topic: TypedTopic<VIn, VOut, KIn, KOut>,
+    options: InputOptions<Awaited<KOut>, Awaited<VOut>> & TableOptions = {},
+  ): SourceTable<Awaited<KOut>, Awaited<VOut>> {
+    checkOptions('table()', options, ['time', 'history'])
+    if (typeof name !== 'string') throw new TypeError('The arguments of table() are its name and its topic')
+    return new SourceTable(this.#source(topic, { time: options.time, keepsTombstones: true }), name, options)
+  }
+
+  /** Runs the application in memory, without a broker, on a clock that the test moves. */
+  test(options: TestOptions = {}): TestDriver {
+    return new TestDriver(this.compile(), options)
+  }
+
+  /** The topics and operators as a Mermaid flowchart. */
+  diagram(): string {
+    return diagram(this.#graph)
+  }
+
+  /** @internal */
+  compile(): Topology {
+    return compile(this.#graph)
+  }
+
+  #source(topic: unknown, { time, keepsTombstones }: { time: unknown; keepsTombstones: boolean }): Flow {
+    const timeOf = (time === undefined ? time : checkedFunction(time, '"time"')) as SourceOptions['timeOf']
+    return source(this.#graph, checkedTopic(topic, 'An input'), { timeOf, keepsTombstones })
+  }
+}

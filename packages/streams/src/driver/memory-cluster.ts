@@ -1,0 +1,163 @@
+/** Topics, stores and tasks of a topology in memory. The caller decides which task runs next, and how much input it gets. */
+import { type Deferred, deferred, getOrInsert } from '@ottla/base'
+import type { ConsumerRecord } from '@ottla/client/consumer'
+import type { ProducerRecord } from '@ottla/client/producer'
+import type { RecordBytes } from '@ottla/protocol/records'
+import { partitionOfBytes } from '../task/repartition.ts'
+import type { InputPosition, StateAccess, Subtopology, Task, TaskEvent, Topology } from '../topology.ts'
+import { MemoryStore } from './memory-store.ts'
+
+/** A task, and what survives its restart. */
+export interface MemoryTask {
+  readonly subtopology: Subtopology
+  readonly partition: number
+  readonly stores: ReadonlyMap<string, MemoryStore>
+  positions: ReadonlyMap<string, InputPosition>
+  woken: Deferred<void>
+  wasWoken: boolean
+  running: { readonly task: Task; readonly closing: AbortController; readonly fetched: Map<string, number> } | null
+}
+
+export class MemoryCluster implements StateAccess {
+  readonly tasks: readonly MemoryTask[]
+  readonly events: TaskEvent[] = []
+  nowMs = 0
+  /** Whether the source topics end at their last record. */
+  isBounded = false
+  readonly #topology: Topology
+  readonly #counts: Map<string, number>
+  readonly #countOf: (topic: string) => number
+  /** The records of each topic in the order of their appends, and of each of its partitions. */
+  readonly #logs = new Map<string, { all: ConsumerRecord[]; partitions: ConsumerRecord[][] }>()
+  #appendCount = 0
+
+  constructor(topology: Topology, countOf: (topic: string) => number) {
+    this.#topology = topology
+    this.#countOf = countOf
+    this.#counts = topology.partitionCounts(new Map(topology.sourceTopics.map((topic) => [topic, countOf(topic)])))
+    this.tasks = topology.subtopologies.flatMap((subtopology) => {
+      const length = Math.max(...subtopology.inputs.map((topic) => this.#counts.get(topic)!))
+      return Array.from({ length }, (_, partition) => {
+        const stores = new Map(subtopology.stores.map(({ name, codec }) => [name, new MemoryStore(codec)]))
+        return {
+          subtopology,
+          partition,
+          stores,
+          positions: new Map(),
+          woken: deferred(),
+          wasWoken: false,
+          running: null,
+        }
+      })
+    })
+  }
+
+  append(topic: string, record: ProducerRecord): void {
+    const { all, partitions } = this.#log(topic)
+    const [key, value] = [bytesOf(record.key), bytesOf(record.value)]
+    const partition =
+      record.partition ?? (key === null ? all.length % partitions.length : partitionOfBytes(key, partitions.length))
+    const log = partitions[partition]
+    if (log === undefined)
+      throw new RangeError(`The topic "${topic}" has no partition ${partition}: set "partitions" of test()`)
+    const headers = (record.headers ?? []).map((header) => ({ key: header.key, value: bytesOf(header.value) }))
+    const appended = {
+      topic,
+      partition,
+      offset: log.length,
+      timestampMs: record.timestampMs ?? this.nowMs,
+      key,
+      value,
+      headers,
+    }
+    log.push(appended)
+    all.push(appended)
+    this.#appendCount++
+  }
+
+  records(topic: string): readonly ConsumerRecord[] {
+    return this.#log(topic).all
+  }
+
+  /** Runs all tasks until none has anything left to do. */
+  async settle(): Promise<void> {
+    for (let isActive = true; isActive; ) {
+      isActive = false
+      for (const task of this.tasks) isActive = (await this.step(task)) || isActive
+    }
+  }
+
+  /** Fetches up to `recordsMax` records of each input, processes them, and commits. Returns whether anything happened. */
+  async step(one: MemoryTask, recordsMax = Infinity): Promise<boolean> {
+    one.running ??= this.#open(one)
+    const { task, fetched } = one.running
+    const appendCount = this.#appendCount
+    let count = 0
+    for (const [topic, from] of fetched) {
+      const log = this.#log(topic).partitions[one.partition]!
+      const records = log.slice(from, from + recordsMax)
+      const nextOffset = from + records.length
+      const isEnded = this.isBounded && this.#topology.sourceTopics.includes(topic)
+      task.add(topic, records, {
+        nextOffset,
+        state: nextOffset < log.length ? 'lagging' : isEnded ? 'ended' : 'caught-up',
+      })
+      fetched.set(topic, nextOffset)
+      count += records.length
+    }
+    one.woken = deferred()
+    one.wasWoken = false
+    count += task.process({ nowMs: this.nowMs, recordsMax })
+    if (task.isBusy) await one.woken.promise
+    await task.drain()
+    for (const store of one.stores.values()) store.commit()
+    one.positions = task.positions()
+    return count > 0 || one.wasWoken || this.#appendCount > appendCount
+  }
+
+  /** The next step creates the task again from what it has committed. */
+  close(one: MemoryTask): void {
+    one.running?.closing.abort()
+    one.running = null
+  }
+
+  partitionCount(store: string): number {
+    return this.tasks.filter(({ stores }) => stores.has(store)).length
+  }
+
+  async read(store: string, { partition, request }: { partition: number; request: string }): Promise<string> {
+    const owner = this.tasks.find((one) => one.partition === partition && one.stores.has(store))
+    if (owner === undefined) throw new Error(`The application has no state "${store}"`)
+    return this.#topology.stores.find(({ name }) => name === store)!.serve(owner.stores.get(store)!, request)
+  }
+
+  #open(one: MemoryTask): NonNullable<MemoryTask['running']> {
+    const { subtopology, partition, stores, positions } = one
+    const closing = new AbortController()
+    const task = subtopology.createTask({
+      partition,
+      partitionCounts: this.#counts,
+      stores,
+      positions,
+      signal: closing.signal,
+      send: (topic, record) => this.append(topic, record),
+      wake: () => {
+        one.wasWoken = true
+        one.woken.resolve()
+      },
+      report: (event) => void this.events.push(event),
+    })
+    const inputs = subtopology.inputs.filter((topic) => partition < this.#counts.get(topic)!)
+    return { task, closing, fetched: new Map(inputs.map((topic) => [topic, positions.get(topic)?.offset ?? 0])) }
+  }
+
+  #log(topic: string): { all: ConsumerRecord[]; partitions: ConsumerRecord[][] } {
+    return getOrInsert(this.#logs, topic, () => {
+      return { all: [], partitions: Array.from({ length: this.#counts.get(topic) ?? this.#countOf(topic) }, () => []) }
+    })
+  }
+}
+
+function bytesOf(bytes: RecordBytes | null | undefined): Buffer | null {
+  return bytes === null || bytes === undefined ? null : Buffer.from(bytes as Uint8Array)
+}

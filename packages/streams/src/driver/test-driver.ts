@@ -1,0 +1,124 @@
+/** The test driver: an application's real tasks and operators on topics and stores in memory. */
+import type { TypedRecord, TypedTopic } from '@ottla/client'
+import type { RecordHeader } from '@ottla/protocol/records'
+import { checkedTopic, checkOptions } from '../dsl/options.ts'
+import { type Duration, durationMs } from '../duration.ts'
+import type { Queryable, TaskEvent, Topology } from '../topology.ts'
+import { MemoryCluster } from './memory-cluster.ts'
+
+const PARTITIONS_MAX = 1000
+
+export interface TestOptions {
+  /** The partition count of all topics, or of some topics by name. Default: 1. */
+  readonly partitions?: number | Readonly<Record<string, number>>
+  /** The initial time of the clock, in ms since the Unix epoch. It is the timestamp of records that have none. Default: 0. */
+  readonly nowMs?: number
+}
+
+/** A record that the application has written. */
+export interface OutputRecord<K, V> {
+  readonly key: K | null
+  readonly value: V | null
+  readonly timestampMs: number
+  readonly partition: number
+  readonly headers: readonly RecordHeader[]
+}
+
+/** Runs an application without a broker. Each method resolves when all that it caused is processed, and rejects if a handler fails. */
+export class TestDriver {
+  readonly #topology: Topology
+  readonly #cluster: MemoryCluster
+  readonly #readCounts = new Map<string, number>()
+  /** Calls run one after the other. After a failure, later calls fail too, because the state is no longer consistent. */
+  #last: Promise<unknown> = Promise.resolve()
+
+  /** @internal */
+  constructor(topology: Topology, options: TestOptions) {
+    checkOptions('test()', options, ['partitions', 'nowMs'])
+    const { partitions = 1, nowMs = 0 } = options
+    const counts = new Map(typeof partitions === 'object' ? Object.entries(partitions) : [])
+    const otherCount = typeof partitions === 'object' ? 1 : partitions
+    if (
+      ![otherCount, ...counts.values()].every(
+        (count) => Number.isInteger(count) && count >= 1 && count <= PARTITIONS_MAX,
+      )
+    ) {
+      throw new RangeError(`"partitions" of test() must be whole numbers from 1 to ${PARTITIONS_MAX}`)
+    }
+    this.#topology = topology
+    this.#cluster = new MemoryCluster(topology, (topic) => counts.get(topic) ?? otherCount)
+    this.#cluster.nowMs = durationMs(nowMs, '"nowMs" of test()')
+  }
+
+  /** The records that were late, undecodable or skipped so far, and inputs that are partitioned wrongly. */
+  get events(): readonly TaskEvent[] {
+    return this.#cluster.events
+  }
+
+  /** Appends records to an input topic, and processes them. To send invalid bytes, use a topic of the same name with `formats.bytes`. */
+  async send<VIn, VOut, KIn, KOut>(
+    topic: TypedTopic<VIn, VOut, KIn, KOut>,
+    records: TypedRecord<NoInfer<KIn>, NoInfer<VIn>> | readonly TypedRecord<NoInfer<KIn>, NoInfer<VIn>>[],
+  ): Promise<void> {
+    const typed = checkedTopic(topic, 'send()')
+    if (!this.#topology.sourceTopics.includes(typed.name))
+      throw new Error(`The application does not read "${typed.name}"`)
+    await this.#run(async () => {
+      for (const record of [records].flat())
+        this.#cluster.append(typed.name, await typed.encode(record as TypedRecord<unknown, unknown>))
+    })
+  }
+
+  /** Returns the records that the application has written to a topic since the last call. */
+  async read<VIn, VOut, KIn, KOut>(
+    topic: TypedTopic<VIn, VOut, KIn, KOut>,
+  ): Promise<OutputRecord<Awaited<KOut>, Awaited<VOut>>[]> {
+    const typed = checkedTopic(topic, 'read()')
+    if (!this.#topology.sinkTopics.includes(typed.name))
+      throw new Error(`The application does not write "${typed.name}"`)
+    await this.#last
+    const all = this.#cluster.records(typed.name)
+    const unread = all.slice(this.#readCounts.get(typed.name) ?? 0)
+    this.#readCounts.set(typed.name, all.length)
+    return (await Promise.all(unread.map((record) => typed.decode(record)))).map((decoded) => {
+      if (decoded.error !== null) throw decoded.error
+      const { key, value, timestampMs, partition, headers } = decoded
+      return { key, value, timestampMs, partition, headers } as OutputRecord<Awaited<KOut>, Awaited<VOut>>
+    })
+  }
+
+  /** Moves the wall clock. Once an input has been quiet for the application's `idle`, its event time moves with the clock. */
+  async advance(duration: Duration): Promise<void> {
+    const ms = durationMs(duration, 'The argument of advance()')
+    await this.#run(async () => {
+      await this.#cluster.settle()
+      this.#cluster.nowMs += ms
+    })
+  }
+
+  /** Ends the input as `run({ until: 'end' })` does: all windows close, and all timers fire. More input starts a new run. */
+  async end(): Promise<void> {
+    await this.#run(() => {
+      this.#cluster.isBounded = true
+    })
+    await this.restart()
+  }
+
+  /** Discards all that is in memory, and continues from the stored state, as after a restart. */
+  async restart(): Promise<void> {
+    await this.#run(() => {
+      this.#cluster.isBounded = false
+      for (const task of this.#cluster.tasks) this.#cluster.close(task)
+    })
+  }
+
+  /** Returns a reader of a table, of windows, or of the state of `process`. */
+  query<Reader>(state: Queryable<Reader>): Reader {
+    return state.readerOn(this.#cluster)
+  }
+
+  #run(change: () => void | Promise<void>): Promise<unknown> {
+    this.#last = this.#last.then(change).then(() => this.#cluster.settle())
+    return this.#last
+  }
+}

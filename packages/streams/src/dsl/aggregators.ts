@@ -1,0 +1,184 @@
+/** Aggregators: the built-in ones, and their combination into one with several fields. */
+import { copyValue } from '../encoding/values.ts'
+import { synchronous } from '../operators/stateless.ts'
+import type { Fold } from '../operators/windowed.ts'
+import { checkedFunction } from './options.ts'
+
+/**
+ * Folds values of type `V` into an accumulator `A`, which is stored, and from which the result `R` is computed. The functions are
+ * synchronous. They may modify the accumulator and return it, but must not modify a value.
+ */
+export interface Aggregator<V, A, R = A> {
+  start(): A
+  add(accumulator: A, value: V): A
+  /** Combines two sessions. Only session windows need it. */
+  merge?(earlier: A, later: A): A
+  /** Removes a value that was added. Only the groups of a table need it. */
+  subtract?(accumulator: A, value: V): A
+  /** Default: the accumulator. */
+  result?(accumulator: A): R
+  /** Change it when stored accumulators no longer fit the functions. The application then fails to start until the state is reset. */
+  readonly version?: string
+}
+
+/** Several aggregators, whose results become the fields of one object. */
+export type Aggregators<V> = Readonly<Record<string, Aggregator<V, unknown, unknown>>>
+
+/** The result of `Aggregators`. */
+export type Aggregated<Fields> = {
+  -readonly [Name in keyof Fields]: Fields[Name] extends Aggregator<never, infer A, infer R>
+    ? unknown extends R
+      ? A
+      : R
+    : never
+}
+
+/** Counts values. */
+export function count(): Aggregator<unknown, number> {
+  return { version: 'count', start: () => 0, add: (total) => total + 1, merge: plus, subtract: (total) => total - 1 }
+}
+
+/** Adds numbers or bigints. Fails if a sum of integers exceeds `Number.MAX_SAFE_INTEGER`, where it would lose digits. */
+export function sum<V, N extends number | bigint = number>(
+  of: (value: V) => N,
+): Aggregator<V, N extends bigint ? bigint : number>
+export function sum<V>(of: (value: V) => number | bigint): Aggregator<V, number | bigint> {
+  const numberOf = numeric(of, 'sum()')
+  return {
+    version: 'sum',
+    start: () => 0,
+    add: (total, value) => plus(total, numberOf(value)),
+    merge: plus,
+    subtract: (total, value) => plus(total, -numberOf(value)),
+  }
+}
+
+/** The arithmetic mean. It is NaN for a group of a table that has become empty. */
+export function average<V>(of: (value: V) => number): Aggregator<V, [total: number, count: number], number> {
+  const numberOf = numeric(of, 'average()')
+  return {
+    version: 'average',
+    start: () => [0, 0],
+    add: ([total, n], value) => [total + Number(numberOf(value)), n + 1],
+    merge: (earlier, later) => [earlier[0] + later[0], earlier[1] + later[1]],
+    subtract: ([total, n], value) => [n === 1 ? 0 : total - Number(numberOf(value)), n - 1],
+    result: ([total, n]) => total / n,
+  }
+}
+
+/** The lowest number, bigint or string. It cannot subtract, so it does not work on the groups of a table. */
+export function min<V, N extends number | bigint | string = number>(of: (value: V) => N): Aggregator<V, N | null, N> {
+  return extreme(of, 'min')
+}
+
+/** The highest number, bigint or string. It cannot subtract, so it does not work on the groups of a table. */
+export function max<V, N extends number | bigint | string = number>(of: (value: V) => N): Aggregator<V, N | null, N> {
+  return extreme(of, 'max')
+}
+
+/** The accumulator is the value in an array, because a value may be null. */
+export function reducer(
+  reduce: (earlier: unknown, later: unknown) => unknown,
+): Aggregator<unknown, unknown[], unknown> {
+  const merge = (earlier: unknown[], later: unknown[]): unknown[] =>
+    earlier.length === 0 ? (copyValue(later) as unknown[]) : [synchronous(reduce(earlier[0], later[0]), 'reduce()')]
+  return {
+    version: 'reduce',
+    start: () => [],
+    add: (one, value) => merge(one, [value]),
+    merge,
+    result: ([value]) => value,
+  }
+}
+
+type Unknown = Aggregator<unknown, unknown, unknown>
+
+/** Checks an aggregator, or an object of them, and returns it in the form that operators use, with the format of its state. */
+export function foldOf(
+  given: unknown,
+  use: { name: string; needs: 'merge' | 'subtract' | null },
+): { fold: Fold; format: string } {
+  const fields = Object.entries(typeof given === 'object' && given !== null ? given : {})
+  if (fields.length > 0 && fields.every(([, field]) => typeof field === 'object')) return combined(fields, use)
+  const aggregator = (given ?? {}) as Unknown
+  for (const part of ['start', 'add', use.needs ?? 'add'] as const) {
+    checkedFunction(aggregator[part], `"${part}" of the aggregator of "${use.name}"`)
+  }
+  const fold: Fold = {
+    start: () => aggregator.start(),
+    add: (accumulator, value) => checked(aggregator.add(accumulator, value), 'add'),
+    merge: (earlier, later) => checked(aggregator.merge!(earlier, later), 'merge'),
+    subtract: (accumulator, value) => checked(aggregator.subtract!(accumulator, value), 'subtract'),
+    result: (accumulator) =>
+      copyValue(aggregator.result === undefined ? accumulator : aggregator.result(accumulator)) ?? null,
+  }
+  return { fold, format: aggregator.version ?? 'custom' }
+}
+
+/** The accumulator is an array in the order of the sorted names, so the fields can be reordered in the source. */
+function combined(fields: [string, unknown][], use: Parameters<typeof foldOf>[1]): { fold: Fold; format: string } {
+  const names = fields.map(([name]) => name).sort()
+  const declared = fields.map(([name, field]) => {
+    return { name, index: names.indexOf(name), ...foldOf(field, { ...use, name: `${use.name}.${name}` }) }
+  })
+  const parts = declared.toSorted((left, right) => left.index - right.index)
+  const template = Object.fromEntries(declared.map(({ name }) => [name, null as unknown]))
+  const fold: Fold = {
+    start: () => parts.map((part) => part.fold.start()),
+    add(accumulator: unknown[], value) {
+      for (const part of parts) accumulator[part.index] = part.fold.add(accumulator[part.index], value)
+      return accumulator
+    },
+    merge: (earlier: unknown[], later: unknown[]) => parts.map((part, at) => part.fold.merge(earlier[at], later[at])),
+    subtract: (accumulator: unknown[], value) => parts.map((part, at) => part.fold.subtract(accumulator[at], value)),
+    result(accumulator: unknown[]) {
+      const result = { ...template }
+      for (const part of parts) result[part.name] = part.fold.result(accumulator[part.index])
+      return result
+    },
+  }
+  return { fold, format: `{ ${parts.map(({ name, format }) => `${name}: ${format}`).join(', ')} }` }
+}
+
+function checked(accumulator: unknown, part: string): unknown {
+  if (accumulator === undefined) throw new TypeError(`"${part}" of an aggregator must return the accumulator`)
+  return synchronous(accumulator, 'an aggregator')
+}
+
+function plus<N extends number | bigint>(left: N, right: N): N {
+  if (typeof left === 'bigint' || typeof right === 'bigint') return (BigInt(left) + BigInt(right)) as N
+  const total = (left as number) + (right as number)
+  if (Math.abs(total) > Number.MAX_SAFE_INTEGER && Number.isSafeInteger(left) && Number.isSafeInteger(right)) {
+    throw new RangeError(`The sum of ${left} and ${right} would lose digits: sum bigints instead`)
+  }
+  return total as N
+}
+
+/** One NaN would otherwise spoil the key's result permanently. */
+function numeric<V>(of: (value: V) => number | bigint, what: string): (value: V) => number | bigint {
+  checkedFunction(of, `The argument of ${what}`)
+  return (value) => {
+    const number = of(value)
+    if (Number.isFinite(number) || typeof number === 'bigint') return number
+    throw new TypeError(
+      `The function of ${what} must return a finite number or a bigint, not the ${typeof number} ${String(number)}`,
+    )
+  }
+}
+
+function extreme<V, N extends number | bigint | string>(
+  of: (value: V) => N,
+  version: 'min' | 'max',
+): Aggregator<V, N | null, N> {
+  checkedFunction(of, `The argument of ${version}()`)
+  const merge = (best: N | null, other: N | null): N | null =>
+    best === null || (version === 'min' ? other! < best : other! > best) ? other : best
+  const add = (best: N | null, value: V): N | null => {
+    const other = of(value)
+    if (typeof other === 'string' || typeof other === 'bigint' || Number.isFinite(other)) return merge(best, other)
+    throw new TypeError(
+      `The function of ${version}() must return a finite number, a bigint or a string, not ${String(other)}`,
+    )
+  }
+  return { version, start: () => null, add, merge }
+}

@@ -1,0 +1,155 @@
+/** Compiles a graph into a topology: it finds the sub-topologies, derives the partition counts, and connects the operators of a task. */
+import { getOrInsert } from '@ottla/base'
+import { fanOut, type Receiver, Scope } from '../operators/operator.ts'
+import type { Input } from '../task/input.ts'
+import { StreamTask } from '../task/stream-task.ts'
+import type { Subtopology, TaskContext, Topology } from '../topology.ts'
+import type { Graph, GraphFacts, InputNode, Node, OperatorNode } from './graph.ts'
+
+export function compile(graph: Graph): Topology {
+  if (graph.nodes.length === 0)
+    throw new Error(`The application "${graph.applicationId}" has no input: call stream() or table()`)
+  const groups = connectedGroups(graph.nodes)
+  const facts = factsOf(graph, groups)
+  const subtopologies = groups.map((nodes) => subtopologyOf(nodes, facts))
+  const inputs = inputsOf(graph.nodes)
+  const repartitionTopics = inputs.filter(({ isInternal }) => isInternal).map(({ reads }) => reads)
+  const sourceTopics = inputs.filter(({ isInternal }) => !isInternal).map(({ reads }) => reads)
+  const written = new Set(subtopologies.flatMap(({ outputs }) => outputs))
+  return {
+    applicationId: graph.applicationId,
+    subtopologies,
+    sourceTopics,
+    sinkTopics: Array.from(written.difference(new Set(repartitionTopics))),
+    repartitionTopics,
+    stores: subtopologies.flatMap(({ stores }) => stores),
+    partitionCounts: (existing) => partitionCounts(subtopologies, { sourceTopics, existing, facts }),
+  }
+}
+
+/** Returns the nodes of each sub-topology, in the order of the graph. */
+export function connectedGroups(nodes: readonly Node[]): Node[][] {
+  const groupOf = new Map<Node, Set<Node>>()
+  for (const node of nodes) {
+    const group = new Set([node, ...parentsOf(node).flatMap((parent) => [...groupOf.get(parent)!])])
+    for (const member of group) groupOf.set(member, group)
+  }
+  return Array.from(Map.groupBy(nodes, (node) => groupOf.get(node)).values())
+}
+
+function parentsOf(node: Node): Node[] {
+  return 'parents' in node ? node.parents.map((port) => port.node) : []
+}
+
+function inputsOf(nodes: readonly Node[]): InputNode[] {
+  return nodes.filter((node) => 'reads' in node)
+}
+
+function operatorsOf(nodes: readonly Node[]): OperatorNode[] {
+  return nodes.filter((node) => 'parents' in node)
+}
+
+function factsOf({ nodes, joinedTopics }: Graph, groups: readonly Node[][]): GraphFacts {
+  const readerOf = new Map(inputsOf(nodes).map((node) => [node.reads, node]))
+  const [timed, tabled] = [new Set<Node | undefined>(), new Set<Node | undefined>()]
+  for (const node of operatorsOf(nodes).toReversed()) {
+    const reader = readerOf.get(node.writes ?? '')
+    const usesTime = node.usesTime === true || timed.has(node) || (reader?.isInternal === true && timed.has(reader))
+    for (const parent of parentsOf(node)) {
+      if (usesTime) timed.add(parent)
+      if (node.isTable === true || tabled.has(node)) tabled.add(parent)
+    }
+  }
+  const inputsOfGroup = (has: (node: Node) => boolean): string[] =>
+    inputsOf(groups.find((group) => group.some(has))!).map(({ reads }) => reads)
+  const joined = new Set(joinedTopics)
+  return {
+    usesTime: (topic) => timed.has(readerOf.get(topic)),
+    feedsTable: (topic) => tabled.has(readerOf.get(topic)),
+    isJoined: (topic) => joined.has(topic),
+    inputsBeside: (topic) => inputsOfGroup((node) => node === readerOf.get(topic)),
+    inputsBefore: (topic) => inputsOfGroup((node) => 'parents' in node && node.writes === topic),
+  }
+}
+
+function subtopologyOf(nodes: readonly Node[], facts: GraphFacts): Subtopology {
+  const inputs = inputsOf(nodes)
+    .map(({ reads }) => reads)
+    .sort()
+  const operators = operatorsOf(nodes)
+  return {
+    id: inputs[0]!,
+    inputs,
+    outputs: Array.from(new Set(operators.flatMap(({ writes }) => writes ?? []))),
+    stores: operators.flatMap(({ store }) => store ?? []),
+    createTask: (context) => createTask(nodes, { context, facts }),
+  }
+}
+
+/** Creates the last operator first, because each needs the receivers of its outputs. */
+function createTask(
+  nodes: readonly Node[],
+  { context, facts }: { context: TaskContext; facts: GraphFacts },
+): StreamTask {
+  const scope = new Scope(context)
+  const consumers = new Map<Node, { index: number; receiver: Receiver }[]>()
+  const inputs: Input[] = []
+  const absent: Receiver[] = []
+  for (const node of nodes.toReversed()) {
+    const outputs = (node.outputs ?? ['']).map((_, index) =>
+      fanOut((consumers.get(node) ?? []).filter((one) => one.index === index).map(({ receiver }) => receiver)),
+    )
+    if ('parents' in node) {
+      const receivers = node.create(scope, outputs, facts)
+      const edges = node.parents.map((port, at) => ({ ...port, receiver: receivers[at]! }))
+      for (const edge of edges.toReversed()) getOrInsert(consumers, edge.node, () => []).unshift(edge)
+    } else if (context.partition < context.partitionCounts.get(node.reads)!) {
+      inputs.unshift(node.createInput(scope, outputs, facts))
+    } else absent.push(...outputs)
+  }
+  // A topic that lacks this partition must not hold back the time of the others. Such a sub-topology has no state.
+  for (const receiver of absent) receiver.advance(Infinity, false)
+  return new StreamTask(scope, inputs)
+}
+
+/** All inputs of a sub-topology with state are co-partitioned. Repartition topics follow the source topics beside them, or their writer. */
+function partitionCounts(
+  subtopologies: readonly Subtopology[],
+  {
+    sourceTopics,
+    existing,
+    facts,
+  }: { sourceTopics: string[]; existing: ReadonlyMap<string, number>; facts: GraphFacts },
+): Map<string, number> {
+  const missing = sourceTopics.find((topic) => !existing.has(topic))
+  if (missing !== undefined) throw new Error(`The input topic "${missing}" does not exist: create it`)
+  const counts = new Map(sourceTopics.map((topic) => [topic, existing.get(topic)!]))
+  const largest = (topics: readonly string[], from: ReadonlyMap<string, number>): number =>
+    Math.max(0, ...topics.map((topic) => from.get(topic) ?? 0))
+  // Sub-topologies can form cycles, but each one is reachable from a source topic.
+  const pending = subtopologies.filter(({ stores }) => stores.length > 0)
+  for (const subtopology of pending) {
+    const { inputs, stores } = subtopology
+    const sources = inputs.filter((topic) => sourceTopics.includes(topic))
+    if (new Set(sources.map((topic) => counts.get(topic))).size > 1)
+      throw notCopartitioned(subtopology, { sources, counts })
+    const count =
+      largest(sources, counts) || largest(inputs, existing) || largest(inputs.flatMap(facts.inputsBefore), counts)
+    if (count === 0) pending.push(subtopology)
+    else
+      for (const topic of [...inputs, ...stores.map(({ changelogTopic }) => changelogTopic)]) counts.set(topic, count)
+  }
+  return counts
+}
+
+function notCopartitioned(
+  { stores }: Subtopology,
+  { sources, counts }: { sources: string[]; counts: Map<string, number> },
+): Error {
+  const topics = sources.map((topic) => `"${topic}" has ${counts.get(topic)}`).join(', ')
+  const names = stores.map(({ name }) => `"${name}"`).join(', ')
+  return new Error(
+    `The inputs of ${names} must have the same number of partitions, but ${topics}. ` +
+      'Call repartition() on a stream before it is joined or merged',
+  )
+}

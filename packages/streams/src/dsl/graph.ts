@@ -1,0 +1,138 @@
+/** The graph that the DSL builds: operators as nodes that can create themselves for a task, and the named stores. */
+import { decodeValue, encodeValue } from '../encoding/values.ts'
+import type { Receiver, Scope } from '../operators/operator.ts'
+import type { Input } from '../task/input.ts'
+import type { KeyFormat } from '../task/repartition.ts'
+import type { StateDescriptor, StoreDefinition } from '../topology.ts'
+
+const NAME = /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,99}$/
+
+/** One output of a node. */
+export interface Port {
+  readonly node: Node
+  readonly index: number
+}
+
+interface Described {
+  readonly label: string
+  /** The names of the outputs, for the diagram. Default: one without a name. */
+  readonly outputs?: readonly string[]
+}
+
+export interface OperatorNode extends Described {
+  readonly parents: readonly Port[]
+  readonly store?: StoreDefinition
+  /** The topic that the node writes. */
+  readonly writes?: string
+  readonly usesTime?: boolean
+  readonly isTable?: boolean
+  /** Returns one receiver for each parent. */
+  create(scope: Scope, outputs: readonly Receiver[], facts: GraphFacts): readonly Receiver[]
+}
+
+export interface InputNode extends Described {
+  readonly reads: string
+  readonly isInternal: boolean
+  createInput(scope: Scope, outputs: readonly Receiver[], facts: GraphFacts): Input
+}
+
+export type Node = OperatorNode | InputNode
+
+/** What is known about the inputs only when the graph is complete. */
+export interface GraphFacts {
+  /** Whether an operator downstream of a topic uses event time, in any sub-topology. */
+  usesTime(topic: string): boolean
+  feedsTable(topic: string): boolean
+  isJoined(topic: string): boolean
+  /** The inputs of the sub-topology that reads a topic. */
+  inputsBeside(topic: string): readonly string[]
+  /** The inputs of the sub-topology that writes a repartition topic. */
+  inputsBefore(topic: string): readonly string[]
+}
+
+/** How the records of a stream are spread over tasks, if all records of a key are in one task. */
+export interface Partitioning {
+  readonly keyFormat: KeyFormat
+  /** The application's topics whose producers are trusted to have partitioned by this format. */
+  readonly sources: readonly string[]
+}
+
+/** A stream in the graph. */
+export interface Flow {
+  readonly graph: Graph
+  readonly port: Port
+  /** Null after the key has changed. */
+  readonly partitioning: Partitioning | null
+}
+
+export class Graph {
+  readonly applicationId: string
+  readonly idleMs: number
+  /** Each node comes after its parents. */
+  readonly nodes: Node[] = []
+  readonly joinedTopics = new Set<string>()
+  readonly #names = new Set<string>()
+
+  constructor(applicationId: string, idleMs: number) {
+    checkName(applicationId, 'The id of an application')
+    this.applicationId = applicationId
+    this.idleMs = idleMs
+  }
+
+  /** Returns the node's first output. */
+  add(node: Node): Port {
+    if ('reads' in node && this.nodes.some((other) => 'reads' in other && other.reads === node.reads)) {
+      const advice = node.isInternal ? 'rename one of the operators' : 'use that stream again, or call toTable() on it'
+      throw new Error(`The topic "${node.reads}" is already an input: ${advice}`)
+    }
+    if ('parents' in node && node.parents.some((parent) => !this.nodes.includes(parent.node))) {
+      throw new Error(`The inputs of ${node.label} belong to different applications`)
+    }
+    this.nodes.push(node)
+    return { node, index: 0 }
+  }
+
+  /** Reserves a name. The caller attaches the store to the node that owns it. */
+  store(
+    name: string,
+    descriptor: Partial<StateDescriptor> & { kind: string },
+    serve?: StoreDefinition['serve'],
+  ): StoreDefinition {
+    checkName(name, `The name of this ${descriptor.kind}`)
+    // Kafka treats "." and "_" in topic names as colliding, and some file systems ignore case.
+    const canonical = name.toLowerCase().replaceAll('.', '_')
+    if (this.#names.has(canonical)) throw new Error(`The name "${name}" is used twice: give each operator its own name`)
+    this.#names.add(canonical)
+    return {
+      name,
+      changelogTopic: this.internalTopic(name, 'changelog'),
+      descriptor: { window: '', format: 'json', ...descriptor },
+      codec: { encode: (value) => encodeStored(name, value), decode: (bytes) => decodeValue(bytes.toString()) },
+      serve:
+        serve ??
+        (() => {
+          throw new Error(`The state "${name}" cannot be queried`)
+        }),
+    }
+  }
+
+  internalTopic(name: string, role: 'changelog' | 'repartition'): string {
+    return `${this.applicationId}-${name}-${role}`
+  }
+}
+
+function checkName(name: unknown, what: string): void {
+  if (typeof name === 'string' && NAME.test(name)) return
+  const given = typeof name === 'string' ? JSON.stringify(name) : `a value of type ${typeof name}`
+  throw new TypeError(
+    `${what} must have 1 to 100 letters, digits, ".", "_" or "-", and start with a letter or digit, not ${given}`,
+  )
+}
+
+function encodeStored(name: string, value: unknown): string {
+  try {
+    return encodeValue(value)
+  } catch (cause) {
+    throw new TypeError(`Cannot write the state "${name}": ${(cause as Error).message}`, { cause })
+  }
+}

@@ -1,0 +1,33 @@
+/** Checks the arguments of the DSL, which a JavaScript application can get wrong without a compiler error. */
+import { nearest } from '@ottla/base'
+import { TypedTopic } from '@ottla/client'
+import type { AnyTopic } from '../operators/stateless.ts'
+
+const CONCURRENCY_MAX = 10_000
+
+export function checkOptions(of: string, options: unknown, known: readonly string[]): void {
+  if (typeof options !== 'object' || options === null)
+    throw new TypeError(`${of} needs an object with ${known.join(', ')}`)
+  const unknown = Object.keys(options).find((name) => !known.includes(name))
+  if (unknown === undefined) return
+  const meant = nearest(unknown, known)
+  const advice = meant === null ? `its options are ${known.join(', ')}` : `did you mean "${meant}"?`
+  throw new TypeError(`${of} has no option "${unknown}": ${advice}`)
+}
+
+/** Returns the function without its types, which only the DSL's signatures need. */
+export function checkedFunction(value: unknown, what: string): (...values: unknown[]) => unknown {
+  if (typeof value !== 'function')
+    throw new TypeError(`${what} must be a function, not a value of type ${typeof value}`)
+  return value as (...values: unknown[]) => unknown
+}
+
+export function checkedTopic(topic: unknown, of: string): AnyTopic {
+  if (topic instanceof TypedTopic) return topic
+  throw new TypeError(`${of} needs a TypedTopic, such as new TypedTopic('orders', { value: formats.json() })`)
+}
+
+export function checkedConcurrency(concurrency = 1): number {
+  if (Number.isInteger(concurrency) && concurrency >= 1 && concurrency <= CONCURRENCY_MAX) return concurrency
+  throw new RangeError(`concurrency must be a whole number from 1 to ${CONCURRENCY_MAX}, not ${concurrency}`)
+}

@@ -1,0 +1,162 @@
+/** Adds the nodes of joins to the graph, with a repartition topic for each side whose keys are not where the other side has them. */
+import { type Duration, durationMs } from '../duration.ts'
+import { mergeInputs, NOWHERE } from '../operators/operator.ts'
+import { synchronous } from '../operators/stateless.ts'
+import { type JoinWindow, StreamJoin } from '../operators/stream-join.ts'
+import {
+  type JoinKind,
+  type JoinOptions,
+  resolving,
+  responding,
+  streamTableJoin,
+  subscribing,
+  tableJoin,
+} from '../operators/table-joins.ts'
+import { TableLookup, type View } from '../operators/tables.ts'
+import type { Flow, Partitioning } from './graph.ts'
+import { checkedFunction, checkOptions } from './options.ts'
+import { append, isPartitionedLike, type Partitioned, rekeyed, repartitioned } from './plan-streams.ts'
+import { materialized, type TableFlow } from './plan-tables.ts'
+import { serveRows } from './queries.ts'
+
+export interface JoinPlan {
+  readonly name: string
+  readonly kind: JoinKind
+  readonly options: {
+    readonly combine: unknown
+    readonly on?: unknown
+    readonly within?: Duration | { readonly before: Duration; readonly after: Duration }
+    readonly grace?: Duration
+  }
+}
+
+export function joinStreamWithTable(stream: Flow, table: TableFlow, plan: JoinPlan): Flow {
+  const { name, kind, options } = plan
+  const combine = combineOf(plan, ['on', 'combine'])
+  if (kind === 'outer') throw new TypeError(`The outer join "${name}" needs two streams or two tables`)
+  const store = stream.graph.store(name, { kind: 'stream-table join' })
+  const keyed = options.on === undefined ? stream : rekeyed(stream, options.on, `"${name}"`)
+  const aligned = alignedWith(keyed, { name, store: name, partitioning: table.partitioning })
+  const port = stream.graph.add({
+    label: `${kind} join ${name}`,
+    parents: [aligned.port, table.port],
+    // Only a repartition topic needs the store.
+    ...(aligned === keyed ? {} : { store }),
+    create: (scope, [next]) => [
+      streamTableJoin(new TableLookup(scope, table), { kind, combine, next: next!, skip: () => scope.skip(name) }),
+      NOWHERE,
+    ],
+  })
+  return { ...joined(aligned, table), port }
+}
+
+/** The second output has the late records. */
+export function joinStreams(left: Flow, right: Flow, plan: JoinPlan): Flow {
+  const { name, kind } = plan
+  const combine = combineOf(plan, ['within', 'grace', 'combine'])
+  const window = joinWindowOf(plan)
+  const description = `${window.beforeMs} ms before to ${window.afterMs} ms after`
+  const store = left.graph.store(name, { kind: `${kind} stream-stream join`, window: description })
+  const partitioning = left.partitioning ?? right.partitioning ?? { keyFormat: null, sources: [] }
+  const first = alignedWith(left, { name: `${name}-left`, store: name, partitioning })
+  const second = alignedWith(right, { name: `${name}-right`, store: name, partitioning })
+  const port = left.graph.add({
+    label: `${kind} join ${name}`,
+    outputs: ['', 'late'],
+    parents: [first.port, second.port],
+    store,
+    usesTime: true,
+    create(scope, [next, late]) {
+      const join = new StreamJoin(scope, { name, kind, combine, ...window, next: next!, late: late! })
+      return mergeInputs(join, [(item) => join.push(item, 'l'), (item) => join.push(item, 'r')])
+    },
+  })
+  return { ...joined(first, second), port }
+}
+
+export function joinTables(left: TableFlow, right: TableFlow, plan: JoinPlan): TableFlow {
+  const { name, kind, options } = plan
+  const combine = combineOf(plan, kind === 'outer' ? ['combine'] : ['on', 'combine'])
+  if (options.on !== undefined) return joinByForeignKey(left, right, { ...plan, combine })
+  const store = left.graph.store(name, { kind: `${kind} table-table join` }, serveRows)
+  const other = isPartitionedLike(right, left.partitioning)
+    ? right
+    : movedTable(right, `${name}-right`, left.partitioning)
+  const port = left.graph.add({
+    label: `${kind} join ${name}`,
+    parents: [left.port, other.port],
+    create: (scope, [next]) =>
+      tableJoin([new TableLookup(scope, left), new TableLookup(scope, other)], { kind, combine, next: next! }),
+  })
+  return materialized({ ...joined(left, other), port }, store)
+}
+
+function joinByForeignKey(left: TableFlow, right: TableFlow, plan: JoinPlan & Pick<JoinOptions, 'combine'>): TableFlow {
+  const { name, kind, combine } = plan
+  const { graph } = left
+  const on = checkedFunction(plan.options.on, `"on" of "${name}"`)
+  const foreignKeyOf: View = (value, key) => synchronous(on(value, { key }), `"${name}"`) ?? null
+  const store = graph.store(name, { kind: `${kind} foreign-key join` }, serveRows)
+  const subscribers = graph.store(`${name}-right`, { kind: 'foreign-key subscriptions' })
+  const requests = append(left, {
+    label: `subscribe ${name}`,
+    create: (scope, next) => subscribing(scope.store(name), { foreignKeyOf, next }),
+  })
+  const subscriptions = repartitioned(requests, { name: subscribers.name, keyFormat: right.partitioning.keyFormat })
+  const responder = graph.add({
+    label: `respond ${name}`,
+    parents: [subscriptions.port, right.port],
+    store: subscribers,
+    create: (scope, [next]) =>
+      responding(scope.store(subscribers.name), { right: new TableLookup(scope, right), next: next! }),
+  })
+  const responses = repartitioned(
+    { ...joined(subscriptions, right), port: responder },
+    { name, keyFormat: left.partitioning.keyFormat },
+  )
+  const port = graph.add({
+    label: `${kind} join ${name}`,
+    parents: [responses.port, left.port],
+    create: (scope, [next]) => resolving(new TableLookup(scope, left), { kind, combine, foreignKeyOf, next: next! }),
+  })
+  return materialized({ ...joined(responses, left), port }, store)
+}
+
+function combineOf({ name, options }: JoinPlan, known: readonly string[]): JoinOptions['combine'] {
+  checkOptions(`The join "${name}"`, options, known)
+  const combine = checkedFunction(options.combine, `"combine" of "${name}"`)
+  const of = `the join "${name}"`
+  return (left, right, key) => synchronous(combine(left, right, { key }), of) ?? null
+}
+
+function joinWindowOf({ name, options: { within, grace } }: JoinPlan): JoinWindow {
+  const { before, after } = typeof within === 'object' ? within : { before: within!, after: within! }
+  const what = `"within" of "${name}"`
+  return {
+    beforeMs: durationMs(before, what),
+    afterMs: durationMs(after, what),
+    graceMs: durationMs(grace!, `"grace" of "${name}"`),
+  }
+}
+
+function alignedWith(
+  flow: Flow,
+  { partitioning, ...names }: { name: string; store: string; partitioning: Partitioning },
+): Partitioned {
+  if (isPartitionedLike(flow, partitioning)) return flow as Partitioned
+  return repartitioned(flow, { ...names, keyFormat: partitioning.keyFormat })
+}
+
+/** A copy of a table in the partitions that another key format gives. */
+function movedTable(table: TableFlow, name: string, { keyFormat }: Partitioning): TableFlow {
+  const store = table.graph.store(name, { kind: 'table' })
+  return materialized(repartitioned(table, { name, keyFormat }), store)
+}
+
+/** Notes that the keys of both sides must really be in their partitions, and returns the partitioning of the result. */
+function joined(first: Partitioned, second: Partitioned): Omit<Partitioned, 'port'> {
+  const { graph } = first
+  const sources = Array.from(new Set([...first.partitioning.sources, ...second.partitioning.sources]))
+  for (const topic of sources) graph.joinedTopics.add(topic)
+  return { graph, partitioning: { keyFormat: first.partitioning.keyFormat, sources } }
+}

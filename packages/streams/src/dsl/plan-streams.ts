@@ -1,0 +1,228 @@
+/** Adds the nodes of streams to the graph: sources, stateless operators, repartitioning, `process`, and sinks. It knows no types. */
+import { type Format, formats } from '@ottla/client'
+import { decodeValue, encodeValue } from '../encoding/values.ts'
+import { changed, type Item, mergeInputs, type Receiver, relay, type Scope } from '../operators/operator.ts'
+import { decodeState, Process, type ProcessOptions } from '../operators/process.ts'
+import { type AnyTopic, branching, calling, type Handler, idOfKey, sink, synchronous } from '../operators/stateless.ts'
+import type { InputOptions } from '../task/input.ts'
+import { type KeyFormat, RepartitionInput, repartitionWriter } from '../task/repartition.ts'
+import { SourceInput, type SourceOptions } from '../task/source-input.ts'
+import type { Flow, Graph, GraphFacts, OperatorNode, Partitioning } from './graph.ts'
+import { checkedConcurrency, checkedFunction, checkOptions } from './options.ts'
+import { type QueriedState, serveRows } from './queries.ts'
+
+export type Partitioned = Flow & { readonly partitioning: Partitioning }
+
+type Single = Omit<OperatorNode, 'parents' | 'create'> & { create(scope: Scope, next: Receiver): Receiver }
+
+/** Appends an operator with one input and one output, which keeps the key. */
+export function append<F extends Flow>(flow: F, { create, ...node }: Single): F {
+  const port = flow.graph.add({ ...node, parents: [flow.port], create: (scope, [next]) => [create(scope, next!)] })
+  return { ...flow, port }
+}
+
+/** Another output of the flow's node. */
+export function output<F extends Flow>(flow: F, index: number): F {
+  return { ...flow, port: { node: flow.port.node, index } }
+}
+
+/** The second output has the undecodable records. */
+export function source(
+  graph: Graph,
+  typed: AnyTopic,
+  options: Pick<SourceOptions, 'timeOf' | 'keepsTombstones'>,
+): Partitioned {
+  const { name: topic } = typed
+  const port = graph.add({
+    label: 'source',
+    outputs: ['', 'undecodable'],
+    reads: topic,
+    isInternal: false,
+    createInput(scope, [next, undecodable], facts) {
+      const input = inputOptions(graph, { topic, next: next!, facts })
+      return new SourceInput(scope, {
+        ...input,
+        ...options,
+        typed,
+        isJoined: facts.isJoined(topic),
+        undecodable: undecodable!,
+      })
+    },
+  })
+  const format = typed.formats.key
+  return {
+    graph,
+    port,
+    partitioning: { keyFormat: format === formats.text ? null : { topic, format }, sources: [topic] },
+  }
+}
+
+function inputOptions(
+  graph: Graph,
+  { topic, next, facts }: { topic: string; next: Receiver; facts: GraphFacts },
+): InputOptions {
+  return { topic, next, idleMs: facts.usesTime(topic) ? graph.idleMs : Infinity, feedsTable: facts.feedsTable(topic) }
+}
+
+/** What each operator with a handler does with the handler's result. */
+const DELIVERIES = {
+  map: (next, item, result) => next.push(changed(item, item.key, result ?? null)),
+  filter: (next, item, result) => void (result && next.push(item)),
+  flatMap(next, item, result) {
+    // A string is iterable, but its characters are never what the application meant.
+    if (typeof result !== 'object' || result === null || !(Symbol.iterator in result)) {
+      throw new TypeError(
+        `The function of flatMap() must return an array or another iterable, not a value of type ${typeof result}`,
+      )
+    }
+    for (const value of result as Iterable<unknown>) next.push(changed(item, item.key, value ?? null))
+  },
+  forEach: (next, item) => next.push(item),
+} satisfies Record<string, (next: Receiver, item: Item, result: unknown) => void>
+
+export function handled(
+  flow: Flow,
+  {
+    label,
+    handler,
+    options = {},
+  }: { label: keyof typeof DELIVERIES; handler: unknown; options: { concurrency?: number } | undefined },
+): Flow {
+  checkOptions(`${label}()`, options, ['concurrency'])
+  const handle = checkedFunction(handler, `The argument of ${label}()`)
+  const [concurrency, deliver] = [checkedConcurrency(options.concurrency), DELIVERIES[label]]
+  return append(flow, {
+    label,
+    create: (scope, next) =>
+      calling(scope, {
+        concurrency,
+        idOf: idOfKey,
+        call: (item) => handle(item.value, item),
+        deliver: (item, result) => deliver(next, item, result),
+        next,
+      }),
+  })
+}
+
+export function rekeyed(flow: Flow, keyOf: unknown, of: string): Flow {
+  const select = checkedFunction(keyOf, `The key function of ${of}`)
+  const create = (_scope: Scope, next: Receiver): Receiver =>
+    relay(next, (item) => next.push(changed(item, synchronous(select(item.value, item), of) ?? null, item.value)))
+  return { ...append(flow, { label: 'keyBy', create }), partitioning: null }
+}
+
+/** The last flow has the records that no predicate accepts. */
+export function branched(flow: Flow, predicates: Readonly<Record<string, unknown>>): [string, Flow][] {
+  if (Object.hasOwn(predicates, 'rest'))
+    throw new TypeError('branch() adds "rest" itself: give that branch another name')
+  const tests = Object.entries(predicates).map(
+    ([name, test]) => checkedFunction(test, `The branch "${name}"`) as Handler,
+  )
+  const outputs = [...Object.keys(predicates), 'rest']
+  const port = flow.graph.add({
+    label: 'branch',
+    outputs,
+    parents: [flow.port],
+    create: (_, all) => [branching(tests, all)],
+  })
+  return outputs.map((name, index) => [name, output({ ...flow, port }, index)])
+}
+
+export function merged(flows: readonly [Flow, ...Flow[]]): Flow {
+  const [{ graph, partitioning: first }] = flows
+  const port = graph.add({
+    label: 'merge',
+    parents: flows.map((flow) => flow.port),
+    create: (_scope, [next]) =>
+      mergeInputs(
+        next!,
+        flows.map(() => (item: Item) => next!.push(item)),
+      ),
+  })
+  if (first === null || !flows.every((flow) => isPartitionedLike(flow, first)))
+    return { graph, port, partitioning: null }
+  const sources = Array.from(new Set(flows.flatMap((flow) => flow.partitioning!.sources)))
+  return { graph, port, partitioning: { keyFormat: first.keyFormat, sources } }
+}
+
+/** Two custom key formats cannot be compared, and are trusted to produce the same bytes, as in Kafka Streams. */
+export function isPartitionedLike({ partitioning }: Flow, other: Partitioning): boolean {
+  return partitioning !== null && (partitioning.keyFormat === null) === (other.keyFormat === null)
+}
+
+/** Sends a flow through the repartition topic of `name`. `store` must be a store of the reading sub-topology. */
+export function repartitioned(
+  { graph, port: parent }: Flow,
+  { name, store = name, keyFormat }: { name: string; store?: string; keyFormat: KeyFormat },
+): Partitioned {
+  const topic = graph.internalTopic(name, 'repartition')
+  graph.add({
+    label: 'repartition',
+    parents: [parent],
+    writes: topic,
+    create: (scope, _outputs, facts) => [
+      repartitionWriter(scope, {
+        topic,
+        keyFormat,
+        sendsTime: facts.usesTime(topic),
+        packsEvents: facts.inputsBeside(topic).length === 1,
+      }),
+    ],
+  })
+  const port = graph.add({
+    label: 'source',
+    reads: topic,
+    isInternal: true,
+    createInput(scope, [next], facts) {
+      const channelCount = Math.max(
+        ...facts.inputsBefore(topic).map((input) => scope.context.partitionCounts.get(input)!),
+      )
+      return new RepartitionInput(scope, { ...inputOptions(graph, { topic, next: next!, facts }), store, channelCount })
+    },
+  })
+  return { graph, port, partitioning: { keyFormat, sources: [] } }
+}
+
+/** Makes sure that all records of a key reach one task of the operator `name`. */
+export function byKey(flow: Flow, name: string): Partitioned {
+  if (flow.partitioning === null) return repartitioned(flow, { name, keyFormat: null })
+  const { sources } = flow.partitioning
+  if (sources.length > 1) for (const topic of sources) flow.graph.joinedTopics.add(topic)
+  return flow as Partitioned
+}
+
+export function explicitlyRepartitioned(flow: Flow, name: string): Flow {
+  const store = flow.graph.store(name, { kind: 'repartition' })
+  const moved = repartitioned(flow, { name, keyFormat: flow.partitioning?.keyFormat ?? null })
+  return append(moved, { label: name, store, create: (_scope, next) => next })
+}
+
+export function processed(
+  flow: Flow,
+  name: string,
+  handlers: ProcessOptions<unknown, unknown, unknown, unknown>,
+): [Flow, QueriedState] {
+  const { version } = handlers ?? {}
+  const store = flow.graph.store(name, { kind: 'process', format: version ?? 'custom' }, serveRows)
+  checkOptions('process()', handlers, ['state', 'version', 'concurrency', 'onRecord', 'onTimer'])
+  checkedFunction(handlers.onRecord, `onRecord of "${name}"`)
+  const format: Format<unknown> = handlers.state ?? {
+    encode: encodeValue,
+    decode: (bytes) => decodeValue(bytes.toString()),
+  }
+  const concurrency = checkedConcurrency(handlers.concurrency)
+  const result = append(byKey(flow, name), {
+    label: `process ${name}`,
+    store,
+    usesTime: true,
+    create: (scope, next) => new Process(scope, { name, handlers, format, concurrency, next }),
+  })
+  return [
+    result,
+    { store: name, view: (stored) => decodeState(format, stored), keyFormat: result.partitioning.keyFormat },
+  ]
+}
+
+export function sunk(flow: Flow, topic: AnyTopic): void {
+  append(flow, { label: 'sink', writes: topic.name, create: (scope) => sink(scope, topic) })
+}

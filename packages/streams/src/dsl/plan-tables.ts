@@ -1,0 +1,144 @@
+/** Adds the nodes of tables and aggregations to the graph. A table is a flow of changes, and a view of one store. */
+import { END, keyId } from '../encoding/keys.ts'
+import { FixedWindows } from '../operators/fixed-windows.ts'
+import { changed, type Item, relay } from '../operators/operator.ts'
+import { SessionWindows } from '../operators/session-windows.ts'
+import { SlidingWindows } from '../operators/sliding-windows.ts'
+import { coalescing, synchronous } from '../operators/stateless.ts'
+import { aggregating, materializing, regrouping, VersionedTable, type View } from '../operators/tables.ts'
+import type { Windowed, WindowShape } from '../operators/windowed.ts'
+import type { StoreDefinition } from '../topology.ts'
+import { foldOf } from './aggregators.ts'
+import type { Flow } from './graph.ts'
+import { checkedFunction, checkOptions } from './options.ts'
+import { append, byKey, output, type Partitioned, repartitioned } from './plan-streams.ts'
+import { type QueriedState, serveRows, serveWindows } from './queries.ts'
+import { describeWindows } from './windows.ts'
+
+export interface TableFlow extends Partitioned {
+  readonly store: string
+  readonly view: View
+  readonly isVersioned: boolean
+}
+
+export interface WindowFlows {
+  readonly updates: Flow
+  readonly final: Flow
+  readonly late: Flow
+  readonly state: QueriedState
+}
+
+export function tabled(flow: Flow, name: string, historyMs: number | null): TableFlow {
+  const store = flow.graph.store(name, { kind: historyMs === null ? 'table' : 'versioned table' }, serveRows)
+  if (historyMs === null) return materialized(byKey(flow, name), store)
+  const changes = append(byKey(flow, name), {
+    label: `versioned table ${name}`,
+    store,
+    isTable: true,
+    usesTime: true,
+    create: (scope, next) => new VersionedTable(scope, { name, historyMs, next }),
+  })
+  return { ...changes, store: name, view: (stored) => stored, isVersioned: true }
+}
+
+export function materialized(flow: Partitioned, store: StoreDefinition): TableFlow {
+  const { name } = store
+  const changes = append(flow, {
+    label: `table ${name}`,
+    store,
+    isTable: true,
+    create: (scope, next) => materializing(scope, { name, next }),
+  })
+  return { ...changes, store: name, view: (stored) => stored, isVersioned: false }
+}
+
+/** A mapped or filtered table stores nothing: its function runs for each change, and again for each lookup. */
+export function viewed(table: TableFlow, label: 'map' | 'filter', handler: unknown): TableFlow {
+  const handle = checkedFunction(handler, `The argument of ${label}()`)
+  const of = `${label}() of a table`
+  const apply: View = (value, key) => {
+    if (value === null) return null
+    const result = synchronous(handle(value, { key }), of)
+    return label === 'map' ? (result ?? null) : result ? value : null
+  }
+  const changes = append(table, {
+    label,
+    create: (_scope, next) => relay(next, (item) => next.push(changed(item, item.key, apply(item.value, item.key)))),
+  })
+  return { ...changes, view: (stored, key) => apply(table.view(stored, key), key) }
+}
+
+/** With `groupOf`, the flow has the changes of a table. */
+export function aggregated(
+  flow: Flow,
+  { name, aggregator, groupOf }: { name: string; aggregator: unknown; groupOf: View | null },
+): TableFlow {
+  const isOfTable = groupOf !== null
+  const { fold, format } = foldOf(aggregator, { name, needs: isOfTable ? 'subtract' : null })
+  const store = flow.graph.store(
+    name,
+    { kind: isOfTable ? 'table aggregation' : 'stream aggregation', format },
+    serveRows,
+  )
+  const changes = append(isOfTable ? groupChanges(flow, name, groupOf) : byKey(flow, name), {
+    label: `aggregate ${name}`,
+    store,
+    isTable: true,
+    create: (scope, next) => aggregating(scope, { name, fold, isOfTable, next }),
+  })
+  return {
+    ...changes,
+    store: name,
+    view: (stored) => (stored === null ? null : fold.result(stored)),
+    isVersioned: false,
+  }
+}
+
+function groupChanges(table: Flow, name: string, groupOf: View): Partitioned {
+  const store = table.graph.store(`${name}-rows`, { kind: 'grouped table' })
+  const changes = append(table, {
+    label: `groupBy ${name}`,
+    store,
+    create: (scope, next) => regrouping(scope.store(store.name), { groupOf, next }),
+  })
+  return repartitioned(changes, { name, keyFormat: null })
+}
+
+export function windowed(
+  flow: Flow,
+  { name, aggregator, shape }: { name: string; aggregator: unknown; shape: WindowShape },
+): WindowFlows {
+  const { fold, format } = foldOf(aggregator, { name, needs: shape.kind === 'session' ? 'merge' : null })
+  const window = describeWindows(shape)
+  const serve: StoreDefinition['serve'] = (from, request) => serveWindows(from, request, shape)
+  const store = flow.graph.store(name, { kind: 'windowed aggregation', window, format }, serve)
+  const Operator = { tumbling: FixedWindows, hopping: FixedWindows, sliding: SlidingWindows, session: SessionWindows }[
+    shape.kind
+  ]
+  const { graph, port: parent, partitioning } = byKey(flow, name)
+  const port = graph.add({
+    label: `aggregate ${name}, ${window}`,
+    outputs: ['updates', 'final', 'late'],
+    parents: [parent],
+    store,
+    usesTime: true,
+    create: (scope, [updates, final, late]) => [
+      new Operator(scope, { name, shape, fold, updates: updates!, final: final!, late: late! }),
+    ],
+  })
+  const updates = { graph, port, partitioning }
+  const state = { store: name, view: fold.result, keyFormat: partitioning.keyFormat }
+  return { updates, final: output(updates, 1), late: output(updates, 2), state }
+}
+
+export function updatesOf(flow: Flow, options: { coalesce?: boolean }, of: 'rows' | 'windows'): Flow {
+  checkOptions('updates()', options, ['coalesce'])
+  if (options.coalesce !== true) return flow
+  const idOf = of === 'rows' ? ({ key }: Item) => keyId(key) : windowId
+  return append(flow, { label: 'coalesce', create: (scope, next) => coalescing(scope, { idOf, next }) })
+}
+
+function windowId({ key, value }: Item): string {
+  const { start, end } = value as Windowed<unknown>
+  return `${keyId(key)}${END}${start} ${end}`
+}

@@ -1,0 +1,105 @@
+/**
+ * Both ends of a query: the typed reader, which finds the partition, and the function that serves a request from a store. Requests and
+ * responses are encoded by `encodeValue`. A response has stored values, and the reader applies filters, maps and aggregators' results.
+ */
+import { keyAfter, keyId, keyOf, PAGE_ENTRIES, prefixRange } from '../encoding/keys.ts'
+import { decodeValue, encodeValue } from '../encoding/values.ts'
+import { readFixedWindows } from '../operators/fixed-windows.ts'
+import { readSessions } from '../operators/session-windows.ts'
+import { readSlidingWindows } from '../operators/sliding-windows.ts'
+import { ROWS, type Row, type View } from '../operators/tables.ts'
+import type { Windowed, WindowQuery, WindowShape } from '../operators/windowed.ts'
+import { type KeyFormat, partitionOfKey } from '../task/repartition.ts'
+import type { ReadonlyStore, StateAccess, StoreKey } from '../topology.ts'
+import { checkOptions } from './options.ts'
+
+const WINDOWS_PER_QUERY_MAX = 10_000
+
+/** Reads the committed rows of a table, or the state of `process`. */
+export interface TableReader<K, V> {
+  /** Resolves with null if the key is absent. */
+  get(key: K): Promise<V | null>
+  /** All rows, in no defined order. They are read in pages, so they are not a snapshot. */
+  entries(): AsyncIterable<[K, V]>
+}
+
+/** Reads the committed windows of an aggregation: the open ones, and the closed ones within their retention. */
+export interface WindowReader<K, V> {
+  /** The windows of a key that start between `from` and `to`, inclusive, ordered by their start. Rejects if there are over 10,000. */
+  get(key: K, range?: { readonly from?: number | Date; readonly to?: number | Date }): Promise<Windowed<V>[]>
+}
+
+export interface QueriedState {
+  readonly store: string
+  readonly view: View
+  readonly keyFormat: KeyFormat
+}
+
+type RowRequest = { readonly id: string } | { readonly from: StoreKey }
+
+export function tableReader(access: StateAccess, state: QueriedState): TableReader<unknown, unknown> {
+  const { store, view } = state
+  return {
+    async get(key) {
+      const stored = await readKey(access, { state, key, request: { id: keyId(key) } })
+      return view(stored, key)
+    },
+    async *entries() {
+      for (let partition = 0; partition < access.partitionCount(store); partition++) {
+        for (let from: StoreKey | null = ROWS; from !== null; ) {
+          const response = await access.read(store, { partition, request: encodeValue({ from }) })
+          const page = decodeValue(response) as [StoreKey, unknown][]
+          for (const [storeKey, stored] of page) {
+            const key = keyOf(storeKey.slice(ROWS.length))
+            const value = view(stored, key)
+            if (value !== null) yield [key, value]
+          }
+          from = page.length < PAGE_ENTRIES ? null : keyAfter(page.at(-1)![0])
+        }
+      }
+    },
+  }
+}
+
+export function serveRows(store: ReadonlyStore, text: string): string {
+  const request = decodeValue(text) as RowRequest
+  if ('id' in request) return encodeValue((store.get(ROWS + request.id) as Row | undefined)?.[0] ?? null)
+  const page = store.range({ from: request.from, to: prefixRange(ROWS).to, limit: PAGE_ENTRIES })
+  return encodeValue(page.map(([key, row]) => [key, (row as Row)[0]]))
+}
+
+export function windowReader(access: StateAccess, state: QueriedState): WindowReader<unknown, unknown> {
+  return {
+    async get(key, range = {}) {
+      checkOptions('A query of windows', range, ['from', 'to'])
+      const [fromMs, toMs] = [Math.ceil(Number(range.from ?? -Infinity)), Math.floor(Number(range.to ?? Infinity))]
+      if (Number.isNaN(fromMs) || Number.isNaN(toMs))
+        throw new TypeError('"from" and "to" must be Dates or numbers of ms')
+      const request: WindowQuery = { id: keyId(key), fromMs, toMs }
+      const windows = (await readKey(access, { state, key, request })) as Windowed<unknown>[]
+      return windows.map(({ start, end, value }) => ({ start, end, value: state.view(value, key) }))
+    },
+  }
+}
+
+export function serveWindows(store: ReadonlyStore, text: string, shape: WindowShape): string {
+  const read = {
+    tumbling: readFixedWindows,
+    hopping: readFixedWindows,
+    sliding: readSlidingWindows,
+    session: readSessions,
+  }
+  const windows = read[shape.kind](store, { ...(decodeValue(text) as WindowQuery), shape })
+  const found = windows.take(WINDOWS_PER_QUERY_MAX + 1).toArray()
+  if (found.length <= WINDOWS_PER_QUERY_MAX) return encodeValue(found)
+  throw new RangeError(`The query matches more than ${WINDOWS_PER_QUERY_MAX} windows: narrow it with "from" and "to"`)
+}
+
+async function readKey(
+  access: StateAccess,
+  query: { state: QueriedState; key: unknown; request: object },
+): Promise<unknown> {
+  const { store, keyFormat } = query.state
+  const partition = await partitionOfKey(query.key, { keyFormat, count: access.partitionCount(store) })
+  return decodeValue(await access.read(store, { partition, request: encodeValue(query.request) }))
+}

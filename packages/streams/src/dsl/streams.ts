@@ -1,0 +1,517 @@
+/**
+ * The typed API: streams, tables and groups. They refer to each other, so they share a file. They only carry types and documentation; the
+ * `plan-` files build the graph.
+ */
+import type { TypedTopic } from '@ottla/client'
+import { type Duration, positiveMs } from '../duration.ts'
+import type { StreamRecord } from '../operators/operator.ts'
+import type { ProcessOptions } from '../operators/process.ts'
+import { synchronous } from '../operators/stateless.ts'
+import type { View } from '../operators/tables.ts'
+import type { Windowed, WindowShape } from '../operators/windowed.ts'
+import type { Undecodable } from '../task/source-input.ts'
+import type { Queryable, StateAccess } from '../topology.ts'
+import { type Aggregated, type Aggregator, type Aggregators, count, reducer } from './aggregators.ts'
+import type { Flow } from './graph.ts'
+import { checkedFunction, checkedTopic, checkOptions } from './options.ts'
+import { type JoinPlan, joinStreams, joinStreamWithTable, joinTables } from './plan-joins.ts'
+import { branched, explicitlyRepartitioned, handled, merged, output, processed, rekeyed, sunk } from './plan-streams.ts'
+import { aggregated, type TableFlow, tabled, updatesOf, viewed, type WindowFlows, windowed } from './plan-tables.ts'
+import { type QueriedState, type TableReader, tableReader, type WindowReader, windowReader } from './queries.ts'
+import type { Windows } from './windows.ts'
+
+export interface HandlerOptions {
+  /**
+   * The number of asynchronous calls in flight for each partition, up to 10,000. Calls for one key never overlap, and results keep the
+   * order of the input. Default: 1.
+   */
+  readonly concurrency?: number
+}
+
+export interface TableOptions {
+  /**
+   * Makes the table versioned: a stream joins the value that was valid at the record's event time, within this history. An update that is
+   * older than the history is dropped as late. Default: the table has only the value with the highest offset.
+   */
+  readonly history?: Duration
+}
+
+export interface UpdateOptions {
+  /**
+   * Emits only the last update of each key or window in a commit. The last value is the same, but which others appear depends on timing.
+   * Default: false.
+   */
+  readonly coalesce?: boolean
+}
+
+/** What the function of a table or a join can know besides the values. */
+export interface Keyed<K> {
+  readonly key: K
+}
+
+export interface JoinOptions<K, Left, Right, Result> {
+  /** Computes the result. It must be synchronous. */
+  readonly combine: (left: Left, right: Right, row: Keyed<K>) => Result
+}
+
+export interface StreamJoinOptions<K, Left, Right, Result> extends JoinOptions<K, Left, Right, Result> {
+  /** How far the other stream's record may be from this stream's, inclusive: in both directions, or in each. */
+  readonly within: Duration | { readonly before: Duration; readonly after: Duration }
+  /** How far a record may be behind event time before it is late. It delays results without a partner, so it has no default. */
+  readonly grace: Duration
+}
+
+/** The key to look up in the other table. Null or undefined matches no row. */
+export interface JoinKey<Value, Context, Key> {
+  readonly on: (value: Value, record: Context) => Key | null | undefined
+}
+
+/** An unbounded sequence of records with keys of type `K` and values of type `V`. Handlers must not modify the values that they receive. */
+export class Stream<K, V> {
+  readonly #flow: Flow
+
+  /** @internal */
+  constructor(flow: Flow) {
+    this.#flow = flow
+  }
+
+  /** Keeps the records that the predicate accepts. A type guard narrows the value. The predicate may be asynchronous. */
+  filter<Narrow extends V>(accepts: (value: V, record: StreamRecord<K>) => value is Narrow): Stream<K, Narrow>
+  filter(
+    accepts: (value: V, record: StreamRecord<K>) => boolean | PromiseLike<boolean>,
+    options?: HandlerOptions,
+  ): Stream<K, V>
+  filter(handler: unknown, options?: HandlerOptions): Stream<K, V> {
+    return new Stream(handled(this.#flow, { label: 'filter', handler, options }))
+  }
+
+  /** Replaces each value, and keeps its key. The function may be asynchronous. Null is written as a tombstone. */
+  map<R>(handler: (value: V, record: StreamRecord<K>) => R, options?: HandlerOptions): Stream<K, Awaited<R>> {
+    return new Stream(handled(this.#flow, { label: 'map', handler, options }))
+  }
+
+  /** Replaces each value by any number of values with the same key. The function may be asynchronous. */
+  flatMap<R>(
+    handler: (value: V, record: StreamRecord<K>) => Iterable<R> | PromiseLike<Iterable<R>>,
+    options?: HandlerOptions,
+  ): Stream<K, R> {
+    return new Stream(handled(this.#flow, { label: 'flatMap', handler, options }))
+  }
+
+  /** Calls a function for its effect, and passes the record on. The call is repeated after a failure, so it happens at least once. */
+  forEach(handler: (value: V, record: StreamRecord<K>) => unknown, options?: HandlerOptions): Stream<K, V> {
+    return new Stream(handled(this.#flow, { label: 'forEach', handler, options }))
+  }
+
+  /** Replaces the key. The next operator with state repartitions the stream. Keys may be strings, numbers, or objects and arrays of them. */
+  keyBy<Key>(keyOf: (value: V, record: StreamRecord<K>) => Key): Stream<Key extends undefined ? null : Key, V> {
+    return new Stream(rekeyed(this.#flow, keyOf, 'keyBy()'))
+  }
+
+  /** Splits the stream. Each record goes to the first branch that accepts it, or else to `rest`. */
+  branch<Name extends string>(
+    predicates: Readonly<Record<Name, (value: V, record: StreamRecord<K>) => boolean>>,
+  ): Record<Name | 'rest', Stream<K, V>> {
+    const branches = branched(this.#flow, predicates).map(([name, flow]) => [name, new Stream(flow)])
+    return Object.fromEntries(branches)
+  }
+
+  /** The records of both streams. Those of different topics are interleaved by event time. */
+  merge<Key, Value>(other: Stream<Key, Value>): Stream<K | Key, V | Value> {
+    return new Stream(merged([this.#flow, other.#flow]))
+  }
+
+  /**
+   * Moves each record to the partition of its key now. It is needed only before a join or merge of topics with different partition counts
+   * or partitioners, or to repartition once for several operators.
+   */
+  repartition(name: string): Stream<K, V> {
+    return new Stream(explicitlyRepartitioned(this.#flow, name))
+  }
+
+  /** Groups by a new key, for an aggregation. Records whose key is null or undefined are skipped. */
+  groupBy<Key>(keyOf: (value: V, record: StreamRecord<K>) => Key): GroupedStream<NonNullable<Key>, V> {
+    return new GroupedStream(rekeyed(this.#flow, keyOf, 'groupBy()'))
+  }
+
+  /** Groups by the current key, for an aggregation. Records without a key are skipped. */
+  groupByKey(): GroupedStream<NonNullable<K>, V> {
+    return new GroupedStream(this.#flow)
+  }
+
+  /** The latest value of each key. A null value deletes the key. */
+  toTable(name: string, options: TableOptions = {}): Table<NonNullable<K>, NonNullable<V>> {
+    checkOptions('toTable()', options, ['history'])
+    return new Table(tabled(this.#flow, name, historyMsOf(options)))
+  }
+
+  /**
+   * Joins each record with the row of a table that has its key, or the key that `on` returns, which then becomes the record's key. Or joins
+   * it with each record of another stream that has the same key and is close in time. Records without a partner are dropped.
+   */
+  join<Key, Right, R>(
+    name: string,
+    table: Table<Key, Right>,
+    options: JoinKey<V, StreamRecord<K>, NoInfer<Key>> & JoinOptions<Key, V, Right, R>,
+  ): Stream<Key, R>
+  join<Right, R>(
+    name: string,
+    table: Table<NonNullable<K>, Right>,
+    options: JoinOptions<NonNullable<K>, V, Right, R>,
+  ): Stream<NonNullable<K>, R>
+  join<Right, R>(
+    name: string,
+    stream: Stream<K | null, Right>,
+    options: StreamJoinOptions<NonNullable<K>, V, Right, R>,
+  ): JoinedStream<NonNullable<K>, R, V | Right>
+  join(name: string, other: object, options: JoinPlan['options']): unknown {
+    return this.#join(other, { name, kind: 'inner', options })
+  }
+
+  /** Like `join`, but a record without a partner is combined with null: at once for a table, and for a stream when no partner can come. */
+  leftJoin<Key, Right, R>(
+    name: string,
+    table: Table<Key, Right>,
+    options: JoinKey<V, StreamRecord<K>, NoInfer<Key>> & JoinOptions<Key | null, V, Right | null, R>,
+  ): Stream<Key | null, R>
+  leftJoin<Right, R>(
+    name: string,
+    table: Table<NonNullable<K>, Right>,
+    options: JoinOptions<K, V, Right | null, R>,
+  ): Stream<K, R>
+  leftJoin<Right, R>(
+    name: string,
+    stream: Stream<K | null, Right>,
+    options: StreamJoinOptions<K, V, Right | null, R>,
+  ): JoinedStream<K, R, V | Right>
+  leftJoin(name: string, other: object, options: JoinPlan['options']): unknown {
+    return this.#join(other, { name, kind: 'left', options })
+  }
+
+  /** Like `leftJoin` with a stream, for the records of both streams. */
+  outerJoin<Right, R>(
+    name: string,
+    stream: Stream<K | null, Right>,
+    options: StreamJoinOptions<K | null, V | null, Right | null, R>,
+  ): JoinedStream<K | null, R, V | Right>
+  outerJoin(name: string, other: object, options: JoinPlan['options']): unknown {
+    return this.#join(other, { name, kind: 'outer', options })
+  }
+
+  /** Runs handlers that have one stored value and event-time timers for each key. Records without a key are skipped. */
+  process<S = unknown, Out = V>(
+    name: string,
+    handlers: ProcessOptions<NonNullable<K>, V, S, Out>,
+  ): ProcessedStream<NonNullable<K>, Out, S> {
+    return new ProcessedStream(
+      ...processed(this.#flow, name, handlers as ProcessOptions<unknown, unknown, unknown, unknown>),
+    )
+  }
+
+  /** Writes the records to a topic, with their event time as the timestamp, partitioned by the murmur2 hash of the key. */
+  to<VIn, VOut, KIn, KOut>(
+    this: Stream<NoInfer<KIn> | null, NoInfer<VIn> | null>,
+    topic: TypedTopic<VIn, VOut, KIn, KOut>,
+  ): void {
+    sunk(this.#flow, checkedTopic(topic, 'to()'))
+  }
+
+  #join(other: object, plan: JoinPlan): unknown {
+    if (other instanceof Stream) return new JoinedStream(joinStreams(this.#flow, other.#flow, plan))
+    if (other instanceof Table) return new Stream(joinStreamWithTable(this.#flow, other.flow, plan))
+    throw new TypeError('The arguments of a join are its name, a stream or table, and its options')
+  }
+}
+
+/** The stream of an input topic. */
+export class SourceStream<K, V> extends Stream<K, V> {
+  readonly #undecodable: Flow
+
+  /** @internal */
+  constructor(flow: Flow) {
+    super(flow)
+    this.#undecodable = undecodableOf(flow)
+  }
+
+  /** The records whose key, value or event time cannot be read, with their raw keys. Unless it is consumed, such a record is an error. */
+  undecodable(): Stream<Buffer | null, Undecodable> {
+    return new Stream(this.#undecodable)
+  }
+}
+
+/** The results of a join of two streams. */
+export class JoinedStream<K, V, Late> extends Stream<K, V> {
+  readonly #late: Flow
+
+  /** @internal */
+  constructor(flow: Flow) {
+    super(flow)
+    this.#late = output(flow, 1)
+  }
+
+  /** The records of both streams that came after the grace period, and were not joined. */
+  late(): Stream<K, Late> {
+    return new Stream(this.#late)
+  }
+}
+
+/** What the handlers of `process` emit. A query reads their state. */
+export class ProcessedStream<K, V, S> extends Stream<K, V> implements Queryable<TableReader<K, S>> {
+  readonly #state: QueriedState
+
+  /** @internal */
+  constructor(flow: Flow, state: QueriedState) {
+    super(flow)
+    this.#state = state
+  }
+
+  /** Use `query` of the running application or of the test driver. */
+  readerOn(access: StateAccess): TableReader<K, S> {
+    return tableReader(access, this.#state) as TableReader<K, S>
+  }
+}
+
+/** The latest value of each key. The functions of its operators are synchronous, and depend only on their arguments. */
+export class Table<K, V> implements Queryable<TableReader<K, V>> {
+  /** @internal */
+  readonly flow: TableFlow
+
+  /** @internal */
+  constructor(flow: TableFlow) {
+    this.flow = flow
+  }
+
+  /** The rows that the predicate accepts. A row that it no longer accepts is deleted. */
+  filter<Narrow extends V>(accepts: (value: V, row: Keyed<K>) => value is Narrow): Table<K, Narrow>
+  filter(accepts: (value: V, row: Keyed<K>) => boolean): Table<K, V>
+  filter(accepts: unknown): Table<K, V> {
+    return new Table(viewed(this.flow, 'filter', accepts))
+  }
+
+  /** Replaces each value. Null deletes the row. */
+  map<R>(handler: (value: V, row: Keyed<K>) => R): Table<K, NonNullable<R>> {
+    return new Table(viewed(this.flow, 'map', handler))
+  }
+
+  /** Groups the rows for an aggregation, which subtracts a row's old value and adds its new one. A null or undefined key is no group. */
+  groupBy<Key>(keyOf: (value: V, row: Keyed<K>) => Key): GroupedTable<NonNullable<Key>, V> {
+    const select = checkedFunction(keyOf, 'The key function of groupBy()')
+    return new GroupedTable(this.flow, (value, key) => synchronous(select(value, { key }), 'groupBy()') ?? null)
+  }
+
+  /** Joins each row with the other table's row that has the same key, or the foreign key that `on` returns. The result keeps this key. */
+  join<Key, Right, R>(
+    name: string,
+    table: Table<Key, Right>,
+    options: JoinKey<V, Keyed<K>, NoInfer<Key>> & JoinOptions<K, V, Right, R>,
+  ): Table<K, NonNullable<R>>
+  join<Right, R>(name: string, table: Table<K, Right>, options: JoinOptions<K, V, Right, R>): Table<K, NonNullable<R>>
+  join(name: string, table: object, options: JoinPlan['options']): unknown {
+    return this.#join(table, { name, kind: 'inner', options })
+  }
+
+  /** Like `join`, but a row without a partner is combined with null. */
+  leftJoin<Key, Right, R>(
+    name: string,
+    table: Table<Key, Right>,
+    options: JoinKey<V, Keyed<K>, NoInfer<Key>> & JoinOptions<K, V, Right | null, R>,
+  ): Table<K, NonNullable<R>>
+  leftJoin<Right, R>(
+    name: string,
+    table: Table<K, Right>,
+    options: JoinOptions<K, V, Right | null, R>,
+  ): Table<K, NonNullable<R>>
+  leftJoin(name: string, table: object, options: JoinPlan['options']): unknown {
+    return this.#join(table, { name, kind: 'left', options })
+  }
+
+  /** Has a row for each key of either table. */
+  outerJoin<Right, R>(
+    name: string,
+    table: Table<K, Right>,
+    options: JoinOptions<K, V | null, Right | null, R>,
+  ): Table<K, NonNullable<R>>
+  outerJoin(name: string, table: object, options: JoinPlan['options']): unknown {
+    return this.#join(table, { name, kind: 'outer', options })
+  }
+
+  /** The changes of the table. A null value is a deletion. */
+  updates(options: UpdateOptions = {}): Stream<K, V | null> {
+    return new Stream(updatesOf(this.flow, options, 'rows'))
+  }
+
+  /** Use `query` of the running application or of the test driver. */
+  readerOn(access: StateAccess): TableReader<K, V> {
+    const { store, view, partitioning } = this.flow
+    return tableReader(access, { store, view, keyFormat: partitioning.keyFormat }) as TableReader<K, V>
+  }
+
+  #join(other: object, plan: JoinPlan): unknown {
+    if (other instanceof Table) return new Table(joinTables(this.flow, other.flow, plan))
+    throw new TypeError('A table joins only another table: to join a stream, call join() of the stream')
+  }
+}
+
+/** The table of an input topic. */
+export class SourceTable<K, V> extends Table<K, V> {
+  readonly #undecodable: Flow
+
+  /** @internal */
+  constructor(source: Flow, name: string, options: TableOptions) {
+    super(tabled(source, name, historyMsOf(options)))
+    this.#undecodable = undecodableOf(source)
+  }
+
+  /** The records whose key, value or event time cannot be read, with their raw keys. Unless it is consumed, such a record is an error. */
+  undecodable(): Stream<Buffer | null, Undecodable> {
+    return new Stream(this.#undecodable)
+  }
+}
+
+/** The result of an aggregation without windows: a table whose rows are never deleted. */
+export class AggregateTable<K, V> extends Table<K, V> {
+  /** The new result after each change. */
+  override updates(options: UpdateOptions = {}): Stream<K, V> {
+    return super.updates(options) as Stream<K, V>
+  }
+}
+
+/** A stream that is grouped by key. */
+export class GroupedStream<K, V> {
+  readonly #flow: Flow
+
+  /** @internal */
+  constructor(flow: Flow) {
+    this.#flow = flow
+  }
+
+  /** Aggregates each key by windows of event time. */
+  window<Kind extends WindowShape['kind']>(
+    windows: Windows<Kind>,
+  ): WindowedStream<K, V, Kind extends 'session' ? null : never> {
+    if (typeof windows?.sizeMs !== 'number')
+      throw new TypeError('window() needs tumbling(), hopping(), sliding() or session()')
+    return new WindowedStream(this.#flow, windows)
+  }
+
+  /** Aggregates all records of each key, with one aggregator or with one for each field of the result. */
+  aggregate<A, R = A>(name: string, aggregator: Aggregator<V, A, R>): AggregateTable<K, R>
+  aggregate<Fields extends Aggregators<V>>(
+    name: string,
+    fields: Fields & Aggregators<V>,
+  ): AggregateTable<K, Aggregated<Fields>>
+  aggregate(name: string, aggregator: unknown): unknown {
+    return new AggregateTable(aggregated(this.#flow, { name, aggregator, groupOf: null }))
+  }
+
+  /** The number of records of each key. */
+  count(name: string): AggregateTable<K, number> {
+    return this.aggregate(name, count())
+  }
+
+  /** Combines the values of each key into one of the same type. */
+  reduce(name: string, reduce: (earlier: V, later: V) => V): AggregateTable<K, V> {
+    return this.aggregate(name, reducerOf(name, reduce))
+  }
+}
+
+/** A table whose rows are grouped by a new key. A group that becomes empty stays, with the result of no values. */
+export class GroupedTable<K, V> {
+  readonly #flow: Flow
+  readonly #groupOf: View
+
+  /** @internal */
+  constructor(flow: Flow, groupOf: View) {
+    this.#flow = flow
+    this.#groupOf = groupOf
+  }
+
+  /** Aggregates the current rows of each group. The aggregators need `subtract`. */
+  aggregate<A, R = A>(name: string, aggregator: Aggregator<V, A, R>): AggregateTable<K, R>
+  aggregate<Fields extends Aggregators<V>>(
+    name: string,
+    fields: Fields & Aggregators<V>,
+  ): AggregateTable<K, Aggregated<Fields>>
+  aggregate(name: string, aggregator: unknown): unknown {
+    return new AggregateTable(aggregated(this.#flow, { name, aggregator, groupOf: this.#groupOf }))
+  }
+
+  /** The number of rows in each group. */
+  count(name: string): AggregateTable<K, number> {
+    return this.aggregate(name, count())
+  }
+}
+
+/** A stream that is grouped by key and window. `Retracted` is null for sessions, whose updates can delete a window. */
+export class WindowedStream<K, V, Retracted = never> {
+  readonly #flow: Flow
+  readonly #shape: WindowShape
+
+  /** @internal */
+  constructor(flow: Flow, shape: WindowShape) {
+    this.#flow = flow
+    this.#shape = shape
+  }
+
+  /** Aggregates the records of each window, with one aggregator or with one for each field of the result. Sessions need `merge`. */
+  aggregate<A, R = A>(name: string, aggregator: Aggregator<V, A, R>): WindowedTable<K, R, V, Retracted>
+  aggregate<Fields extends Aggregators<V>>(
+    name: string,
+    fields: Fields & Aggregators<V>,
+  ): WindowedTable<K, Aggregated<Fields>, V, Retracted>
+  aggregate(name: string, aggregator: unknown): unknown {
+    return new WindowedTable(windowed(this.#flow, { name, aggregator, shape: this.#shape }))
+  }
+
+  /** The number of records in each window. */
+  count(name: string): WindowedTable<K, number, V, Retracted> {
+    return this.aggregate(name, count())
+  }
+
+  /** Combines the values of each window into one of the same type. */
+  reduce(name: string, reduce: (earlier: V, later: V) => V): WindowedTable<K, V, V, Retracted> {
+    return this.aggregate(name, reducerOf(name, reduce))
+  }
+}
+
+/** The results `R` of an aggregation of values `V` by key and window. */
+export class WindowedTable<K, R, V, Retracted = never> implements Queryable<WindowReader<K, R>> {
+  readonly #flows: WindowFlows
+
+  /** @internal */
+  constructor(flows: WindowFlows) {
+    this.#flows = flows
+  }
+
+  /** One result for each window, when it closes. Its timestamp is the last instant of the window. */
+  final(): Stream<K, Windowed<R>> {
+    return new Stream(this.#flows.final)
+  }
+
+  /** The new result after each change. When a session grows or merges, its earlier bounds first appear with the value null. */
+  updates(options: UpdateOptions = {}): Stream<K, Windowed<R | Retracted>> {
+    return new Stream(updatesOf(this.#flows.updates, options, 'windows'))
+  }
+
+  /** The records that came after one of their windows had closed. They still count in their windows that were open. */
+  late(): Stream<K, V> {
+    return new Stream(this.#flows.late)
+  }
+
+  /** Use `query` of the running application or of the test driver. */
+  readerOn(access: StateAccess): WindowReader<K, R> {
+    return windowReader(access, this.#flows.state) as WindowReader<K, R>
+  }
+}
+
+function historyMsOf({ history }: TableOptions): number | null {
+  return history === undefined ? null : positiveMs(history, 'The history of a table')
+}
+
+function undecodableOf(source: Flow): Flow {
+  return { ...output(source, 1), partitioning: null }
+}
+
+function reducerOf<V>(name: string, reduce: (earlier: V, later: V) => V): Aggregator<V, unknown[], V> {
+  return reducer(checkedFunction(reduce, `The function of "${name}"`)) as Aggregator<V, unknown[], V>
+}

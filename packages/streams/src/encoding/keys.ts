@@ -1,0 +1,88 @@
+/**
+ * The parts of store keys. A key starts with one letter that names a section of the store, followed by these parts:
+ *
+ *     key id   a string of printable ASCII as it is; any other key as U+0001 and the UTF-8 bytes of its canonical text
+ *     END      U+0000, after a key id that is not the last part; no key id contains it
+ *     time     7 bytes, big-endian: ms since the Unix epoch plus 2^52, so that negative times sort first
+ *
+ * A key id depends on the decoded key only, so equal keys of topics with different formats have the same id.
+ */
+import type { ReadonlyStore, StoreKey } from '../topology.ts'
+import { decodeValue, encodeValue, isPlainObject } from './values.ts'
+
+export const END = '\x00'
+export const TIME_LENGTH = 7
+/** The end of the year 9999. Timestamps in microseconds or nanoseconds exceed it. */
+export const TIME_MS_MAX = 253_402_300_799_999
+
+const ENCODED = '\x01'
+const PRINTABLE = /^[ -~]*$/
+const TIME_BIAS = 2 ** 52
+const WORD = 2 ** 32
+/** The number of entries that one range read returns, and that an operator expires before other work gets a turn. */
+export const PAGE_ENTRIES = 1000
+
+export function keyId(key: unknown): string {
+  if (typeof key === 'string' && PRINTABLE.test(key)) return key
+  if (Number.isFinite(key)) return ENCODED + key
+  return ENCODED + Buffer.from(canonicalText(key)).toString('latin1')
+}
+
+export function keyOf(id: string): unknown {
+  return id.startsWith(ENCODED) ? decodeValue(Buffer.from(id.slice(1), 'latin1').toString()) : id
+}
+
+/** Equal keys have equal texts, whatever the order of their properties. */
+export function canonicalText(key: unknown): string {
+  return encodeValue(sorted(key))
+}
+
+/** Infinite times are clamped, so they can be the bounds of a range. */
+export function timeKey(timeMs: number): string {
+  const biased = Math.min(Math.max(timeMs, -TIME_BIAS), TIME_BIAS - 1) + TIME_BIAS
+  const high = Math.floor(biased / WORD)
+  const low = biased - high * WORD
+  const byte = 0xff
+  return String.fromCharCode(
+    high >>> 16,
+    (high >>> 8) & byte,
+    high & byte,
+    low >>> 24,
+    (low >>> 16) & byte,
+    (low >>> 8) & byte,
+    low & byte,
+  )
+}
+
+export function timeAt(key: StoreKey, index: number): number {
+  let biased = 0
+  for (let at = index; at < index + TIME_LENGTH; at++) biased = biased * 256 + key.charCodeAt(at)
+  return biased - TIME_BIAS
+}
+
+/** The range of all keys with a prefix that ends in a section letter or in `END`. */
+export function prefixRange(prefix: string): { from: StoreKey; to: StoreKey } {
+  return { from: prefix, to: prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1) }
+}
+
+/** The lowest key that is greater than `key`. */
+export function keyAfter(key: StoreKey): StoreKey {
+  return key + END
+}
+
+/** Iterates over a range of any size, one page at a time. */
+export function* scan(store: ReadonlyStore, range: { from: StoreKey; to: StoreKey }): Generator<[StoreKey, unknown]> {
+  for (let { from } = range; ; ) {
+    const page = store.range({ from, to: range.to, limit: PAGE_ENTRIES })
+    yield* page
+    if (page.length < PAGE_ENTRIES) return
+    from = keyAfter(page.at(-1)![0])
+  }
+}
+
+function sorted(key: unknown): unknown {
+  if (Array.isArray(key)) return key.map(sorted)
+  if (!isPlainObject(key)) return key
+  const names = Object.keys(key).sort()
+  return Object.fromEntries(names.map((name) => [name, sorted(key[name])]))
+}

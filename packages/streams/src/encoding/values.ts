@@ -1,0 +1,108 @@
+/**
+ * The encoding of values in stores and repartition topics: JSON, extended so that a restored value equals the cached one.
+ *
+ * A value that JSON would change is written as `{"$":[tag, content]}`:
+ *
+ *     tag        content
+ *     number     "NaN", "Infinity" or "-Infinity"
+ *     bigint     decimal text
+ *     undefined  none; a property whose value is undefined is omitted instead
+ *     date       ms since the Unix epoch
+ *     bytes      base64; decoded as a Buffer
+ *     map, set   an array of entries or members
+ *     object     the entries of an object that has a property named "$"
+ *
+ * Instances of other classes are rejected, because they would lose their methods at the next restart.
+ */
+
+const TAG = '$'
+const TAG_START = '{"$":'
+/** A deeper value is probably circular. */
+const DEPTH_MAX = 500
+
+type Fields = Record<string, unknown>
+
+/** Throws TypeError for a value that cannot be restored. */
+export function encodeValue(value: unknown): string {
+  return JSON.stringify(isJson(value, 0) ? value : tagged(value, 0))
+}
+
+/** Also decodes a JSON array whose elements were encoded separately. */
+export function decodeValue(text: string): unknown {
+  const value: unknown = JSON.parse(text)
+  return text.includes(TAG_START) ? untagged(value) : value
+}
+
+/** A deep copy of arrays, plain objects, maps and sets. Everything else is shared. */
+export function copyValue(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return value.map(copyValue)
+  if (value instanceof Map) return new Map(Array.from(value, ([key, one]) => [key, copyValue(one)]))
+  if (value instanceof Set) return new Set(value)
+  if (!isPlainObject(value)) return value
+  const copy = { ...value }
+  for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyValue(copy[name])
+  return copy
+}
+
+export function isPlainObject(value: unknown): value is Fields {
+  if (typeof value !== 'object' || value === null) return false
+  const prototype: unknown = Object.getPrototypeOf(value)
+  // The last test accepts the objects of another realm, such as a Jest sandbox.
+  return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null
+}
+
+function isJson(value: unknown, depth: number): boolean {
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return true
+  if (typeof value === 'number') return Number.isFinite(value)
+  if (depth > DEPTH_MAX) return false
+  if (Array.isArray(value)) {
+    for (const one of value) if (!isJson(one, depth + 1)) return false
+    return true
+  }
+  if (!isPlainObject(value)) return false
+  for (const name in value) if (name === TAG || !isJson(value[name], depth + 1)) return false
+  return true
+}
+
+function tagged(value: unknown, depth: number): unknown {
+  if (depth > DEPTH_MAX) throw new TypeError(`A value is circular, or nested more than ${DEPTH_MAX} levels deep`)
+  const inner = (one: unknown): unknown => tagged(one, depth + 1)
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return value
+  if (typeof value === 'number') return Number.isFinite(value) ? value : { [TAG]: ['number', String(value)] }
+  if (typeof value === 'bigint') return { [TAG]: ['bigint', String(value)] }
+  if (value === undefined) return { [TAG]: ['undefined'] }
+  if (Array.isArray(value)) return Array.from(value, inner)
+  if (value instanceof Date) return { [TAG]: ['date', inner(value.getTime())] }
+  if (value instanceof Uint8Array) return { [TAG]: ['bytes', Buffer.from(value).toString('base64')] }
+  if (value instanceof Map) return { [TAG]: ['map', Array.from(value, inner)] }
+  if (value instanceof Set) return { [TAG]: ['set', Array.from(value, inner)] }
+  if (!isPlainObject(value)) throw unsupported(value)
+  const entries = Object.entries(value).flatMap(([name, one]) => (one === undefined ? [] : [[name, inner(one)]]))
+  return Object.hasOwn(value, TAG) ? { [TAG]: ['object', entries] } : Object.fromEntries(entries)
+}
+
+function unsupported(value: unknown): TypeError {
+  const what = typeof value === 'object' ? `An instance of ${value?.constructor?.name}` : `A ${typeof value}`
+  return new TypeError(`${what} cannot be stored: use plain objects, arrays, primitives, Date, Buffer, Map or Set`)
+}
+
+function untagged(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return value.map(untagged)
+  const fields = value as Fields
+  if (!Object.hasOwn(fields, TAG)) {
+    for (const name in fields) fields[name] = untagged(fields[name])
+    return fields
+  }
+  const [tag, content] = untagged(fields[TAG]) as [string, never]
+  if (tag === 'number') return Number(content)
+  if (tag === 'bigint') return BigInt(content)
+  if (tag === 'undefined') return undefined
+  if (tag === 'date') return new Date(content)
+  if (tag === 'bytes') return Buffer.from(content, 'base64')
+  if (tag === 'map') return new Map(content)
+  if (tag === 'set') return new Set(content)
+  if (tag === 'object') return Object.fromEntries(content)
+  throw new TypeError(`A stored value has the unknown tag "${tag}": a newer version of Ottla may have written it`)
+}

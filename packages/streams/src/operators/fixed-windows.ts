@@ -1,0 +1,97 @@
+/**
+ * Aggregates over tumbling and hopping windows, which are [start, end) and counted from the Unix epoch. A window closes when event time
+ * reaches its end plus the grace period.
+ *
+ *     key                       value
+ *     "v" time(start) key id    WindowEntry
+ *     "c"                       the cursor: windows with lower keys have emitted their final result
+ */
+import { keyAfter, keyId, keyOf, PAGE_ENTRIES, TIME_LENGTH, timeAt, timeKey } from '../encoding/keys.ts'
+import type { ReadonlyStore, StoreKey } from '../topology.ts'
+import type { Item } from './operator.ts'
+import { type WindowEntry, type Windowed, WindowOperator, type WindowQuery, type WindowShape } from './windowed.ts'
+
+const WINDOWS = 'v'
+const CURSOR_KEY = 'c'
+
+export class FixedWindows extends WindowOperator {
+  #cursor = (this.store.get(CURSOR_KEY) as StoreKey | undefined) ?? WINDOWS
+  /** No window closes before this time, so the store need not be read. */
+  #nextCloseMs = -Infinity
+
+  push(item: Item): void {
+    if (item.key === null) return this.scope.skip(this.name)
+    const { sizeMs, advanceMs, graceMs } = this.shape
+    const { timestampMs } = item
+    const id = keyId(item.key)
+    const closedStartMs = this.timeFor(item) - graceMs - sizeMs
+    const firstStartMs = Math.max(0, (Math.floor((timestampMs - sizeMs) / advanceMs) + 1) * advanceMs)
+    if (firstStartMs <= closedStartMs) this.emitLate(item)
+    for (let start = firstStartMs; start <= timestampMs; start += advanceMs) {
+      if (start > closedStartMs) this.#add(item, id, start)
+    }
+  }
+
+  #add(item: Item, id: string, start: number): void {
+    const key = WINDOWS + timeKey(start) + id
+    const entry = (this.store.get(key) as WindowEntry | undefined) ?? [this.fold.start(), item.timestampMs]
+    entry[0] = this.fold.add(entry[0], item.value)
+    if (item.timestampMs > entry[1]) entry[1] = item.timestampMs
+    this.store.put(key, entry)
+    if (!this.wantsUpdates) return
+    this.emitUpdate(item.key, { start, end: start + this.shape.sizeMs, value: this.fold.result(entry[0]) }, entry[1])
+  }
+
+  protected expire(timeMs: number): boolean {
+    if (timeMs < this.#nextCloseMs || timeMs === -Infinity) return true
+    const { sizeMs, advanceMs, graceMs } = this.shape
+    if (!this.#close(timeMs - graceMs - sizeMs) || !this.#purge()) return false
+    const closedStartMs = Math.floor((this.watermarkMs - graceMs - sizeMs) / advanceMs) * advanceMs
+    this.#nextCloseMs = closedStartMs + advanceMs + sizeMs + graceMs
+    return true
+  }
+
+  #close(lastStartMs: number): boolean {
+    const { sizeMs, graceMs, retentionMs } = this.shape
+    const page = this.store.range({ from: this.#cursor, to: WINDOWS + timeKey(lastStartMs + 1), limit: PAGE_ENTRIES })
+    if (page.length === 0) return true
+    for (const [key, entry] of page) {
+      const start = timeAt(key, 1)
+      const window = { start, end: start + sizeMs, value: this.fold.result((entry as WindowEntry)[0]) }
+      this.reach(window.end + graceMs)
+      if (retentionMs === 0) this.store.delete(key)
+      this.emitFinal(keyOf(key.slice(1 + TIME_LENGTH)), window, window.end - 1)
+    }
+    this.#cursor = keyAfter(page.at(-1)![0])
+    this.store.put(CURSOR_KEY, this.#cursor)
+    return page.length < PAGE_ENTRIES
+  }
+
+  /** Also runs without retention, because an earlier version of the application may have had one. */
+  #purge(): boolean {
+    const { sizeMs, graceMs, retentionMs } = this.shape
+    const to = WINDOWS + timeKey(this.watermarkMs - graceMs - sizeMs - retentionMs + 1)
+    const page = this.store.range({ from: WINDOWS, to, limit: PAGE_ENTRIES })
+    for (const [key] of page) this.store.delete(key)
+    return page.length < PAGE_ENTRIES
+  }
+
+  protected hasPendingResults(): boolean {
+    return this.store.range({ from: this.#cursor, to: WINDOWS + timeKey(Infinity), limit: 1 }).length > 0
+  }
+}
+
+/** Skips from one stored window start to the next, so the cost does not depend on the number of keys. */
+export function* readFixedWindows(
+  store: ReadonlyStore,
+  { id, fromMs, toMs, shape }: WindowQuery & { shape: WindowShape },
+): Generator<Windowed<unknown>> {
+  const to = WINDOWS + timeKey(toMs + 1)
+  for (let start = fromMs; ; start++) {
+    const [first] = store.range({ from: WINDOWS + timeKey(start), to, limit: 1 })
+    if (first === undefined) return
+    start = timeAt(first[0], 1)
+    const entry = store.get(WINDOWS + timeKey(start) + id) as WindowEntry | undefined
+    if (entry !== undefined) yield { start, end: start + shape.sizeMs, value: entry[0] }
+  }
+}

@@ -1,0 +1,139 @@
+/** What the operators of a task share: the records that flow between them, event time, and the task's scope. */
+import type { RecordHeader } from '@ottla/protocol/records'
+import type { Store, TaskContext } from '../topology.ts'
+
+/** What a handler can know about a record besides its value. */
+export interface StreamRecord<K> {
+  readonly key: K
+  /** The event time, in ms since the Unix epoch. */
+  readonly timestampMs: number
+  /** The headers of the input record. The results of aggregations, timers and joins of two streams or tables have none. */
+  readonly headers: readonly RecordHeader[]
+  /** Aborts when the task is closed, for example at a rebalance. Pass it to calls that can be cancelled. */
+  readonly signal: AbortSignal
+}
+
+/** A record between two operators. It is immutable. In the changes of a table, a null value is a tombstone. */
+export interface Item extends StreamRecord<unknown> {
+  readonly value: unknown
+  /** The event time of the record's source partition when the record was read. Lateness is judged by it. */
+  readonly watermarkMs: number
+}
+
+export interface Receiver {
+  push(item: Item): void
+  /**
+   * Reports event time. Infinity is the end of a bounded run. An idle input does not hold back the inputs that it is merged with. The time
+   * can decrease when an idle input becomes active, so an operator that acts on time keeps its own maximum.
+   */
+  advance(watermarkMs: number, isIdle: boolean): void
+}
+
+export const NO_HEADERS: readonly RecordHeader[] = []
+
+/** An output that has no consumer. */
+export const NOWHERE: Receiver = { push() {}, advance() {} }
+
+/** Every item is created with the same fields in the same order, which keeps property access monomorphic. */
+export function changed(item: Item, key: unknown, value: unknown): Item {
+  const { timestampMs, watermarkMs, headers, signal } = item
+  return { key, value, timestampMs, watermarkMs, headers, signal }
+}
+
+/** An operator that acts on each record and passes event time on. */
+export function relay(next: Receiver, push: (item: Item) => void): Receiver {
+  return { push, advance: (watermarkMs, isIdle) => next.advance(watermarkMs, isIdle) }
+}
+
+export function fanOut(receivers: readonly Receiver[]): Receiver {
+  if (receivers.length <= 1) return receivers[0] ?? NOWHERE
+  return {
+    push(item) {
+      for (const receiver of receivers) receiver.push(item)
+    },
+    advance(watermarkMs, isIdle) {
+      for (const receiver of receivers) receiver.advance(watermarkMs, isIdle)
+    },
+  }
+}
+
+export interface InputTime {
+  watermarkMs: number
+  isIdle: boolean
+}
+
+/** The minimum of the active inputs; without any, the maximum of the idle ones; and Infinity when all have ended. */
+export function combinedTime(inputs: readonly InputTime[]): InputTime {
+  let activeMs = Infinity
+  let idleMs: number | null = null
+  for (const { watermarkMs, isIdle } of inputs) {
+    if (isIdle) idleMs = Math.max(idleMs ?? -Infinity, watermarkMs)
+    else activeMs = Math.min(activeMs, watermarkMs)
+  }
+  if (activeMs === Infinity && idleMs !== null) return { watermarkMs: idleMs, isIdle: true }
+  return { watermarkMs: activeMs, isIdle: false }
+}
+
+/** Returns one receiver for each of `pushes`, and reports their combined time to `next`. */
+export function mergeInputs(next: Pick<Receiver, 'advance'>, pushes: readonly ((item: Item) => void)[]): Receiver[] {
+  const times = pushes.map(() => ({ watermarkMs: -Infinity, isIdle: false }))
+  return times.map((time, index) => ({
+    push: pushes[index]!,
+    advance(watermarkMs, isIdle) {
+      time.watermarkMs = watermarkMs
+      time.isIdle = isIdle
+      const combined = combinedTime(times)
+      next.advance(combined.watermarkMs, combined.isIdle)
+    },
+  }))
+}
+
+export function isPromise(value: unknown): value is PromiseLike<unknown> {
+  return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function'
+}
+
+/** The services of a task for its operators. */
+export class Scope {
+  readonly context: TaskContext
+  /** Operators with sliced work, which continues before the next input record. */
+  readonly deferred = new Set<{ resume(): void }>()
+  /** Operators with asynchronous calls in flight. */
+  readonly busy = new Set<{ readonly isFull: boolean }>()
+  /** What operators do before a commit, with the last operator first, because operators are created in that order. */
+  readonly drains: (() => void | Promise<void>)[] = []
+  #failure: { readonly error: unknown } | null = null
+
+  constructor(context: TaskContext) {
+    this.context = context
+  }
+
+  store(name: string): Store {
+    return this.context.stores.get(name)!
+  }
+
+  /** A record that an operator has computed. It is never late, because the operator holds back its output watermark. */
+  result(key: unknown, value: unknown, timestampMs: number): Item {
+    return { key, value, timestampMs, watermarkMs: timestampMs, headers: NO_HEADERS, signal: this.context.signal }
+  }
+
+  /** Counts a record that an operator cannot use, such as one without a key. */
+  skip(source: string): void {
+    this.context.report({ type: 'skipped', source })
+  }
+
+  get isStopped(): boolean {
+    return this.#failure !== null || this.context.signal.aborted
+  }
+
+  /** Records the failure of asynchronous work, which `check` then throws. */
+  fail(error: unknown): void {
+    if (this.isStopped) return
+    this.#failure = { error }
+    this.context.wake()
+  }
+
+  check(): void {
+    if (this.#failure !== null) throw this.#failure.error
+    this.context.signal.throwIfAborted()
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * Runs the calls of one operator. It stays synchronous until a call returns a promise. Calls then run concurrently, except that those of
+ * one key run one after the other, and results are delivered in input order.
+ */
+import { type Deferred, deferred } from '@ottla/base'
+import { isPromise, type Scope } from './operator.ts'
+
+/** Results wait for a slow call before them, so the queue is longer than the number of calls in flight. */
+const QUEUED_PER_CALL_MAX = 16
+
+export interface CallOptions<Job, Result> {
+  readonly concurrency: number
+  /** Jobs with the same id do not overlap. Null means that a job may overlap with any other. */
+  idOf(job: Job): string | null
+  call(job: Job): Result | PromiseLike<Result>
+  deliver(job: Job, result: Result): void
+}
+
+interface Slot<Job> {
+  readonly job: Job
+  readonly id: string | null
+  nextOfKey: Slot<Job> | null
+  readonly turn: Turn
+}
+
+/** A place in the output order. `act` is null until the result is known. */
+interface Turn {
+  act: (() => void) | null
+}
+
+export class OrderedCalls<Job, Result> {
+  readonly #scope: Scope
+  readonly #options: CallOptions<Job, Result>
+  readonly #turns: Turn[] = []
+  /** Calls that wait only for `concurrency`. */
+  readonly #ready: Slot<Job>[] = []
+  readonly #lastOfKey = new Map<string, Slot<Job>>()
+  #runningCount = 0
+  #emptied: Deferred<void> | null = null
+
+  constructor(scope: Scope, options: CallOptions<Job, Result>) {
+    this.#scope = scope
+    this.#options = options
+    scope.drains.push(() => this.#drain())
+  }
+
+  get isEmpty(): boolean {
+    return this.#turns.length === 0
+  }
+
+  get isFull(): boolean {
+    return this.#turns.length >= this.#options.concurrency * QUEUED_PER_CALL_MAX
+  }
+
+  submit(job: Job): void {
+    if (this.isEmpty) {
+      const result = this.#options.call(job)
+      if (isPromise(result)) this.#await(this.#enqueue(job).slot, result as PromiseLike<Result>)
+      else this.#options.deliver(job, result)
+      return
+    }
+    const { slot, isFirstOfKey } = this.#enqueue(job)
+    if (isFirstOfKey) this.#ready.push(slot)
+    this.#startReady()
+  }
+
+  /** Runs `act` when the results of all earlier jobs have been delivered. */
+  afterEarlier(act: () => void): void {
+    if (this.isEmpty) act()
+    else this.#turns.push({ act })
+  }
+
+  #enqueue(job: Job): { slot: Slot<Job>; isFirstOfKey: boolean } {
+    const slot: Slot<Job> = { job, id: this.#options.idOf(job), nextOfKey: null, turn: { act: null } }
+    this.#turns.push(slot.turn)
+    this.#scope.busy.add(this)
+    if (slot.id === null) return { slot, isFirstOfKey: true }
+    const previous = this.#lastOfKey.get(slot.id)
+    this.#lastOfKey.set(slot.id, slot)
+    if (previous !== undefined) previous.nextOfKey = slot
+    return { slot, isFirstOfKey: previous === undefined }
+  }
+
+  #startReady(): void {
+    while (this.#runningCount < this.#options.concurrency && this.#ready.length > 0) {
+      const slot = this.#ready.shift()!
+      const result = this.#options.call(slot.job)
+      if (isPromise(result)) this.#await(slot, result as PromiseLike<Result>)
+      else this.#complete(slot, result)
+    }
+  }
+
+  #await(slot: Slot<Job>, result: PromiseLike<Result>): void {
+    this.#runningCount++
+    Promise.resolve(result)
+      .then((value) => this.#resolved(slot, value))
+      .catch((error: unknown) => {
+        this.#scope.fail(error)
+        this.#emptied?.resolve()
+      })
+  }
+
+  #resolved(slot: Slot<Job>, result: Result): void {
+    this.#scope.check()
+    this.#runningCount--
+    this.#complete(slot, result)
+    this.#startReady()
+    while (this.#turns[0]?.act) this.#turns.shift()!.act!()
+    if (this.isEmpty) {
+      this.#scope.busy.delete(this)
+      this.#emptied?.resolve()
+    }
+    this.#scope.context.wake()
+  }
+
+  #complete(slot: Slot<Job>, result: Result): void {
+    slot.turn.act = () => this.#options.deliver(slot.job, result)
+    if (slot.nextOfKey !== null) this.#ready.push(slot.nextOfKey)
+    else if (slot.id !== null) this.#lastOfKey.delete(slot.id)
+  }
+
+  /** Also ends when the task is closed, because a handler may ignore the signal. */
+  async #drain(): Promise<void> {
+    if (this.isEmpty) return
+    const emptied = deferred<void>()
+    const stop = (): void => emptied.resolve()
+    const { signal } = this.#scope.context
+    this.#emptied = emptied
+    signal.addEventListener('abort', stop)
+    await emptied.promise
+    signal.removeEventListener('abort', stop)
+    this.#emptied = null
+  }
+}

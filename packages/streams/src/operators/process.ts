@@ -1,0 +1,251 @@
+/**
+ * Runs an application's handlers with one value and any number of event-time timers for each key.
+ *
+ *     key                 value
+ *     "v" key id          Entry
+ *     "s" time key id     the schedule of timers
+ *
+ * The entry decides which timers exist; the schedule only finds them. Each job for a key first fires that key's due timers, so a key sees
+ * the same sequence of records and timers however long asynchronous handlers take.
+ */
+import type { Format } from '@ottla/client'
+import { type Duration, durationMs } from '../duration.ts'
+import { keyId, keyOf, PAGE_ENTRIES, TIME_MS_MAX } from '../encoding/keys.ts'
+import { changed, type Item, isPromise, type Receiver, type Scope, type StreamRecord } from './operator.ts'
+import { OrderedCalls } from './ordered-calls.ts'
+import { Schedule } from './schedule.ts'
+import { ROWS } from './tables.ts'
+import { TimedOperator } from './timed.ts'
+
+/** The timers of a key are stored in one entry, which is written again for each change. */
+const TIMERS_PER_KEY_MAX = 10_000
+
+/** The value that `process` keeps for the current key. */
+export interface KeyState<S> {
+  /** Returns a copy of the value, or null if there is none. */
+  get(): S | null
+  set(value: S): void
+  delete(): void
+}
+
+/** The event-time timers of the current key. A key has at most one timer for each time, and at most 10,000. */
+export interface KeyTimers {
+  /** Sets a timer for a time in ms since the Unix epoch. If event time has passed it, it fires right after the handler. */
+  at(timeMs: number): void
+  /** Sets a timer relative to the timestamp of the current record or timer, and returns its time. */
+  after(delay: Duration): number
+  /** Cancels the timer with this time, or all timers of the key. */
+  cancel(timeMs?: number): void
+}
+
+/** What the handlers of `process` work with. It is valid until the handler returns, or its promise settles. */
+export interface ProcessContext<K, S, Out> extends StreamRecord<K> {
+  readonly state: KeyState<S>
+  readonly timers: KeyTimers
+  /** Emits a record with the current key and timestamp. */
+  readonly emit: (value: Out) => void
+}
+
+export interface ProcessOptions<K, V, S, Out> {
+  /** The format of the state, such as `formats.json<Order>()`. Default: JSON. */
+  readonly state?: Format<S>
+  /** Change it when the stored state no longer fits the handlers. The application then fails to start until the state is reset. */
+  readonly version?: string
+  /** The number of asynchronous handlers in flight for each partition. Those of one key never overlap. Default: 1. */
+  readonly concurrency?: number
+  onRecord(value: V, context: ProcessContext<K, S, Out>): void | PromiseLike<void>
+  /** Called when event time reaches a timer. `context.timestampMs` is the timer's time. */
+  onTimer?(context: ProcessContext<K, S, Out>): void | PromiseLike<void>
+}
+
+type Handlers = ProcessOptions<unknown, unknown, unknown, unknown>
+type Entry = [state: string | Uint8Array | null, timers: number[]]
+
+interface Job {
+  readonly id: string
+  /** Timers up to this time fire before and after the record. */
+  readonly timeMs: number
+  record: Item | null
+  readonly emitted: Item[]
+}
+
+export function decodeState(format: Format<unknown>, stored: unknown): unknown {
+  return stored === null ? null : format.decode(Buffer.from(stored as Uint8Array))
+}
+
+export class Process extends TimedOperator implements Receiver {
+  readonly #handlers: Handlers
+  readonly #format: Format<unknown>
+  readonly #next: Receiver
+  readonly #timers = new Schedule(this.store, 's')
+  readonly #calls: OrderedCalls<Job, void>
+  /** The last timer that fires at the end of a bounded run. Without this limit, a periodic timer would prevent the end. */
+  #endMs: number | null = null
+  #isWaiting = false
+
+  constructor(
+    scope: Scope,
+    options: { name: string; handlers: Handlers; format: Format<unknown>; concurrency: number; next: Receiver },
+  ) {
+    super(scope, options.name)
+    this.#handlers = options.handlers
+    this.#format = options.format
+    this.#next = options.next
+    this.#calls = new OrderedCalls<Job, void>(scope, {
+      concurrency: options.concurrency,
+      idOf: ({ id }) => id,
+      call: (job) => this.#run(job),
+      deliver: ({ emitted }) => {
+        for (const item of emitted) this.#next.push(item)
+      },
+    })
+  }
+
+  push(item: Item): void {
+    if (item.key === null) this.scope.skip(this.name)
+    else this.#calls.submit({ id: keyId(item.key), timeMs: this.watermarkMs, record: item, emitted: [] })
+  }
+
+  protected expire(timeMs: number): boolean {
+    if (timeMs !== Infinity) this.#endMs = null
+    else if (this.#calls.isEmpty) this.#endMs ??= this.#timers.lastMs
+    const dueMs = timeMs === Infinity ? (this.#endMs ?? -Infinity) : timeMs
+    for (let count = 0; count < PAGE_ENTRIES && !this.#calls.isFull; count++) {
+      const timer = this.#timers.take(dueMs + 1)
+      if (timer === null) return true
+      this.reach(timer.timeMs)
+      this.#calls.submit({ id: timer.subject, timeMs: timer.timeMs, record: null, emitted: [] })
+    }
+    return false
+  }
+
+  protected forward(timeMs: number, isIdle: boolean): void {
+    if (this.#calls.isEmpty) return this.#next.advance(timeMs, isIdle)
+    if (this.#isWaiting) return
+    // Handlers in flight may still set timers before `timeMs`. When they are done, each such timer is in the schedule, or belongs to a
+    // job that is queued by then. Time is passed on after those jobs.
+    this.#isWaiting = true
+    const reachedMs = this.watermarkMs
+    this.#calls.afterEarlier(() => {
+      const safeMs = Math.min(reachedMs, this.#timers.firstMs)
+      this.#calls.afterEarlier(() => {
+        this.#isWaiting = false
+        this.#next.advance(safeMs, false)
+        this.scope.deferred.add(this)
+      })
+    })
+  }
+
+  protected hasPendingResults(): boolean {
+    return this.#timers.firstMs !== Infinity
+  }
+
+  /** Calls one handler after the other until the job has nothing left. */
+  #run(job: Job): void | PromiseLike<void> {
+    for (;;) {
+      const stored = this.store.get(ROWS + job.id) as Entry | undefined
+      const entry: Entry = stored === undefined ? [null, []] : [stored[0], [...stored[1]]]
+      const isTimerDue = (entry[1][0] ?? Infinity) <= job.timeMs
+      if (!isTimerDue && job.record === null) return
+      const item = isTimerDue ? this.scope.result(keyOf(job.id), null, entry[1].shift()!) : job.record!
+      if (!isTimerDue) job.record = null
+      const call = new Call({ name: this.name, format: this.#format, entry, item, isTimer: isTimerDue, job })
+      const result = isTimerDue
+        ? this.#handlers.onTimer?.(call.context)
+        : this.#handlers.onRecord(item.value, call.context)
+      const save = (): void => this.#save(job.id, { stored, entry: call.finish() })
+      if (!isPromise(result)) save()
+      else {
+        return result.then(() => {
+          this.scope.check()
+          save()
+          return this.#run(job)
+        })
+      }
+    }
+  }
+
+  #save(id: string, { stored, entry }: { stored: Entry | undefined; entry: Entry }): void {
+    const [before, after] = [new Set(stored?.[1]), new Set(entry[1])]
+    const [removed, added] = [before.difference(after), after.difference(before)]
+    for (const timeMs of removed) this.#timers.remove(timeMs, id)
+    for (const timeMs of added) this.#timers.add(timeMs, id)
+    if (removed.size + added.size === 0 && entry[0] === (stored?.[0] ?? null)) return
+    if (entry[0] === null && after.size === 0) this.store.delete(ROWS + id)
+    else this.store.put(ROWS + id, entry)
+  }
+}
+
+interface CallOptions {
+  readonly name: string
+  readonly format: Format<unknown>
+  readonly entry: Entry
+  readonly item: Item
+  readonly isTimer: boolean
+  readonly job: Job
+}
+
+/** One call of a handler. It works on a copy of the key's entry, so a handler that outlives its task cannot touch the store. */
+class Call {
+  readonly context: ProcessContext<unknown, unknown, unknown>
+  readonly #options: CallOptions
+  #isFinished = false
+
+  constructor(options: CallOptions) {
+    this.#options = options
+    const { format, item, job } = options
+    const { key, timestampMs, headers, signal } = item
+    const state: KeyState<unknown> = {
+      get: () => decodeState(format, this.#entry()[0]),
+      set: (value) => {
+        const bytes = format.encode(value)
+        this.#entry()[0] = typeof bytes === 'string' ? bytes : Buffer.from(bytes)
+      },
+      delete: () => {
+        this.#entry()[0] = null
+      },
+    }
+    const timers: KeyTimers = {
+      at: (timeMs) => void this.#setTimer(timeMs),
+      after: (delay) => this.#setTimer(timestampMs + durationMs(delay, 'The delay of a timer')),
+      cancel: (timeMs) => {
+        const entry = this.#entry()
+        entry[1] = timeMs === undefined ? [] : entry[1].filter((one) => one !== timeMs)
+      },
+    }
+    const emit = (value: unknown): void => {
+      this.#entry()
+      job.emitted.push(changed(item, key, value))
+    }
+    this.context = { key, timestampMs, headers, signal, state, timers, emit }
+  }
+
+  finish(): Entry {
+    this.#isFinished = true
+    return this.#options.entry
+  }
+
+  #entry(): Entry {
+    if (!this.#isFinished) return this.#options.entry
+    throw new Error(
+      `The context of "${this.#options.name}" was used after its handler ended: await all work in the handler`,
+    )
+  }
+
+  #setTimer(timeMs: number): number {
+    const { name, item, isTimer } = this.#options
+    const timers = this.#entry()[1]
+    const failure = `Cannot set a timer of "${name}" for ${timeMs}`
+    if (!Number.isInteger(timeMs) || timeMs < 0 || timeMs > TIME_MS_MAX) {
+      throw new RangeError(`${failure}: the time must be a whole number of ms since the Unix epoch`)
+    }
+    if (isTimer && timeMs <= item.timestampMs)
+      throw new RangeError(`${failure}: it must be later than the timer that fired`)
+    const index = timers.findLastIndex((one) => one <= timeMs)
+    if (timers[index] === timeMs) return timeMs
+    if (timers.length === TIMERS_PER_KEY_MAX)
+      throw new RangeError(`${failure}: the key has ${TIMERS_PER_KEY_MAX} timers`)
+    timers.splice(index + 1, 0, timeMs)
+    return timeMs
+  }
+}

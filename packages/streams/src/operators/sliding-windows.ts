@@ -1,0 +1,105 @@
+/**
+ * Aggregates over sliding windows (KIP-450), which include both ends. Each record defines the window that ends at it, and the window that
+ * starts 1 ms after it if that contains a record. A window closes when event time passes its end plus the grace period. Records are
+ * stored as long as a new window could contain them, so an aggregator needs no `merge`.
+ *
+ *     key                           value
+ *     "v" key id END time(start)    WindowEntry
+ *     "r" key id END time           the values of the records with that timestamp
+ *     "s" time(end) key id          the schedule of open windows
+ *     "x" time store key            the schedule of records and closed windows to delete
+ */
+import { END, keyId, keyOf, scan, timeAt, timeKey } from '../encoding/keys.ts'
+import type { ReadonlyStore } from '../topology.ts'
+import type { Item } from './operator.ts'
+import { Schedule, type Scheduled } from './schedule.ts'
+import { type WindowEntry, type Windowed, WindowOperator, type WindowQuery, type WindowShape } from './windowed.ts'
+
+const WINDOWS = 'v'
+const RECORDS = 'r'
+
+type Records = readonly (readonly [timestampMs: number, values: readonly unknown[]])[]
+
+export class SlidingWindows extends WindowOperator {
+  readonly #closing = new Schedule(this.store, 's')
+  readonly #expiring = new Schedule(this.store, 'x')
+
+  push(item: Item): void {
+    if (item.key === null) return this.scope.skip(this.name)
+    const { sizeMs, graceMs } = this.shape
+    const { timestampMs } = item
+    const openEndMs = this.timeFor(item) - graceMs
+    if (Math.max(timestampMs, sizeMs) < openEndMs) this.emitLate(item)
+    if (timestampMs + 1 + sizeMs < openEndMs) return
+
+    const id = keyId(item.key)
+    const records = this.#addRecord(id, item)
+    const starts = new Set(records.flatMap(([timeMs]) => [Math.max(0, timeMs - sizeMs), timeMs + 1]))
+    for (const start of Array.from(starts).sort((left, right) => left - right)) {
+      const isAffected = start <= timestampMs + 1 && start + sizeMs >= timestampMs
+      if (isAffected && start + sizeMs >= openEndMs) this.#update(item, { id, start, records })
+    }
+  }
+
+  /** Returns the records that define or belong to a window that the new record affects, including the new one. */
+  #addRecord(id: string, { timestampMs, value }: Item): Records {
+    const prefix = RECORDS + id + END
+    const key = prefix + timeKey(timestampMs)
+    const reachMs = this.shape.sizeMs + 1
+    const values = (this.store.get(key) as unknown[] | undefined) ?? []
+    if (values.push(value) === 1) this.#expiring.add(timestampMs + reachMs, key)
+    this.store.put(key, values)
+    const range = { from: prefix + timeKey(timestampMs - reachMs), to: prefix + timeKey(timestampMs + reachMs + 1) }
+    return Array.from(scan(this.store, range), ([at, stored]) => [timeAt(at, prefix.length), stored as unknown[]])
+  }
+
+  #update(item: Item, { id, start, records }: { id: string; start: number; records: Records }): void {
+    const end = start + this.shape.sizeMs
+    const key = WINDOWS + id + END + timeKey(start)
+    let entry = this.store.get(key) as WindowEntry | undefined
+    if (entry === undefined) {
+      const inside = records.filter(([timeMs]) => timeMs >= start && timeMs <= end)
+      if (inside.length === 0) return
+      entry = [this.fold.start(), inside.at(-1)![0]]
+      for (const [, values] of inside) for (const value of values) entry[0] = this.fold.add(entry[0], value)
+      this.#closing.add(end, id)
+    } else {
+      if (start > item.timestampMs) return
+      entry = [this.fold.add(entry[0], item.value), Math.max(entry[1], item.timestampMs)]
+    }
+    this.store.put(key, entry)
+    if (this.wantsUpdates) this.emitUpdate(item.key, { start, end, value: this.fold.result(entry[0]) }, entry[1])
+  }
+
+  protected expire(timeMs: number): boolean {
+    const { graceMs } = this.shape
+    if (!this.#closing.takeEach(timeMs - graceMs, (entry) => this.#close(entry))) return false
+    return this.#expiring.takeEach(this.watermarkMs - graceMs, ({ subject }) => this.store.delete(subject))
+  }
+
+  #close({ timeMs: end, subject: id }: Scheduled): void {
+    const { sizeMs, graceMs, retentionMs } = this.shape
+    const start = end - sizeMs
+    const key = WINDOWS + id + END + timeKey(start)
+    const [accumulator] = this.store.get(key) as WindowEntry
+    this.reach(end + graceMs + 1)
+    if (retentionMs === 0) this.store.delete(key)
+    else this.#expiring.add(end + retentionMs, key)
+    this.emitFinal(keyOf(id), { start, end, value: this.fold.result(accumulator) }, end)
+  }
+
+  protected hasPendingResults(): boolean {
+    return this.#closing.firstMs !== Infinity
+  }
+}
+
+export function* readSlidingWindows(
+  store: ReadonlyStore,
+  { id, fromMs, toMs, shape }: WindowQuery & { shape: WindowShape },
+): Generator<Windowed<unknown>> {
+  const prefix = WINDOWS + id + END
+  for (const [key, entry] of scan(store, { from: prefix + timeKey(fromMs), to: prefix + timeKey(toMs + 1) })) {
+    const start = timeAt(key, prefix.length)
+    yield { start, end: start + shape.sizeMs, value: (entry as WindowEntry)[0] }
+  }
+}

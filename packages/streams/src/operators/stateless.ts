@@ -1,0 +1,110 @@
+/** The operators that keep nothing over a commit: handlers, branches, coalescing, and sinks. */
+import type { TypedTopic } from '@ottla/client'
+import type { ProducerRecord } from '@ottla/client/producer'
+import type { RecordBytes } from '@ottla/protocol/records'
+import { keyId } from '../encoding/keys.ts'
+import { type InputTime, type Item, isPromise, NOWHERE, type Receiver, type Scope } from './operator.ts'
+import { type CallOptions, OrderedCalls } from './ordered-calls.ts'
+
+export type AnyTopic = TypedTopic<unknown, unknown, unknown, unknown>
+export type Handler<Result = unknown> = (value: unknown, item: Item) => Result
+
+/** The number of keys at which coalesced updates are sent before the commit. */
+const COALESCED_KEYS_MAX = 100_000
+/** An asynchronous format waits only for its first schema, so this bound is rarely reached. */
+export const ENCODINGS_IN_FLIGHT_MAX = 64
+
+/** Calls a handler that may be asynchronous. Event time waits for the records before it. */
+export function calling<Result>(
+  scope: Scope,
+  options: CallOptions<Item, Result> & { next: Pick<Receiver, 'advance'> },
+): Receiver {
+  const calls = new OrderedCalls(scope, options)
+  const { next } = options
+  return {
+    push: (item) => calls.submit(item),
+    advance(watermarkMs, isIdle) {
+      if (calls.isEmpty) next.advance(watermarkMs, isIdle)
+      else calls.afterEarlier(() => next.advance(watermarkMs, isIdle))
+    },
+  }
+}
+
+export function idOfKey({ key }: Item): string | null {
+  return key === null ? null : keyId(key)
+}
+
+/** Rejects a promise where the result is needed at once. A promise would otherwise count as true, or be stored as a value. */
+export function synchronous<Result>(result: Result, handler: string): Result {
+  if (!isPromise(result)) return result
+  result.then(undefined, () => {})
+  throw new TypeError(`The function of ${handler} returned a promise: do asynchronous work in a map() of the stream`)
+}
+
+/** Sends each record to the output of the first predicate that accepts it, or else to the last output. */
+export function branching(predicates: readonly Handler[], outputs: readonly Receiver[]): Receiver {
+  return {
+    push(item) {
+      const index = predicates.findIndex((accepts) => synchronous(accepts(item.value, item), 'branch()'))
+      outputs.at(index)!.push(item)
+    },
+    advance(watermarkMs, isIdle) {
+      for (const output of outputs) output.advance(watermarkMs, isIdle)
+    },
+  }
+}
+
+/** Keeps only the last record of each id until the commit, as the record cache of Kafka Streams does. */
+export function coalescing(scope: Scope, { idOf, next }: { idOf(item: Item): string; next: Receiver }): Receiver {
+  const latest = new Map<string, Item>()
+  const time: InputTime = { watermarkMs: -Infinity, isIdle: false }
+  const flush = (): void => {
+    if (latest.size === 0) return
+    for (const item of latest.values()) next.push(item)
+    latest.clear()
+    next.advance(time.watermarkMs, time.isIdle)
+  }
+  scope.drains.push(flush)
+  return {
+    push(item) {
+      latest.set(idOf(item), item)
+      if (latest.size >= COALESCED_KEYS_MAX) flush()
+    },
+    advance(watermarkMs, isIdle) {
+      time.watermarkMs = watermarkMs
+      time.isIdle = isIdle
+      if (latest.size === 0) next.advance(watermarkMs, isIdle)
+    },
+  }
+}
+
+export function sink(scope: Scope, topic: AnyTopic): Receiver {
+  const { name, formats } = topic
+  const { context } = scope
+  if (formats.isAsync) {
+    return calling<ProducerRecord>(scope, {
+      concurrency: ENCODINGS_IN_FLIGHT_MAX,
+      idOf: () => null,
+      call: ({ key, value, timestampMs, headers }) => topic.encode({ key, value, timestampMs, headers }),
+      deliver: (_item, record) => context.send(name, record),
+      next: NOWHERE,
+    })
+  }
+  const encoder = (part: 'key' | 'value'): ((content: unknown) => RecordBytes | null) => {
+    const [format, where] = [formats[part], { topic: name, part, headers: [] }]
+    return (content) => {
+      const bytes = content === null ? null : format.encode(content, where)
+      if (bytes === null || typeof bytes === 'string' || bytes instanceof Uint8Array) return bytes
+      throw new TypeError(
+        `Cannot send a ${part} of type ${typeof content} to "${name}": check the topic's ${part} format`,
+      )
+    }
+  }
+  const [encodeKey, encodeValue] = [encoder('key'), encoder('value')]
+  return {
+    push({ key, value, timestampMs, headers }) {
+      context.send(name, { key: encodeKey(key), value: encodeValue(value), timestampMs, headers })
+    },
+    advance() {},
+  }
+}

@@ -1,0 +1,164 @@
+/**
+ * The operators that maintain tables: the latest value of each key, versioned tables (KIP-889), aggregations, and regrouping.
+ *
+ *     key                     value
+ *     "v" key id              Row
+ *     "h" key id END time     versioned tables: an earlier value or null, in an array
+ *     "x" time key id         versioned tables: the schedule of versions, each of which expires those before it
+ */
+import { END, keyId, scan, timeKey } from '../encoding/keys.ts'
+import type { ReadonlyStore, Store } from '../topology.ts'
+import { changed, type Item, NO_HEADERS, NOWHERE, type Receiver, relay, type Scope } from './operator.ts'
+import { Schedule, type Scheduled } from './schedule.ts'
+import { TimedOperator } from './timed.ts'
+import type { Fold } from './windowed.ts'
+
+export const ROWS = 'v'
+const HISTORY = 'h'
+
+/** The value is an accumulator in an aggregation, and null for the latest tombstone of a versioned table. */
+export type Row = [value: unknown, timestampMs: number]
+
+/** Turns the stored value of a row into the table's value, or into null if the table does not contain the row. */
+export type View = (stored: unknown, key: unknown) => unknown
+
+/** Reads a table that may be a filtered or mapped view of a store. */
+export class TableLookup {
+  readonly #store: ReadonlyStore
+  readonly #view: View
+  readonly #isVersioned: boolean
+
+  constructor(scope: Scope, table: { store: string; view: View; isVersioned: boolean }) {
+    this.#store = scope.store(table.store)
+    this.#view = table.view
+    this.#isVersioned = table.isVersioned
+  }
+
+  /** An absent row has the value null. */
+  latest(key: unknown): Row {
+    const row = this.#store.get(ROWS + keyId(key)) as Row | undefined
+    return row === undefined ? [null, -Infinity] : [this.#view(row[0], key), row[1]]
+  }
+
+  /** The value that was valid at a time if the table is versioned, and otherwise the latest value. */
+  valueAt(key: unknown, timeMs: number): unknown {
+    const id = keyId(key)
+    let row = this.#store.get(ROWS + id) as readonly unknown[] | undefined
+    if (row !== undefined && this.#isVersioned && (row as Row)[1] > timeMs) {
+      const from = HISTORY + id + END
+      const [version] = this.#store.range({ from, to: from + timeKey(timeMs + 1), limit: 1, isReverse: true })
+      row = version?.[1] as [unknown] | undefined
+    }
+    return row === undefined ? null : this.#view(row[0], key)
+  }
+}
+
+/** Applies changes to a store and passes them on. A tombstone for an absent key changes nothing, and is dropped. */
+export function materializing(scope: Scope, { name, next }: { name: string; next: Receiver }): Receiver {
+  const store = scope.store(name)
+  return relay(next, (item) => {
+    if (item.key === null) return scope.skip(name)
+    const key = ROWS + keyId(item.key)
+    if (item.value !== null) store.put(key, [item.value, item.timestampMs])
+    else if (store.get(key) === undefined) return
+    else store.delete(key)
+    next.push(item)
+  })
+}
+
+/** A change that an operator derives from `item`. It keeps the watermark, so it is late downstream only if `item` would be. */
+export function derived({ key, watermarkMs, signal }: Item, value: unknown, timestampMs: number): Item {
+  return { key, value, timestampMs, watermarkMs, headers: NO_HEADERS, signal }
+}
+
+/** Orders the versions of a key by event time. Only changes of the latest version are passed on. */
+export class VersionedTable extends TimedOperator implements Receiver {
+  readonly #historyMs: number
+  readonly #next: Receiver
+  readonly #versions = new Schedule(this.store, 'x')
+
+  constructor(scope: Scope, { name, historyMs, next }: { name: string; historyMs: number; next: Receiver }) {
+    super(scope, name)
+    this.#historyMs = historyMs
+    this.#next = next
+  }
+
+  push(item: Item): void {
+    if (item.key === null) return this.scope.skip(this.name)
+    const { value, timestampMs } = item
+    if (timestampMs < this.timeFor(item) - this.#historyMs) return this.reportLate()
+    const id = keyId(item.key)
+    const latest = this.store.get(ROWS + id) as Row | undefined
+    if (latest !== undefined || value === null) this.#versions.add(timestampMs, id)
+    if (latest !== undefined && latest[1] > timestampMs) {
+      this.store.put(HISTORY + id + END + timeKey(timestampMs), [value])
+      this.#versions.add(latest[1], id)
+      return
+    }
+    if (latest !== undefined && latest[1] < timestampMs)
+      this.store.put(HISTORY + id + END + timeKey(latest[1]), [latest[0]])
+    this.store.put(ROWS + id, [value, timestampMs])
+    this.#next.push(item)
+  }
+
+  protected expire(): boolean {
+    return this.#versions.takeEach(this.watermarkMs - this.#historyMs, (version) => this.#expireBefore(version))
+  }
+
+  #expireBefore({ timeMs, subject: id }: Scheduled): void {
+    const from = HISTORY + id + END
+    for (const [key] of scan(this.store, { from, to: from + timeKey(timeMs) })) this.store.delete(key)
+    const latest = this.store.get(ROWS + id) as Row | undefined
+    if (latest?.[0] === null && latest[1] === timeMs) this.store.delete(ROWS + id)
+  }
+
+  protected forward(timeMs: number, isIdle: boolean): void {
+    this.#next.advance(timeMs, isIdle)
+  }
+
+  protected hasPendingResults(): boolean {
+    return false
+  }
+}
+
+/** What a group loses and gains when a row of a table changes. */
+export type Regrouped = [removed: unknown, added: unknown]
+
+/** Aggregates the records of a stream, or the `Regrouped` changes of a table. A result has the highest timestamp so far. */
+export function aggregating(
+  scope: Scope,
+  { name, fold, isOfTable, next }: { name: string; fold: Fold; isOfTable: boolean; next: Receiver },
+): Receiver {
+  const store = scope.store(name)
+  return relay(next, (item) => {
+    if (item.key === null) return scope.skip(name)
+    const key = ROWS + keyId(item.key)
+    const row = (store.get(key) as Row | undefined) ?? [fold.start(), item.timestampMs]
+    row[0] = isOfTable ? applyChange(fold, row[0], item.value as Regrouped) : fold.add(row[0], item.value)
+    if (item.timestampMs > row[1]) row[1] = item.timestampMs
+    store.put(key, row)
+    if (next !== NOWHERE) next.push(derived(item, fold.result(row[0]), row[1]))
+  })
+}
+
+function applyChange(fold: Fold, accumulator: unknown, [removed, added]: Regrouped): unknown {
+  const reduced = removed === null ? accumulator : fold.subtract(accumulator, removed)
+  return added === null ? reduced : fold.add(reduced, added)
+}
+
+/** Turns the changes of a table into changes of groups. Its store has the group and the value with which each row was added. */
+export function regrouping(
+  store: Store,
+  { groupOf, next }: { groupOf(value: unknown, key: unknown): unknown; next: Receiver },
+): Receiver {
+  return relay(next, (item) => {
+    const key = ROWS + keyId(item.key)
+    const [oldGroup, oldValue] = (store.get(key) as [unknown, unknown] | undefined) ?? [null, null]
+    const group = item.value === null ? null : groupOf(item.value, item.key)
+    if (group !== null) store.put(key, [group, item.value])
+    else if (oldGroup !== null) store.delete(key)
+    const isSameGroup = group !== null && oldGroup !== null && keyId(group) === keyId(oldGroup)
+    if (oldGroup !== null && !isSameGroup) next.push(changed(item, oldGroup, [oldValue, null]))
+    if (group !== null) next.push(changed(item, group, [isSameGroup ? oldValue : null, item.value]))
+  })
+}

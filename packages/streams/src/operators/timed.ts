@@ -1,0 +1,67 @@
+/**
+ * The base of the operators that act on event time. It keeps the operator's watermark, which never decreases and is stored under the key
+ * "w", and runs the work that is due in slices. A commit between two slices is safe, because the remaining work is still in the store.
+ */
+import type { Store } from '../topology.ts'
+import type { Item, Scope } from './operator.ts'
+
+const WATERMARK_KEY = 'w'
+
+export abstract class TimedOperator {
+  protected readonly scope: Scope
+  protected readonly name: string
+  protected readonly store: Store
+  /** Never Infinity. At the end of a bounded run it moves only as far as the last result needs, so a later run can continue. */
+  protected watermarkMs: number
+  #storedMs: number
+  #isEnding = false
+  #isIdle = false
+
+  constructor(scope: Scope, name: string) {
+    this.scope = scope
+    this.name = name
+    this.store = scope.store(name)
+    this.watermarkMs = (this.store.get(WATERMARK_KEY) as number | undefined) ?? -Infinity
+    this.#storedMs = this.watermarkMs
+    scope.drains.push(() => this.#save())
+  }
+
+  advance(watermarkMs: number, isIdle: boolean): void {
+    this.#isEnding = watermarkMs === Infinity
+    this.#isIdle = isIdle
+    if (!this.#isEnding) this.reach(watermarkMs)
+    this.resume()
+  }
+
+  resume(): void {
+    const timeMs = this.#isEnding ? Infinity : this.watermarkMs
+    // An operator that still owes results is not idle: downstream operators would move on, and those results would be late there.
+    if (this.expire(timeMs)) this.forward(timeMs, this.#isIdle && !this.hasPendingResults())
+    else this.scope.deferred.add(this)
+  }
+
+  /** Does one slice of the work that is due at `timeMs`. Returns whether none remains. */
+  protected abstract expire(timeMs: number): boolean
+  /** Reports time downstream, held back so that no future result is late. */
+  protected abstract forward(timeMs: number, isIdle: boolean): void
+  protected abstract hasPendingResults(): boolean
+
+  protected reach(timeMs: number): void {
+    if (timeMs > this.watermarkMs) this.watermarkMs = timeMs
+  }
+
+  /** The time by which a record is judged. The operator's watermark is the higher one only after an input was idle or ended. */
+  protected timeFor(item: Item): number {
+    return Math.max(item.watermarkMs, this.watermarkMs)
+  }
+
+  protected reportLate(): void {
+    this.scope.context.report({ type: 'late', source: this.name })
+  }
+
+  #save(): void {
+    if (this.watermarkMs === this.#storedMs) return
+    this.#storedMs = this.watermarkMs
+    this.store.put(WATERMARK_KEY, this.watermarkMs)
+  }
+}

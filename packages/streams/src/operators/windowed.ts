@@ -1,0 +1,91 @@
+/** What the aggregations over the four kinds of window share: their outputs, and the time that they report to each. */
+import type { Item, Receiver, Scope } from './operator.ts'
+import { NOWHERE } from './operator.ts'
+import { TimedOperator } from './timed.ts'
+
+/** An aggregator as operators use it. `result` returns a value that later calls of `add` do not modify. */
+export interface Fold {
+  start(): unknown
+  add(accumulator: unknown, value: unknown): unknown
+  merge(earlier: unknown, later: unknown): unknown
+  subtract(accumulator: unknown, value: unknown): unknown
+  result(accumulator: unknown): unknown
+}
+
+/** The result of one window. Times are in ms since the Unix epoch. */
+export interface Windowed<V> {
+  readonly start: number
+  /** Exclusive for tumbling and hopping windows; inclusive for sliding windows and sessions. */
+  readonly end: number
+  readonly value: V
+}
+
+export interface WindowShape {
+  readonly kind: 'tumbling' | 'hopping' | 'sliding' | 'session'
+  /** For sessions, the gap. */
+  readonly sizeMs: number
+  readonly advanceMs: number
+  readonly graceMs: number
+  /** How long a closed window can still be queried. */
+  readonly retentionMs: number
+}
+
+export interface WindowOptions {
+  readonly name: string
+  readonly shape: WindowShape
+  readonly fold: Fold
+  readonly updates: Receiver
+  readonly final: Receiver
+  readonly late: Receiver
+}
+
+/** The accumulator of a window, and the highest timestamp of its records. */
+export type WindowEntry = [accumulator: unknown, timestampMs: number]
+
+/** The windows of a key that a query asks for: those that start from `fromMs` to `toMs`, inclusive. */
+export interface WindowQuery {
+  readonly id: string
+  readonly fromMs: number
+  readonly toMs: number
+}
+
+export abstract class WindowOperator extends TimedOperator implements Receiver {
+  protected readonly shape: WindowShape
+  protected readonly fold: Fold
+  readonly #options: WindowOptions
+
+  constructor(scope: Scope, options: WindowOptions) {
+    super(scope, options.name)
+    this.shape = options.shape
+    this.fold = options.fold
+    this.#options = options
+  }
+
+  abstract push(item: Item): void
+
+  protected get wantsUpdates(): boolean {
+    return this.#options.updates !== NOWHERE
+  }
+
+  protected emitUpdate(key: unknown, window: Windowed<unknown>, timestampMs: number): void {
+    this.#options.updates.push(this.scope.result(key, window, timestampMs))
+  }
+
+  /** A final result has the last instant of its window as its timestamp. */
+  protected emitFinal(key: unknown, window: Windowed<unknown>, lastMs: number): void {
+    this.#options.final.push(this.scope.result(key, window, lastMs))
+  }
+
+  protected emitLate(item: Item): void {
+    this.reportLate()
+    this.#options.late.push(item)
+  }
+
+  protected override forward(timeMs: number, isIdle: boolean): void {
+    const { kind, sizeMs, graceMs } = this.shape
+    const { updates, final, late } = this.#options
+    updates.advance(timeMs - graceMs - sizeMs, isIdle)
+    final.advance(timeMs - graceMs - (kind === 'session' ? sizeMs : 0), isIdle)
+    late.advance(timeMs, isIdle)
+  }
+}

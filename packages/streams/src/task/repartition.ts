@@ -1,0 +1,233 @@
+/**
+ * Both ends of a repartition topic. Each upstream task is a channel into each partition, with its own event time.
+ *
+ * A record has no key. Its value is a `Pack`, encoded by `encodeValue`: some events, and the channel's time and status after them. A pack
+ * without events only reports those. The reader stores its `Channels` in the store of the operator that it feeds, under "i" and the topic.
+ *
+ * Invariant: an event is judged by the watermark of its source partition, which it carries, and windows close by the minimum of the
+ * channels, which is never higher. So repartitioning makes no record late, however the channels interleave.
+ */
+import type { TopicFormats } from '@ottla/client'
+import { partitionForKey, type RecordBytes, type RecordHeader } from '@ottla/protocol/records'
+import { canonicalText } from '../encoding/keys.ts'
+import { decodeValue, encodeValue } from '../encoding/values.ts'
+import { combinedTime, type Item, isPromise, NO_HEADERS, type Receiver, type Scope } from '../operators/operator.ts'
+import { calling, ENCODINGS_IN_FLIGHT_MAX } from '../operators/stateless.ts'
+import type { Store } from '../topology.ts'
+import { Input, type InputOptions } from './input.ts'
+
+const PACK_VERSION = 1
+/** A pack is sent before it would exceed this many characters. A larger event gets a pack of its own. */
+const PACK_LENGTH_MAX = 16 * 1024
+
+type Status = 'active' | 'idle' | 'ended'
+/** The watermark is stored as its distance from the timestamp, which is shorter. */
+type Event = [timestampMs: number, watermarkAheadMs: number, key: unknown, value: unknown, headers?: RecordHeader[]]
+type Pack = [version: number, channel: number, watermarkMs: number, status: Status, events: Event[]]
+
+interface Channels {
+  watermarkMs: number
+  /** Whether the last bounded run was processed completely. The `ended` statuses are then reset for the next run. */
+  isFinished: boolean
+  readonly channels: { watermarkMs: number; status: Status }[]
+}
+
+/** The format whose bytes decide the partition of a key. Null stands for the default: a string as UTF-8, and other keys as JSON. */
+export type KeyFormat = {
+  readonly topic: string
+  readonly format: TopicFormats<unknown, unknown, unknown, unknown>['value']
+} | null
+
+export function partitionOfKey(
+  key: unknown,
+  { keyFormat, count }: { keyFormat: KeyFormat; count: number },
+): number | PromiseLike<number> {
+  if (count === 1) return 0
+  if (keyFormat === null) return partitionOfBytes(typeof key === 'string' ? key : canonicalText(key), count)
+  const bytes = keyFormat.format.encode(key, { topic: keyFormat.topic, part: 'key', headers: [] })
+  return isPromise(bytes) ? bytes.then((ready) => partitionOfBytes(ready, count)) : partitionOfBytes(bytes, count)
+}
+
+export function partitionOfBytes(bytes: RecordBytes, count: number): number {
+  return partitionForKey(typeof bytes === 'string' ? Buffer.from(bytes) : bytes, count)
+}
+
+export interface WriterOptions {
+  readonly topic: string
+  readonly keyFormat: KeyFormat
+  /** Without operators downstream that use time, only the start and the end of a channel are reported. */
+  readonly sendsTime: boolean
+  /** A task that merges several inputs by time needs the events one by one. */
+  readonly packsEvents: boolean
+}
+
+export function repartitionWriter(scope: Scope, options: WriterOptions): Receiver {
+  const writer = new PackWriter(scope, options)
+  const { partition, partitionCounts } = scope.context
+  const target = { keyFormat: options.keyFormat, count: partitionCounts.get(options.topic)! }
+  return calling<number>(scope, {
+    concurrency: ENCODINGS_IN_FLIGHT_MAX,
+    idOf: () => null,
+    call: ({ key }) => (key === null ? partition % target.count : partitionOfKey(key, target)),
+    deliver: (item, to) => writer.write(item, to),
+    next: writer,
+  })
+}
+
+class PackWriter {
+  readonly #scope: Scope
+  readonly #options: WriterOptions
+  /** For each partition, the unsent events and the header of the last pack. */
+  readonly #targets: { events: string; sentHeader: string }[]
+  #watermarkMs = -Infinity
+  #status: Status = 'active'
+
+  constructor(scope: Scope, options: WriterOptions) {
+    this.#scope = scope
+    this.#options = options
+    const length = scope.context.partitionCounts.get(options.topic)!
+    this.#targets = Array.from({ length }, () => ({ events: '', sentHeader: '' }))
+    scope.drains.push(() => {
+      for (const partition of this.#targets.keys()) this.#flush(partition)
+    })
+  }
+
+  write({ key, value, timestampMs, watermarkMs, headers }: Item, partition: number): void {
+    const event: Event = [timestampMs, watermarkMs - timestampMs, key, value]
+    if (headers.length > 0) event.push(headers.map((header) => ({ key: header.key, value: header.value })))
+    const text = encodeValue(event)
+    const target = this.#targets[partition]!
+    if (target.events !== '' && target.events.length + text.length > PACK_LENGTH_MAX) this.#flush(partition)
+    target.events += target.events === '' ? text : `,${text}`
+    if (!this.#options.packsEvents) this.#flush(partition)
+  }
+
+  advance(watermarkMs: number, isIdle: boolean): void {
+    const wasIdle = this.#status === 'idle'
+    this.#status = watermarkMs === Infinity ? 'ended' : isIdle && this.#options.sendsTime ? 'idle' : 'active'
+    // The reader's own clock moves time while all channels are idle, so an idle channel sends nothing.
+    if (this.#options.sendsTime && watermarkMs !== Infinity && !(isIdle && wasIdle)) this.#watermarkMs = watermarkMs
+  }
+
+  #flush(partition: number): void {
+    const { context } = this.#scope
+    const target = this.#targets[partition]!
+    const header = `${PACK_VERSION},${context.partition},${encodeValue(this.#watermarkMs)},"${this.#status}"`
+    if (target.events === '' && header === target.sentHeader) return
+    context.send(this.#options.topic, { partition, value: `[${header},[${target.events}]]` })
+    target.events = ''
+    target.sentHeader = header
+  }
+}
+
+export class RepartitionInput extends Input {
+  readonly #store: Store
+  readonly #key: string
+  readonly #state: Channels
+  #pack: Pack | null = null
+  #isChanged = false
+  /** The end is not taken back when `save` resets the channels, but only when a channel starts again. */
+  #hasReportedEnd = false
+  #nowMs = -Infinity
+  /**
+   * Idle channels hold time back until then. After a start, or when the first of several idle channels becomes active, the others may
+   * have records too, which their tasks have not committed yet.
+   */
+  #trustsIdleFromMs: number | null = null
+
+  constructor(scope: Scope, options: InputOptions & { store: string; channelCount: number }) {
+    super(scope, options)
+    this.#store = scope.store(options.store)
+    this.#key = `i${options.topic}`
+    const stored = this.#store.get(this.#key) as Channels | undefined
+    const channels = Array.from({ length: options.channelCount }, (_, index) => {
+      return { watermarkMs: -Infinity, status: 'active' as Status, ...stored?.channels[index] }
+    })
+    this.watermarkMs = stored?.watermarkMs ?? -Infinity
+    this.#state = { watermarkMs: this.watermarkMs, isFinished: stored?.isFinished ?? false, channels }
+  }
+
+  get hasEnded(): boolean {
+    return this.queuedCount === 0 && (this.#state.isFinished || this.#allAre('ended'))
+  }
+
+  protected get metadata(): string {
+    return ''
+  }
+
+  peek(): number {
+    this.#pack ??= this.#decode()
+    return this.#pack[4][0]?.[0] ?? -Infinity
+  }
+
+  step(): number {
+    const [, index, channelMs, status, events] = this.#pack!
+    const { signal } = this.scope.context
+    this.#pack = null
+    this.hadData ||= events.length > 0
+    for (const [timestampMs, aheadMs, key, value, headers = NO_HEADERS] of events) {
+      this.next.push({ key, value, timestampMs, watermarkMs: timestampMs + aheadMs, headers, signal })
+    }
+    this.shift()
+    // A channel is unknown if its source topic has gained partitions since this task was created.
+    const channel = this.#state.channels[index]
+    if (channel !== undefined) {
+      if (status === 'active' && this.#allAre('idle')) this.#trustsIdleFromMs = this.#nowMs + this.idleMs
+      channel.watermarkMs = Math.max(channel.watermarkMs, channelMs)
+      channel.status = status
+    }
+    if (status !== 'ended' || events.length > 0) this.#state.isFinished = false
+    this.#isChanged = true
+    this.#advance()
+    return Math.max(events.length, 1)
+  }
+
+  tick(nowMs: number): void {
+    this.#nowMs = nowMs
+    this.#trustsIdleFromMs ??= nowMs + this.idleMs
+    const { channels } = this.#state
+    this.runClock(nowMs, channels.every(({ status }) => status !== 'active') && !this.#allAre('ended'))
+    this.#advance()
+  }
+
+  /** `isFinished` is the task's: until then, a restarted task must still find that its channels have ended. */
+  save(isFinished: boolean): void {
+    const state = this.#state
+    const finishes = isFinished && this.#allAre('ended')
+    if (!this.#isChanged && !finishes && state.watermarkMs === this.watermarkMs) return
+    this.#isChanged = false
+    state.watermarkMs = this.watermarkMs
+    if (finishes) {
+      state.isFinished = true
+      for (const channel of state.channels) channel.status = 'active'
+    }
+    this.#store.put(this.#key, structuredClone(state))
+  }
+
+  #allAre(status: Status): boolean {
+    return this.#state.channels.every((channel) => channel.status === status)
+  }
+
+  #advance(): void {
+    const trustsIdle = this.#nowMs >= this.#trustsIdleFromMs!
+    const { watermarkMs, isIdle } = combinedTime(
+      this.#state.channels.map(({ watermarkMs, status }) => ({
+        watermarkMs: status === 'ended' ? Infinity : watermarkMs,
+        isIdle: status === 'idle' && trustsIdle,
+      })),
+    )
+    if (watermarkMs === Infinity) this.#hasReportedEnd = true
+    else this.watermarkMs = Math.max(this.watermarkMs, watermarkMs)
+    this.#hasReportedEnd &&= watermarkMs === Infinity || this.#state.isFinished
+    this.next.advance(this.#hasReportedEnd ? Infinity : this.watermarkMs, isIdle)
+  }
+
+  #decode(): Pack {
+    const { value, topic, partition, offset } = this.head!
+    const text = value?.toString() ?? ''
+    if (text.startsWith(`[${PACK_VERSION},`)) return decodeValue(text) as Pack
+    throw new Error(
+      `The record at offset ${offset} of the internal topic "${topic}-${partition}" has an unknown format`,
+    )
+  }
+}

@@ -1,0 +1,203 @@
+/**
+ * Reads a partition of one of the application's topics: it decodes records and finds their event time. The partition's watermark is the
+ * highest event time so far, and is committed as the metadata of the offset: "ottla-time:" and the time in ms.
+ */
+import { DecodingError } from '@ottla/client'
+import type { ConsumerRecord } from '@ottla/client/consumer'
+import { partitionForKey } from '@ottla/protocol/records'
+import { TIME_MS_MAX } from '../encoding/keys.ts'
+import { NOWHERE, type Receiver, type Scope } from '../operators/operator.ts'
+import type { AnyTopic } from '../operators/stateless.ts'
+import { Input, type InputOptions } from './input.ts'
+
+const METADATA = /^ottla-time:(\d+)$/
+const DECODINGS_IN_FLIGHT_MAX = 256
+/** The partition of a joined key is checked for this many records, and then for one record in this many. */
+const CHECKED_RECORDS = 1000
+
+/** An input record whose key, value or event time could not be read. */
+export interface Undecodable {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  /** The record's value as it was received. */
+  readonly bytes: Buffer | null
+  readonly reason: string
+}
+
+export interface SourceOptions extends InputOptions {
+  readonly typed: AnyTopic
+  readonly timeOf: ((value: unknown, record: { key: unknown; timestampMs: number }) => number | Date) | undefined
+  readonly keepsTombstones: boolean
+  /** Whether a join relies on the partition of each key. */
+  readonly isJoined: boolean
+  readonly undecodable: Receiver
+}
+
+type Decoded = { readonly error: null; readonly key: unknown; readonly value: unknown } | { readonly error: Error }
+
+export class SourceInput extends Input {
+  readonly #options: SourceOptions
+  readonly #formats: AnyTopic['formats']
+  /** The results of asynchronous formats for the next records, in reverse order. Null while they are being computed. */
+  #prepared: Decoded[] | null = []
+  #decoded: Decoded | null = null
+  #timeMs = -Infinity
+  #isIdle = false
+  #checksPartition: boolean
+  #processedCount = 0
+
+  constructor(scope: Scope, options: SourceOptions) {
+    super(scope, options)
+    this.#options = options
+    this.#formats = options.typed.formats
+    this.#checksPartition = options.isJoined
+    const [, timeMs] = METADATA.exec(scope.context.positions.get(this.topic)?.metadata ?? '') ?? []
+    if (timeMs !== undefined) this.watermarkMs = Number(timeMs)
+  }
+
+  get hasEnded(): boolean {
+    return this.state === 'ended' && this.queuedCount === 0
+  }
+
+  override get isDecoding(): boolean {
+    return this.#prepared === null
+  }
+
+  protected get metadata(): string {
+    return this.watermarkMs === -Infinity ? '' : `ottla-time:${this.watermarkMs}`
+  }
+
+  peek(): number | null {
+    if (this.#decoded !== null) return this.#timeMs
+    const record = this.head!
+    const decoded = this.#formats.isAsync ? this.#decodeAhead() : this.#decode(record)
+    if (decoded === null) return null
+    this.#decoded = decoded
+    this.#timeMs = -Infinity
+    try {
+      if (decoded.error === null) this.#timeMs = this.#eventTime(record, decoded)
+    } catch (cause) {
+      this.#decoded = { error: undecodable(record, { part: 'event time', cause }) }
+    }
+    return this.#timeMs
+  }
+
+  step(): number {
+    const [record, decoded, timestampMs] = [this.head!, this.#decoded!, this.#timeMs]
+    this.#decoded = null
+    this.hadData = true
+    if (decoded.error !== null) this.#divert(record, decoded.error)
+    else if (decoded.value === null && !this.#options.keepsTombstones) this.scope.skip(this.topic)
+    else {
+      if (this.#checksPartition) this.#checkPartition(record)
+      if (timestampMs > this.watermarkMs || this.#isIdle) {
+        this.watermarkMs = Math.max(this.watermarkMs, timestampMs)
+        this.#isIdle = false
+        this.#advance(this.watermarkMs)
+      }
+      const { watermarkMs } = this
+      const { signal } = this.scope.context
+      this.next.push({
+        key: decoded.key,
+        value: decoded.value,
+        timestampMs,
+        watermarkMs,
+        headers: record.headers,
+        signal,
+      })
+    }
+    this.shift()
+    return 1
+  }
+
+  tick(nowMs: number): void {
+    this.#isIdle = this.runClock(nowMs, true)
+    this.#advance(this.hasEnded ? Infinity : this.watermarkMs)
+  }
+
+  #advance(timeMs: number): void {
+    this.next.advance(timeMs, this.#isIdle)
+    this.#options.undecodable.advance(timeMs, this.#isIdle)
+  }
+
+  #decode(record: ConsumerRecord): Decoded {
+    const { topic, headers } = record
+    let part: 'key' | 'value' = 'key'
+    try {
+      const key = record.key === null ? null : this.#formats.key.decode(record.key, { topic, part, headers })
+      part = 'value'
+      const value = record.value === null ? null : this.#formats.value.decode(record.value, { topic, part, headers })
+      return { error: null, key: detached(key), value: detached(value) }
+    } catch (cause) {
+      return { error: undecodable(record, { part, cause }) }
+    }
+  }
+
+  /** An unavailable schema registry fails the task, because the record may be valid. */
+  #decodeAhead(): Decoded | null {
+    if (this.#prepared === null) return null
+    if (this.#prepared.length > 0) return this.#prepared.pop()!
+    this.#prepared = null
+    Promise.all(this.upcoming(DECODINGS_IN_FLIGHT_MAX).map((record) => this.#options.typed.decode(record))).then(
+      (decoded) => {
+        this.#prepared = decoded.reverse()
+        if (!this.scope.isStopped) this.scope.context.wake()
+      },
+      (error: unknown) => this.scope.fail(error),
+    )
+    return null
+  }
+
+  /** A tombstone has no value to take a time from. It then gets the partition's time, so that it does not move that time. */
+  #eventTime({ timestampMs }: ConsumerRecord, { key, value }: { key: unknown; value: unknown }): number {
+    const { timeOf } = this.#options
+    if (timeOf !== undefined && value === null) return Math.max(this.watermarkMs, 0)
+    const time = timeOf === undefined ? timestampMs : timeOf(value, { key, timestampMs })
+    const timeMs = time instanceof Date ? time.getTime() : time
+    if (typeof timeMs === 'number' && timeMs >= 0 && timeMs <= TIME_MS_MAX) return Math.floor(timeMs)
+    throw new RangeError(`${String(time)} is not a Date or a number of ms since the Unix epoch`)
+  }
+
+  #divert(record: ConsumerRecord, error: Error): void {
+    const { undecodable: receiver } = this.#options
+    if (receiver === NOWHERE) {
+      throw new DecodingError(`${error.message}. To continue past such records, consume undecodable() of this input`, {
+        cause: error.cause,
+      })
+    }
+    const { topic, partition, offset, headers } = record
+    const { watermarkMs, scope } = this
+    const value: Undecodable = { topic, partition, offset, bytes: detached(record.value), reason: error.message }
+    const timestampMs = Math.min(Math.max(record.timestampMs, 0), TIME_MS_MAX)
+    scope.context.report({ type: 'undecodable', source: topic })
+    receiver.push({ key: detached(record.key), value, timestampMs, watermarkMs, headers, signal: scope.context.signal })
+  }
+
+  #checkPartition({ key, topic, partition, offset }: ConsumerRecord): void {
+    const count = this.#processedCount++
+    if (key === null || (count > CHECKED_RECORDS && count % CHECKED_RECORDS !== 0)) return
+    const { context } = this.scope
+    const expected = partitionForKey(key, context.partitionCounts.get(topic)!)
+    if (expected === partition) return
+    this.#checksPartition = false
+    const message =
+      `The key at offset ${offset} of "${topic}-${partition}" belongs in partition ${expected} by murmur2, so joins may miss it. ` +
+      'Produce with the murmur2 partitioner, or call repartition() before the join'
+    context.report({ type: 'mispartitioned', source: topic, message })
+  }
+}
+
+/** Raw bytes are views of a whole fetch response, which a store would otherwise retain. */
+function detached<T>(content: T): T {
+  return content instanceof Uint8Array ? (Buffer.from(content) as T) : content
+}
+
+function undecodable(
+  { topic, partition, offset }: ConsumerRecord,
+  { part, cause }: { part: string; cause: unknown },
+): Error {
+  const reason = cause instanceof Error ? cause.message : String(cause)
+  const message = `Cannot decode the ${part} of the record at offset ${offset} of "${topic}-${partition}": ${reason}`
+  return new DecodingError(message, { cause })
+}
