@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import fc from 'fast-check'
+import { END, keyId, keyOf, timeAt, timeKey } from './keys.ts'
+import { decodeValue, encodeValue } from './values.ts'
+
+test('values that JSON would change are restored as they were', () => {
+  const special = [
+    1n,
+    Number.NaN,
+    -Infinity,
+    undefined,
+    new Date(5),
+    Buffer.from([0, 255]),
+    new Map([[1n, new Set(['a'])]]),
+  ]
+  const tricky = [
+    { $: ['bigint', '1'] },
+    { a: 1, $: 2n },
+    '{"$":["undefined"]}',
+    JSON.parse('{"__proto__":{"$":1}}'),
+    '\ud800',
+  ]
+  for (const value of [...special, ...tricky, [...special, ...tricky]])
+    assert.deepEqual(decodeValue(encodeValue(value)), value)
+})
+
+test('a circular value is rejected', () => {
+  const circular: unknown[] = []
+  circular.push(circular)
+  assert.throws(() => encodeValue(circular), /circular/)
+})
+
+test('a key id is reversible, consists of bytes, and never contains the terminator', () => {
+  const keys = fc.oneof(fc.string({ unit: fc.constantFrom('a', 'ü', '😀', '\ud800') }), fc.string({ unit: 'binary-ascii' }), fc.integer(), fc.bigInt())
+  const holds = (key: unknown): void => {
+    const id = keyId(key)
+    assert.deepEqual(keyOf(id), key)
+    assert.ok(!id.includes(END) && Buffer.from(id, 'latin1').toString('latin1') === id)
+  }
+  fc.assert(fc.property(fc.oneof(keys, fc.array(keys)), holds), { seed: 1, numRuns: 500 })
+  assert.notEqual(keyId('1'), keyId(1))
+})
+
+test('time keys sort like their times', () => {
+  const times = [-(2 ** 40), -1, 0, 255, 256, 2 ** 31, 2 ** 32, 253_402_300_799_999]
+  assert.deepEqual(
+    times
+      .map(timeKey)
+      .sort()
+      .map((key) => timeAt(key, 0)),
+    times,
+  )
+})

@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { formats } from '@ottla/client'
+import { type ProcessContext, StreamsApp } from '../index.ts'
+import { AppFixture, LEFT } from '../testing/app-fixture.ts'
+
+for (const isAsync of [false, true]) {
+  const done = () => (isAsync ? Promise.resolve() : undefined)
+  const kind = isAsync ? 'asynchronous' : 'synchronous'
+
+  test(`timers of ${kind} handlers fire by event time, survive a restart, and can be cancelled`, async () => {
+    const fixture = new AppFixture((app) =>
+      app.stream(LEFT).process('unpaid', {
+        state: formats.text,
+        concurrency: 4,
+        onRecord(value, { state, timers }) {
+          if (value === 'paid') timers.cancel()
+          else state.set(`${value} due ${timers.after(30)}`)
+          return done()
+        },
+        onTimer({ state, emit }) {
+          emit(state.get()!)
+          state.delete()
+          return done()
+        },
+      }),
+    )
+    assert.equal(await fixture.send('l:a:A:0 l:b:B:1 l:c:C:2 l:b:paid:29'), '')
+    await fixture.driver.restart()
+    assert.equal(await fixture.send('l:a:paid:30'), 'a=A due 30@30')
+    assert.equal(await fixture.advance(31_000), 'c=C due 32@32')
+  })
+
+  test(`a periodic timer of ${kind} handlers does not prevent the end of a bounded run`, async () => {
+    const fixture = new AppFixture((app) =>
+      app.stream(LEFT).process('ticks', {
+        onRecord: (_value, { timers }) => void timers.after(10),
+        onTimer({ timers, emit }) {
+          emit('tick')
+          timers.after(10)
+          return done()
+        },
+      }),
+    )
+    assert.equal(await fixture.send('l:a:x:0 l:b:x:25'), 'a=tick@10 a=tick@20')
+    assert.equal(await fixture.end(), 'a=tick@30 b=tick@35')
+  })
+}
+
+test('a query reads the state of a key, which keeps its types', async () => {
+  const app = new StreamsApp({ id: 'test' })
+  const seen = app.stream(LEFT).process<Set<string>>('seen', {
+    onRecord: (value, { state }) => state.set((state.get() ?? new Set<string>()).add(value)),
+  })
+  const driver = app.test({ partitions: 3 })
+  await driver.send(
+    LEFT,
+    ['x', 'y'].map((value) => ({ key: 'a', value })),
+  )
+  assert.deepEqual([await driver.query(seen).get('a'), await driver.query(seen).get('b')], [new Set(['x', 'y']), null])
+})
+
+test('a timer that would fire forever, and a context that is used too late, are errors', async () => {
+  let kept: ProcessContext<string, unknown, string> | undefined
+  const fixture = new AppFixture((app) =>
+    app.stream(LEFT).process('loop', {
+      onRecord(_value, context) {
+        kept = context
+        context.timers.after(0)
+      },
+      onTimer: ({ timers }) => void timers.after(0),
+    }),
+  )
+  await assert.rejects(
+    fixture.send('l:a:x:5'),
+    /offset 0 of "l-0": Cannot set a timer of "loop" for 5: it must be later/,
+  )
+  assert.throws(() => kept!.emit('x'), /used after its handler ended/)
+})
