@@ -120,7 +120,8 @@ test('restarts, slow tasks and slow handlers change no result, and make no resul
     for (const topic of application(random).compile().sinkTopics) {
       const expected = results(calm, topic)
       assert.deepEqual(results(disturbed, topic), expected, `seed ${seed}, topic ${topic}`)
-      if (!topic.startsWith('late')) assert.equal(expected.length === 0, topic === 'never', `seed ${seed}, topic ${topic}`)
+      if (!topic.startsWith('late'))
+        assert.equal(expected.length === 0, topic === 'never', `seed ${seed}, topic ${topic}`)
     }
   }
 })

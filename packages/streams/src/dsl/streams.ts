@@ -66,6 +66,9 @@ export interface JoinKey<Value, Context, Key> {
   readonly on: (value: Value, record: Context) => Key | null | undefined
 }
 
+/** No value has the second type. It only lets the compiler infer the parameters of `Aggregators` before it tries their overload. */
+type SingleAggregator<V, A, R> = Aggregator<V, A, R> | (Aggregators<V> & { readonly [Symbol.species]: true })
+
 /** An unbounded sequence of records with keys of type `K` and values of type `V`. Handlers must not modify the values that they receive. */
 export class Stream<K, V> {
   readonly #flow: Flow
@@ -395,7 +398,7 @@ export class GroupedStream<K, V> {
   }
 
   /** Aggregates all records of each key, with one aggregator or with one for each field of the result. */
-  aggregate<A, R = A>(name: string, aggregator: Aggregator<V, A, R>): AggregateTable<K, R>
+  aggregate<A, R = A>(name: string, aggregator: SingleAggregator<V, A, R>): AggregateTable<K, R>
   aggregate<Fields extends Aggregators<V>>(
     name: string,
     fields: Fields & Aggregators<V>,
@@ -427,7 +430,7 @@ export class GroupedTable<K, V> {
   }
 
   /** Aggregates the current rows of each group. The aggregators need `subtract`. */
-  aggregate<A, R = A>(name: string, aggregator: Aggregator<V, A, R>): AggregateTable<K, R>
+  aggregate<A, R = A>(name: string, aggregator: SingleAggregator<V, A, R>): AggregateTable<K, R>
   aggregate<Fields extends Aggregators<V>>(
     name: string,
     fields: Fields & Aggregators<V>,
@@ -454,7 +457,7 @@ export class WindowedStream<K, V, Retracted = never> {
   }
 
   /** Aggregates the records of each window, with one aggregator or with one for each field of the result. Sessions need `merge`. */
-  aggregate<A, R = A>(name: string, aggregator: Aggregator<V, A, R>): WindowedTable<K, R, V, Retracted>
+  aggregate<A, R = A>(name: string, aggregator: SingleAggregator<V, A, R>): WindowedTable<K, R, V, Retracted>
   aggregate<Fields extends Aggregators<V>>(
     name: string,
     fields: Fields & Aggregators<V>,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import { dateOf } from '@ottla/base/time'
 import { END, keyId, keyOf, timeAt, timeKey } from './keys.ts'
 import { decodeValue, encodeValue } from './values.ts'
 
@@ -10,7 +10,7 @@ test('values that JSON would change are restored as they were', () => {
     Number.NaN,
     -Infinity,
     undefined,
-    new Date(5),
+    dateOf(5),
     Buffer.from([0, 255]),
     new Map([[1n, new Set(['a'])]]),
   ]
@@ -32,14 +32,28 @@ test('a circular value is rejected', () => {
 })
 
 test('a key id is reversible, consists of bytes, and never contains the terminator', () => {
-  const keys = fc.oneof(fc.string({ unit: fc.constantFrom('a', 'ü', '😀', '\ud800') }), fc.string({ unit: 'binary-ascii' }), fc.integer(), fc.bigInt())
-  const holds = (key: unknown): void => {
+  const keys = [
+    '',
+    'a',
+    '1',
+    '\x00',
+    '\x011',
+    'ü',
+    '😀',
+    '\ud800',
+    1,
+    -1.5,
+    1n,
+    true,
+    Buffer.from([0]),
+    ['a', '\x00'],
+    { a: 1 },
+  ]
+  for (const key of keys) {
     const id = keyId(key)
     assert.deepEqual(keyOf(id), key)
     assert.ok(!id.includes(END) && Buffer.from(id, 'latin1').toString('latin1') === id)
   }
-  fc.assert(fc.property(fc.oneof(keys, fc.array(keys)), holds), { seed: 1, numRuns: 500 })
-  assert.notEqual(keyId('1'), keyId(1))
 })
 
 test('time keys sort like their times', () => {

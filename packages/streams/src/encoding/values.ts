@@ -14,6 +14,7 @@
  *
  * Instances of other classes are rejected, because they would lose their methods at the next restart.
  */
+import { dateOf, msOfDate } from '@ottla/base/time'
 
 const TAG = '$'
 const TAG_START = '{"$":'
@@ -73,7 +74,7 @@ function tagged(value: unknown, depth: number): unknown {
   if (typeof value === 'bigint') return { [TAG]: ['bigint', String(value)] }
   if (value === undefined) return { [TAG]: ['undefined'] }
   if (Array.isArray(value)) return Array.from(value, inner)
-  if (value instanceof Date) return { [TAG]: ['date', inner(value.getTime())] }
+  if (msOfDate(value) !== null) return { [TAG]: ['date', msOfDate(value)] }
   if (value instanceof Uint8Array) return { [TAG]: ['bytes', Buffer.from(value).toString('base64')] }
   if (value instanceof Map) return { [TAG]: ['map', Array.from(value, inner)] }
   if (value instanceof Set) return { [TAG]: ['set', Array.from(value, inner)] }
@@ -84,7 +85,9 @@ function tagged(value: unknown, depth: number): unknown {
 
 function unsupported(value: unknown): TypeError {
   const what = typeof value === 'object' ? `An instance of ${value?.constructor?.name}` : `A ${typeof value}`
-  return new TypeError(`${what} cannot be stored: use plain objects, arrays, primitives, Date, Buffer, Map or Set`)
+  return new TypeError(
+    `${what} cannot be stored: use plain objects, arrays, primitives, a valid Date, Buffer, Map or Set`,
+  )
 }
 
 function untagged(value: unknown): unknown {
@@ -99,7 +102,7 @@ function untagged(value: unknown): unknown {
   if (tag === 'number') return Number(content)
   if (tag === 'bigint') return BigInt(content)
   if (tag === 'undefined') return undefined
-  if (tag === 'date') return new Date(content)
+  if (tag === 'date') return dateOf(content)
   if (tag === 'bytes') return Buffer.from(content, 'base64')
   if (tag === 'map') return new Map(content)
   if (tag === 'set') return new Set(content)

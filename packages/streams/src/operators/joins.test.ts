@@ -21,9 +21,9 @@ test('an outer join has asymmetric bounds, and finds all records of a frequent k
   )
   const times = Array.from({ length: 40 }, (_, index) => 30 + index)
   await fixture.send(`r:a:early:29 ${times.map((time) => `l:a:${time}:${time}`).join(' ')}`)
- assert.equal(await fixture.send('r:b:B:30'), 'a=null+early@29')
+  assert.equal(await fixture.send('r:b:B:30'), 'a=null+early@29')
   const pairs = times.slice(1).map((time) => `a=${time}+R@81`)
- assert.equal(await fixture.send('r:a:R:81'), ['b=null+B@30', ...pairs].join(' '))
+  assert.equal(await fixture.send('r:a:R:81'), ['b=null+B@30', ...pairs].join(' '))
   assert.equal(await fixture.end(), 'a=30+null@30')
 })
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { dateOf } from '@ottla/base/time'
 import { formats, TypedTopic } from '@ottla/client'
 import {
   average,
@@ -157,7 +158,7 @@ for (const windows of [tumbling(10, { grace: 0 }), sliding(10, { grace: 0 }), se
     await driver.send(LEFT, { key: 'ab', value: 'x', timestampMs: 300 })
     const values = async (range = {}) => (await driver.query(counts).get('a', range)).map(({ value }) => value)
     assert.deepEqual(
-      [await values(), await values({ from: 250 }), await values({ to: new Date(250) })],
+      [await values(), await values({ from: 250 }), await values({ to: dateOf(250) })],
       [[2, 1], [1], [2]],
     )
   })

@@ -2,6 +2,7 @@
  * Reads a partition of one of the application's topics: it decodes records and finds their event time. The partition's watermark is the
  * highest event time so far, and is committed as the metadata of the offset: "ottla-time:" and the time in ms.
  */
+import { msOfDate } from '@ottla/base/time'
 import { DecodingError } from '@ottla/client'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { partitionForKey } from '@ottla/protocol/records'
@@ -154,8 +155,8 @@ export class SourceInput extends Input {
     const { timeOf } = this.#options
     if (timeOf !== undefined && value === null) return Math.max(this.watermarkMs, 0)
     const time = timeOf === undefined ? timestampMs : timeOf(value, { key, timestampMs })
-    const timeMs = time instanceof Date ? time.getTime() : time
-    if (typeof timeMs === 'number' && timeMs >= 0 && timeMs <= TIME_MS_MAX) return Math.floor(timeMs)
+    const timeMs = typeof time === 'number' ? time : msOfDate(time)
+    if (timeMs !== null && timeMs >= 0 && timeMs <= TIME_MS_MAX) return Math.floor(timeMs)
     throw new RangeError(`${String(time)} is not a Date or a number of ms since the Unix epoch`)
   }
 
