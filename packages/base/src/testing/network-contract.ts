@@ -376,6 +376,25 @@ export function reusedMemoryContract(name: string, makeNetwork: () => Network): 
       assert.equal(memories.size, 1)
     }))
 
+  test(`${name}: the bytes of a read do not change when the reader uses another connection`, () =>
+    joined(makeNetwork(), async ({ client, server }) => {
+      const { onData } = client.connection.handlers
+      client.connection.handlers.onData = (bytes) => {
+        server.connection.resume()
+        server.connection.write([Buffer.from('!')])
+        onData(bytes)
+      }
+      const { onData: onServerData } = server.connection.handlers
+      server.connection.handlers.onData = (bytes) => {
+        onServerData(bytes)
+        if (client.receivedBytes < big.length) server.connection.pause()
+      }
+      void client.write(Buffer.alloc(big.length, 'other'))
+      void server.write(big)
+      await client.reads(big.length)
+      assert.ok(client.received.subarray(0, big.length).equals(big))
+    }))
+
   test(`${name}: a reader that offers its memory and pauses receives all bytes in order, some of them in place`, () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const memory = Buffer.alloc(big.length)
