@@ -1,6 +1,7 @@
-/** Writes docs/reference/http-api.md from the route tables of the broker's HTTP endpoint and of the console. */
+/** Writes docs/reference/http-api.md from the route tables of the broker's HTTP endpoint and of the services. */
 import { ADMIN_ROUTES } from '@ottla/broker/testing/reference.ts'
 import { API, ROUTES } from '@ottla/console/testing/reference.ts'
+import { ERROR_CODES, ROUTES as REGISTRY_ROUTES } from '@ottla/registry/testing/reference.ts'
 import { code, page, plain, table } from './reference-markdown.ts'
 
 export function httpPage(): string {
@@ -28,5 +29,25 @@ The code \`brokers-silent\` means that brokers are unresponsive, and \`registry-
     table(['route', 'description', 'request', 'response'], rows),
     '## Query parameters',
     ...queries,
+    ...registrySection(),
   ])
+}
+
+function registrySection(): string[] {
+  const rows = REGISTRY_ROUTES.map(({ method, path, query = [], about }) => {
+    const shown = path.replace(/\/:(\w+)(\?)?/g, (_, name, isOptional) => (isOptional ? `[/{${name}}]` : `/{${name}}`))
+    return [code(`${method} ${shown}`), about, query.map(code).join(', ')]
+  })
+  const errors = Object.entries(ERROR_CODES).map(([name, number]) => [
+    `${number}`,
+    name.toLowerCase().replaceAll('_', ' '),
+  ])
+  return [
+    '## Schema registry',
+    `[The schema registry](../operate/schema-registry.md) serves Confluent's API below \`/registry\`, and at the root of its port when it runs
+standalone. The routes of subjects, schemas, compatibility, configs and modes also exist below \`/contexts/{context}\`.`,
+    table(['route', 'description', 'query parameters'], rows),
+    'An error has the fields `error_code` and `message`. The first three digits of the code are the HTTP status.',
+    table(['code', 'meaning'], errors),
+  ]
 }

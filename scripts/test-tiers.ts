@@ -54,6 +54,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { name: 'cli, server, console, nestjs', files: ['packages/{cli,server,service,insight,console,nestjs}/src/**/*'] },
     { name: 'streams', files: ['packages/streams/src/**/*'] },
     { name: 'sql', files: ['packages/sql/src/**/*'] },
+    { name: 'registry', files: ['packages/registry/src/**/*'] },
     { name: 'protocol', files: ['packages/protocol/src/**/*'] },
     { name: 'base', files: ['packages/{base,ottla}/src/**/*'] },
     // These inspect their process: the first counts its timers and sockets, the second searches its heap.
@@ -81,7 +82,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     {
       name: 'clusters of processes',
       files: [
-        ...within('packages/server/src', 'supervisor/supervisor', 'host/service-host'),
+        ...within('packages/server/src', 'supervisor/supervisor', 'host/service-host', 'host/registry-access'),
         'tests/e2e/several-brokers',
         'tests/chaos/growth/execution',
       ],

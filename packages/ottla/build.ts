@@ -252,6 +252,11 @@ function licenseOf(folder: string): string {
   // This license has the same text for every package.
   const { license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
   if (license === 'Apache-2.0') return readFileSync(join(ROOT, 'LICENSE'), 'utf8')
+  if (license === '(Apache-2.0 AND BSD-3-Clause)' && folder.endsWith('@bufbuild/protobuf')) {
+    // The BSD license covers one file, and stands in its first comment.
+    const [notice] = /^(\/\/.*\n)+/.exec(readFileSync(join(folder, 'dist/esm/wire/varint.js'), 'utf8'))!
+    return `${readFileSync(join(ROOT, 'LICENSE'), 'utf8')}\n${notice.replaceAll(/^\/\/ ?/gm, '')}`
+  }
   throw new Error(`Cannot bundle ${nameOf(folder)}: it has no license file`)
 }
 

@@ -17,6 +17,7 @@ import {
   takingSettings,
   wholeUpTo,
 } from './command-options.ts'
+import type { ServeOptions } from './commands/serve.ts'
 import type { ClientSettings } from './context.ts'
 import { EXIT_CODES_HELP } from './exit-codes.ts'
 import { FORMAT_HELP } from './format.ts'
@@ -107,19 +108,22 @@ function startElsewhere(): never {
 }
 
 function addServe(program: Command, run: Runner): void {
-  takingSettings(
-    brokerCommand(
-      program,
-      'serve <service>',
-      'run a service, such as the console, without a broker and against any Kafka',
-    ),
-    'setting of the service, which overrides the file',
-  )
-    .option('--listen <host:port>', 'the HTTP address; port 0 selects a free port', '127.0.0.1:8080')
-    .option('--config-file <file>', 'a properties file with settings of the service, such as console.token')
-    .action((name, options) =>
-      run(async (context) => (await import('./commands/serve.ts')).serve(context, name, options)),
+  const serving = (command: Command, service: string): Command =>
+    takingSettings(command, 'setting of the service, which overrides the file').option(
+      '--config-file <file>',
+      `a properties file with settings of the service, such as ${service}.token`,
     )
+  const serve = (name: string, options: ServeOptions) =>
+    run(async (context) => (await import('./commands/serve.ts')).serve(context, name, options))
+  const listen = ['--listen <host:port>', 'the HTTP address; port 0 selects a free port'] as const
+  const about = 'without a broker and against any Kafka'
+  serving(brokerCommand(program, 'serve <service>', `run a service, such as the console, ${about}`), 'console')
+    .option(...listen, '127.0.0.1:8080')
+    .action(serve)
+  const registry = brokerGroup(program, 'registry', 'run the schema registry')
+  serving(brokerCommand(registry, 'serve', `run the schema registry ${about}`), 'registry')
+    .option(...listen, '127.0.0.1:8081')
+    .action((options) => serve('registry', options))
 }
 
 function addTopic(program: Command, run: Runner): void {

@@ -231,6 +231,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'ssl.truststore.location': 'The path of the truststore file.',
   'ssl.truststore.password': 'The password of the truststore file.',
   'ssl.truststore.type': 'The format of the truststore, as for ssl.keystore.type.',
+  'registry.token':
+    'If set, callers of the schema registry must present this token on listeners without SASL or client certificates.',
   'super.users': 'The principals that bypass all ACLs, separated by semicolons: User:alice;User:bob.',
   'telemetry.max.bytes': 'The maximum size of one push of client metrics.',
   'transaction.abort.timed.out.transaction.cleanup.interval.ms':

@@ -25,6 +25,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   // May hold a password.
   string('metadata.store', 'embedded', { importance: 'high', sensitive: true, valid: { nonNull: true } }),
   string('object.store', null, { importance: 'high' }),
+  password('registry.token', null, { sensitive: true, valid: { nonEmpty: true } }),
   // Principals, separated by semicolons, because a distinguished name contains commas.
   string('super.users', '', { valid: { nonNull: true } }),
   // The name and the default are those of KIP-966.
@@ -32,6 +33,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
 ]
 
 export const OTTLA_TOPIC_KEYS: readonly ConfigKey[] = [
+  boolean('deletion.protection', 'false'),
   boolean('diskless.enable', 'false'),
   // For a mirror topic: the name of its link, the source topic's id, and whether mirroring should stop.
   string('mirror.link', null, { internal: true }),

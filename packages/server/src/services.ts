@@ -1,4 +1,5 @@
 /** The list of services. README.md shows how to add one. This file is loaded at every startup, so it imports each service lazily. */
+import type { OwnedResources } from '@ottla/broker/service-principal'
 import type { Service } from '@ottla/service'
 import type { AccessPolicy } from '@ottla/service/host'
 
@@ -13,6 +14,8 @@ export interface ServiceEntry {
   readonly access?: AccessPolicy
   /** The names of its settings without the prefix, so that a misspelt setting fails startup. Each service also has `token`. */
   readonly settings?: readonly string[]
+  /** The resources that the service's own client may use in `ottla start`. Without them, that client has no identity. */
+  readonly owns?: OwnedResources
   readonly load: () => Promise<{ readonly service: Service }>
 }
 
@@ -21,8 +24,23 @@ const CONSOLE_SETTINGS = [
   ...['schema.registry.url', 'schema.registry.user.info', 'schema.registry.token'],
 ]
 
+const REGISTRY_BODIES = [
+  'application/vnd.schemaregistry.v1+json',
+  'application/vnd.schemaregistry+json',
+  'application/json',
+  'application/octet-stream',
+]
+
 export const SERVICES: readonly ServiceEntry[] = [
   { name: 'console', path: '/', settings: CONSOLE_SETTINGS, load: () => import('@ottla/console') },
+  {
+    name: 'registry',
+    path: '/registry',
+    access: { anonymous: 'clients', bodies: REGISTRY_BODIES },
+    // The group is that of other registries. The service only checks whether it has members.
+    owns: { topic: '_schemas', transactionalId: 'ottla-registry', group: 'schema-registry' },
+    load: () => import('@ottla/registry'),
+  },
 ]
 
 /** The names of all service settings, including their prefix. */

@@ -8,7 +8,7 @@ import { type HttpAnswer, type HttpRequest, HttpServer } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import { nodeBackgroundThreads as threads } from '@ottla/base/threads'
 import { systemTimers as timers } from '@ottla/base/time'
-import type { ClusterAddress } from '@ottla/service/host'
+import type { ClusterAddress, OwnIdentity } from '@ottla/service/host'
 import { ServiceThread } from './host/service-thread.ts'
 import { SERVICES, type ServiceEntry, settingNames, settingsOf } from './services.ts'
 
@@ -17,6 +17,8 @@ export interface StandaloneOptions {
   /** 0 selects a free port. */
   readonly port: number
   readonly cluster: ClusterAddress
+  /** The credentials of the service's own client. */
+  readonly sasl?: OwnIdentity['sasl']
   /** The names include their prefix, as for `ottla start`. */
   readonly settings: Readonly<Record<string, string>>
   readonly logger: Logger
@@ -30,12 +32,12 @@ export class ServiceError extends Error {
 /** Resolves when the service is loaded and listening. Rejects with ServiceError or NetworkError, leaving nothing running. */
 export async function serveAlone(
   name: string,
-  { host, port, cluster, settings, logger }: StandaloneOptions,
+  { host, port, cluster, sasl, settings, logger }: StandaloneOptions,
 ): Promise<AsyncDisposable & { readonly port: number }> {
   const entry = entryNamed(name)
   checkSettings(entry, settings)
   const own = settingsOf(entry, (setting) => settings[setting] ?? null)
-  const config = { name, cluster, access: entry.access, settings: own }
+  const config = { name, cluster, access: entry.access, settings: own, own: { cluster, sasl } }
   await using stack = new AsyncDisposableStack()
   const thread = stack.use(new ServiceThread({ config, threads, timers, logger }))
   await thread.load().catch((cause: Error) => {

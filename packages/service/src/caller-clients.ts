@@ -218,7 +218,7 @@ async function closed({ client, idle, age }: Entry): Promise<void> {
 }
 
 /** Connects to the brokers of this process at their listen addresses, not at their advertised addresses. */
-function withShortcuts(network: Network, shortcuts: ClusterAddress['shortcuts']): Network {
+export function withShortcuts(network: Network, shortcuts: ClusterAddress['shortcuts']): Network {
   const places = new Map(shortcuts.map(({ advertised, host, port }) => [advertised, { host, port }]))
   const connect = (options: ConnectOptions): ReturnType<Network['connect']> => {
     const place = places.get(`${options.host}:${options.port}`)

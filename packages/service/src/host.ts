@@ -7,6 +7,7 @@ export type {
   AccessPolicy,
   ClusterAddress,
   ForwardedCaller,
+  OwnIdentity,
   SaslMechanism,
   ServiceConfig,
   ServiceRequest,

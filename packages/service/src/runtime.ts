@@ -12,6 +12,7 @@ import { errorAnswer, withHeaders } from './answers.ts'
 import { CallerClients } from './caller-clients.ts'
 import { guard, rulesAt } from './guard.ts'
 import { HttpError } from './http-error.ts'
+import { OwnClient } from './own-client.ts'
 import type { Caller, Service, ServiceContext } from './service.ts'
 import type { ServiceConfig, ServiceRequest } from './service-config.ts'
 import { ServiceMetrics } from './service-metrics.ts'
@@ -29,6 +30,7 @@ export class ServiceRuntime implements AsyncDisposable {
   /** Routes match the path as it was sent, and only their parameters are decoded. So the guard and the router see the same path. */
   readonly #routes = new Hono<{ Bindings: Caller }>({ getPath: ({ url }) => new URL(url).pathname })
   readonly #metrics: ServiceMetrics
+  readonly #ownClient: OwnClient
   /** By the name of the listener to which the callers connect; the empty name is for other addresses. */
   readonly #clients = new Map<string, CallerClients>()
 
@@ -36,7 +38,8 @@ export class ServiceRuntime implements AsyncDisposable {
   static async open(service: Service, config: ServiceConfig, ports: RuntimePorts): Promise<ServiceRuntime> {
     const runtime = new ServiceRuntime(config, ports)
     const settings = new ServiceSettings(config.name, config.settings)
-    await service({ ...ports, settings, routes: runtime.#routes, metrics: runtime.#metrics })
+    const ownClient = (): Promise<Client> => runtime.#ownClient.get()
+    await service({ ...ports, settings, ownClient, routes: runtime.#routes, metrics: runtime.#metrics })
     return runtime
   }
 
@@ -44,6 +47,7 @@ export class ServiceRuntime implements AsyncDisposable {
     this.#config = config
     this.#logger = logger
     this.#metrics = new ServiceMetrics(config.name)
+    this.#ownClient = new OwnClient(config)
     this.#routes.notFound(({ req }) => {
       throw new HttpError(404, `Not found: ${req.path}`)
     })
@@ -102,6 +106,7 @@ export class ServiceRuntime implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const clients of this.#clients.values()) await clients[Symbol.asyncDispose]()
+    await this.#ownClient[Symbol.asyncDispose]()
   }
 }
 

@@ -1,6 +1,6 @@
 /** What a host passes to the runtime of a service. All of it is plain data, because it is copied to the service's thread. */
 import type { ClientTls, TlsIdentity } from '@ottla/base/tls'
-import type { ClientOptions } from '@ottla/client'
+import type { ClientOptions, SaslOptions } from '@ottla/client'
 
 export interface ServiceConfig {
   readonly name: string
@@ -11,6 +11,17 @@ export interface ServiceConfig {
   readonly cluster: ClusterAddress
   /** For callers on a Kafka client listener, by listener name. Their clients connect to the same listener, as the same users. */
   readonly listeners?: Readonly<Record<string, ClusterAddress>>
+  /** For the service's own client. Default: `cluster`, without credentials. */
+  readonly own?: OwnIdentity | undefined
+}
+
+/** How a service authenticates when it acts on its own behalf. */
+export interface OwnIdentity {
+  readonly cluster: ClusterAddress
+  /** The credentials of a standalone service. */
+  readonly sasl?: SaslOptions | undefined
+  /** The principal of a hosted service, signed by its broker. */
+  readonly signed?: Uint8Array | undefined
 }
 
 /** What a service declares about its callers. Each default is the strictest choice. guard.ts enforces the policy. */

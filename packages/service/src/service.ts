@@ -10,7 +10,7 @@ import type { Traffic } from './service-config.ts'
 import type { ServiceMetrics } from './service-metrics.ts'
 import type { ServiceSettings } from './service-settings.ts'
 
-export { HttpError, orThrow } from './http-error.ts'
+export { HttpError, httpErrorOf, orThrow } from './http-error.ts'
 export { streamResponse } from './stream-response.ts'
 export type { ServiceSettings, Traffic }
 
@@ -31,6 +31,12 @@ export interface ServiceContext {
   readonly metrics: Pick<ServiceMetrics, 'counter' | 'gauge'>
   /** Queries the brokers of this `ottla start`, which sum over their partitions. Null if the service runs standalone. */
   readonly traffic: () => Promise<Traffic | null>
+  /**
+   * A client with the service's own identity, for the topics that hold its state. In `ottla start` it may use what the service's entry
+   * lists as `owns`; standalone it has the command's credentials. The brokers do not apply the caller's ACLs to it, so a route must
+   * authorize the caller itself. Do not dispose it.
+   */
+  readonly ownClient: () => Promise<Client>
 }
 
 /** The sender of a request. */

@@ -8,6 +8,7 @@ import { deferred } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
+import { isProtected } from '../cluster/controller/deletion-protection.ts'
 import type { PartitionListener } from '../partition/leader/partition-requests.ts'
 import type { Partition } from '../partition/partition.ts'
 import { findPartition } from './partitions/partition-errors.ts'
@@ -63,7 +64,7 @@ async function deleteOne(
   if (typeof partition === 'string') return partition
   if (topic.internal) return 'INVALID_TOPIC_EXCEPTION'
   if (!partition.isLeader) return 'NOT_LEADER_OR_FOLLOWER'
-  if (!partition.rules.deletable) return 'POLICY_VIOLATION'
+  if (!partition.rules.deletable || isProtected(topic.configs)) return 'POLICY_VIOLATION'
   try {
     await parts.partitions.deleteRecords(partition, asked.offset)
     const { offset, timeoutMs } = asked

@@ -26,6 +26,7 @@ import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import type { Dispatched, Frame, RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
 import type { ClientIdentity } from '../handlers/request/client-identity.ts'
 import { LoginError, type SaslExchange, type SaslMechanism } from '../security/sasl/mechanism.ts'
+import { isService } from '../security/service-principal.ts'
 
 /** Authentication timeout. */
 export const LOGIN_MS_MAX = 10_000
@@ -109,10 +110,19 @@ export class SaslAuthenticator {
     if (key === ApiVersions.key) {
       // This is the only request that reaches the dispatcher before authentication. It is exempt from quotas.
       client.isLoggingIn = true
-      return this.#options.requests.handle(client, frame, receivedMs)
+      const dispatched = this.#options.requests.handle(client, frame, receivedMs)
+      if (isService(client.principal)) this.#admitService(client)
+      return dispatched
     }
     if (key === SaslHandshake.key) return this.#handshake(client, reader)
     throw new Error(`unexpected request with API key ${key} before authentication`)
+  }
+
+  /** A broker's service has no SASL credentials. The broker's signature in its ApiVersions request has authenticated it. */
+  #admitService(client: ClientIdentity): void {
+    this.#session = { mechanism: '', principal: client.principal, endMs: Number.POSITIVE_INFINITY }
+    client.isLoggingIn = false
+    this.#options.loggedIn()
   }
 
   #handshake({ address, listener }: ClientIdentity, reader: Reader): Dispatched {

@@ -2,7 +2,7 @@
  * The decision logic of Kafka's StandardAuthorizer. Pure. ACLs are indexed by resource and principal when the rules are built, so a
  * decision costs a few lookups regardless of the number of ACLs.
  *
- * 1. Super users may do everything.
+ * 1. Super users may do everything. A broker's service may use only what it owns (service-principal.ts).
  * 2. The matching ACLs are those for the resource name, for any prefix of it, and for the name `*`.
  * 3. An operation is denied if an ACL for the principal (or `User:*`) and the client's address denies it. Otherwise it is allowed if such
  *    an ACL allows it, or allows an operation that implies it.
@@ -13,6 +13,7 @@ import { getOrInsert, LayeredMap } from '@ottla/base'
 import { ACL_OPERATIONS, type Acl, type AclOperationName } from '@ottla/protocol'
 import { type AddressRange, addressKey, isInRange, parseRange } from './address-range.ts'
 import { type AccessRules, type AclOperation, operationBit, type Requester, type ResourceType } from './authorizer.ts'
+import { isOwnedBy, isService } from './service-principal.ts'
 
 const EVERYBODY = 'User:*'
 const EVERY = '*'
@@ -206,6 +207,7 @@ export class AclRules implements AccessRules {
 
   allowed(client: Requester, type: ResourceType, name: string): number {
     if (this.#options.superUsers.has(client.principal)) return EVERY_OPERATION
+    if (isService(client.principal)) return isOwnedBy(client.principal, type, name) ? EVERY_OPERATION : 0
     const patterns = this.#patterns.get(type)
     if (this.#options.allowsUnlisted && patterns?.hasAnyFor(name) !== true) return EVERY_OPERATION
     if (patterns === undefined) return 0

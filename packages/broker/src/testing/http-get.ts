@@ -16,7 +16,20 @@ export async function httpGet(port: number, path: string, header?: string): Prom
 /** The network may use TLS. */
 export async function httpGetOn(
   network: Network,
-  { port, path, header }: { readonly port: number; readonly path: string; readonly header?: string },
+  request: { readonly port: number; readonly path: string; readonly header?: string },
+): Promise<HttpReply> {
+  return await httpSendOn(network, { ...request, method: 'GET', body: '' })
+}
+
+export async function httpSendOn(
+  network: Network,
+  {
+    port,
+    method,
+    path,
+    header,
+    body: sent,
+  }: { port: number; method: string; path: string; header?: string; body: string },
 ): Promise<HttpReply> {
   const connection = await network.connect({ host: '127.0.0.1', port, timeoutMs: 10_000 })
   const { promise, resolve } = deferred<string>()
@@ -27,7 +40,9 @@ export async function httpGetOn(
     },
     onClose: () => resolve(text),
   }
-  connection.write([Buffer.from(`GET ${path} HTTP/1.0\r\n${header === undefined ? '' : `${header}\r\n`}\r\n`)])
+  const length = sent === '' ? [] : [`Content-Length: ${Buffer.byteLength(sent)}`]
+  const lines = [`${method} ${path} HTTP/1.0`, ...(header === undefined ? [] : [header]), ...length, '', sent]
+  connection.write([Buffer.from(lines.join('\r\n'))])
   const [head, body] = splitOnce(await promise, '\r\n\r\n')
   const contentType = /^content-type: *(.*)$/im.exec(head)?.[1]?.trim() ?? ''
   return { status: Number(head.split(' ')[1]), contentType, body }

@@ -7,7 +7,7 @@ import { clientProperties } from '../client-properties.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { resolveBootstrap } from '../named-clusters.ts'
 
-interface ServeOptions extends BrokerOptions {
+export interface ServeOptions extends BrokerOptions {
   readonly listen: string
   readonly configFile?: string
   readonly set?: readonly string[]
@@ -26,7 +26,7 @@ export async function serve(context: CommandContext, name: string, options: Serv
   const { host, port } = addressOf(options.listen)
   const ofFile = options.configFile === undefined ? [] : await settingsIn(context, options.configFile)
   const settings = Object.fromEntries([...ofFile, ...(options.set ?? []).map(parsePair)])
-  // Callers authenticate as themselves. The command's own credentials only check here that the cluster can be reached.
+  // Callers authenticate as themselves. The command's own credentials are those of the service's own client, if it uses one.
   await (await context.openClient(options.bootstrap))[Symbol.asyncDispose]()
   const cluster = {
     bootstrap: resolveBootstrap(options.bootstrap, clustersFile),
@@ -36,8 +36,9 @@ export async function serve(context: CommandContext, name: string, options: Serv
     identity: tls?.identity ?? null,
     shortcuts: [],
   }
+  const login = sasl !== undefined && 'password' in sasl ? sasl : undefined
   const logger = new NodeLogger({ clock, level: 'info', format: 'human', write: (line) => streams.writeError(line) })
-  await using service = await serveAlone(name, { host, port, cluster, settings, logger })
+  await using service = await serveAlone(name, { host, port, cluster, sasl: login, settings, logger })
   await print(context, `ready http://${host.includes(':') ? `[${host}]` : host}:${service.port}\n`)
   await aborted(signal)
 }

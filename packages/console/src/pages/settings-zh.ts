@@ -13,6 +13,8 @@ export const CHINESE_SETTINGS: Readonly<Partial<Record<string, string>>> = {
   'The zstd level when the broker compresses.': 'Broker 进行压缩时 zstd 的级别。',
   'How long a tombstone is retained after the compaction that removes the older records of its key; up to three days longer while a replica is out of sync.':
     '压缩删除某个键的旧消息之后，其墓碑消息还会保留多久；有副本未同步时最多再延长三天。',
+  'Whether the brokers reject requests to delete the topic or its records, or to change its cleanup.policy, retention.ms or retention.bytes.':
+    'Broker 是否拒绝删除该主题或其消息，以及拒绝修改其 cleanup.policy、retention.ms 或 retention.bytes。',
   'How long the files of a deleted segment remain on disk.': '日志段被删除后，其文件还会在磁盘上保留多久。',
   'Forces an fsync after this many records. Records written with acks=all are fsynced before they are acknowledged, unless write.caching is set.':
     '每写入这么多条消息就强制同步到磁盘。除非设置了 write.caching，以 acks=all 写入的消息总是先同步再确认。',

@@ -33,7 +33,7 @@ type Addresses = Pick<ServiceConfig, 'cluster' | 'listeners'>
 export class BrokerAccess implements Disposable {
   readonly #options: StartOptions
   readonly #brokers: ServingAddresses
-  /** The certificates of the client listeners that use TLS, by listener name. */
+  /** The certificates of the listeners that use TLS, by listener name. */
   readonly #certificates: ReadonlyMap<string, ListenerTls>
   #current: { readonly addresses: Addresses; readonly tls: readonly ClientTls[] } | null = null
 
@@ -41,7 +41,7 @@ export class BrokerAccess implements Disposable {
   static async open(options: StartOptions, brokers: ServingAddresses): Promise<BrokerAccess> {
     const { config } = configFor(options)
     const certificates = new Map<string, ListenerTls>()
-    for (const listener of forClients(config)) {
+    for (const listener of config.listeners) {
       if (!listener.securityProtocol.endsWith('SSL')) continue
       certificates.set(listener.name, await certificatesOf(listener, config, options.ports))
     }
@@ -64,6 +64,15 @@ export class BrokerAccess implements Disposable {
     const isSame = this.#current?.tls.every((one, i) => one === tls[i]) === true
     if (!isSame) this.#current = { tls, addresses: this.#newAddresses() }
     return this.#current!.addresses
+  }
+
+  /** For a service's own client. It uses the inter-broker listener, on which every broker can reach every other. */
+  get clusterForServices(): ClusterAddress {
+    const { config } = configFor(this.#options)
+    const listener =
+      config.listeners.find(({ name }) => name === config.interBrokerListenerName) ?? listenerForUsers(config)
+    const cluster = this.#clusterAt(config, listener)
+    return wantsCertificate(config, listener) ? cluster : { ...cluster, identity: null }
   }
 
   #newAddresses(): Addresses {

@@ -6,7 +6,8 @@ import { nodeBackgroundThreads as threads } from '@ottla/base/threads'
 import { systemClock, systemTimers as timers } from '@ottla/base/time'
 import type { Broker } from '@ottla/broker'
 import { configFor, type StartOptions } from '@ottla/broker/options'
-import type { ForwardedCaller, Traffic } from '@ottla/service/host'
+import { servicePrincipal } from '@ottla/broker/service-principal'
+import type { ForwardedCaller, OwnIdentity, Traffic } from '@ottla/service/host'
 import { type ServiceEntry, settingsOf } from '../services.ts'
 import { BrokerAccess, type ServingAddresses } from './broker-access.ts'
 import { ServiceThread } from './service-thread.ts'
@@ -45,7 +46,7 @@ export class HostedServices implements AsyncDisposable {
     const { config } = configFor(this.#options)
     const settings = settingsOf(service, (name) => (config.isSet(name) ? config.text(name) : null))
     const thread = new ServiceThread({
-      config: { name: service.name, access: service.access, settings, ...addresses },
+      config: { name: service.name, access: service.access, settings, ...addresses, own: this.#identityOf(service) },
       threads,
       timers,
       logger: this.#options.ports?.logger ?? new NodeLogger({ clock: systemClock, level: 'error', format: 'human' }),
@@ -58,6 +59,13 @@ export class HostedServices implements AsyncDisposable {
 
   async metrics(): Promise<string> {
     return (await Promise.all(Array.from(this.#threads.values(), (thread) => thread.metrics()))).join('')
+  }
+
+  /** The supervisor cannot sign, so its services are anonymous clients. */
+  #identityOf({ name, owns }: ServiceEntry): OwnIdentity | undefined {
+    const principal = owns && servicePrincipal(name, owns)
+    const signed = principal && this.#brokers.signPrincipal?.({ address: THIS_MACHINE[0]!, principal })
+    return signed ? { cluster: this.#access.clusterForServices, signed } : undefined
   }
 
   #callerOf({ remoteAddress: address, principal }: HttpRequest): ForwardedCaller | null {

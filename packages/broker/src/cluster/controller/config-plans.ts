@@ -35,6 +35,7 @@ import {
 import { ProtocolError } from '@ottla/protocol'
 import type { AlterConfig, ConfigChange } from '../commands/controller-client.ts'
 import { CORDONED_SETTING, EVERY_DIRECTORY } from './cordoned-brokers.ts'
+import { checkProtectedRetention } from './deletion-protection.ts'
 import { checkInternalPolicy } from './internal-topics.ts'
 import { attempt, type Plan } from './plan.ts'
 import { checkTiering, checkTopicConfigs } from './topic-plans.ts'
@@ -82,6 +83,7 @@ function alterTopic(image: MetadataImage, command: AlterConfig, config: BrokerCo
     throw new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION', `The topic '${command.name}' does not exist.`)
   }
   if (sameValues(configs, own)) return []
+  checkProtectedRetention(own, configs)
   checkMirror(own, configs)
   checkDiskless(own, configs)
   checkTiering(image, { before: own, after: configs }, config)

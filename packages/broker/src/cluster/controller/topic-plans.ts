@@ -44,6 +44,7 @@ import { ProtocolError } from '@ottla/protocol'
 import type { CreatedTopic, CreatePartitions, CreateTopic } from '../commands/controller-client.ts'
 import { type Bill, charge } from '../commands/mutation-quota.ts'
 import { defaultReplicas, withDefaultMinInSync } from './default-replicas.ts'
+import { isProtected, protectionError } from './deletion-protection.ts'
 import { checkInternalGrowth, checkInternalPolicy, withInternalPolicy } from './internal-topics.ts'
 import { badAssignment, checkManualAssignment } from './manual-assignment.ts'
 import { createdPartition, replicationFactorOf } from './partition-change.ts'
@@ -350,6 +351,7 @@ function removalOf(id: Uuid, documents: readonly PartitionsDocument[]): ChangeSe
 export function planDeleteTopic(image: MetadataImage, id: Uuid, bill?: Bill): Outcome<null> {
   const topic = image.topicsById.get(id)
   if (topic === undefined) return new ProtocolError('UNKNOWN_TOPIC_ID', 'This server does not host this topic ID.')
+  if (isProtected(topic.configs)) return protectionError(`delete "${topic.name}"`)
   return attempt(() => {
     charge(bill, topic.partitions.length)
     return { sets: deletion(image, topic), success: null }

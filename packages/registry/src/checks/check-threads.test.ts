@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import type { BackgroundThreads } from '@ottla/base/threads'
+import { CHECK_MS_MAX, checkInThreads, WAITING_CHECKS_MAX } from './check-threads.ts'
+import type { Check } from './check-types.ts'
+
+const { signal } = new AbortController()
+const sourceOf = (text: string) => ({ type: 'AVRO', text, references: [], isStored: false }) as const
+const comparing = (text: string): Check => ({
+  kind: 'can-read',
+  source: sourceOf(text),
+  writer: sourceOf(text),
+  policy: 'STRICT',
+})
+
+/** Its threads echo the text of a schema, and never finish the schema `slow`. */
+function open() {
+  const time = new FakeTime()
+  const counts = { started: 0, stopped: 0 }
+  const threads: BackgroundThreads = {
+    start(_, { onMessage }) {
+      counts.started++
+      time.after(1, () => onMessage(null))
+      return {
+        post(check) {
+          const { text } = (check as Check).source
+          if (text !== 'slow') time.after(1, () => onMessage({ invalid: text }))
+        },
+        keepProcess() {},
+        [Symbol.asyncDispose]: async () => void counts.stopped++,
+      }
+    },
+  }
+  return { time, counts, run: checkInThreads({ threads, timers: time }) }
+}
+
+test('a slow compatibility check delays no parsing, and is terminated at its timeout', async () => {
+  const { time, counts, run } = open()
+  const startMs = time.monotonicMs()
+  const slow = assert.rejects(run(comparing('slow'), signal), { kind: 'TOO_LARGE' })
+  const next = run(comparing('next'), signal)
+  assert.deepEqual(await time.until(run({ kind: 'parse', source: sourceOf('quick'), normalize: false }, signal)), {
+    invalid: 'quick',
+  })
+  assert.ok(time.monotonicMs() - startMs < CHECK_MS_MAX)
+  await time.until(slow)
+  assert.deepEqual([await time.until(next), counts], [{ invalid: 'next' }, { started: 3, stopped: 1 }])
+})
+
+test('a check beyond the limit of the queue is rejected immediately', async () => {
+  const { time, run } = open()
+  const waiting = Array.from({ length: WAITING_CHECKS_MAX }, () => run(comparing('quick'), signal))
+  await assert.rejects(run(comparing('quick'), signal), { kind: 'TOO_MANY_REQUESTS' })
+  await time.until(Promise.all(waiting))
+})

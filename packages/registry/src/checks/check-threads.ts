@@ -1,0 +1,90 @@
+/**
+ * Runs checks outside the service's thread, so that a slow check blocks no request and can be terminated. A thread starts with its first
+ * check, and exits when it is idle.
+ */
+import { type Deferred, deferred, Semaphore } from '@ottla/base'
+import type { BackgroundThread, BackgroundThreads } from '@ottla/base/threads'
+import type { Timer, Timers } from '@ottla/base/time'
+import { RegistryError } from '../errors.ts'
+import type { Check, CheckOutcome, RunCheck } from './check-types.ts'
+
+export const CHECK_MS_MAX = 5_000
+export const WAITING_CHECKS_MAX = 1_000
+const IDLE_MS_MAX = 60_000
+
+interface Ports {
+  readonly threads: BackgroundThreads
+  readonly timers: Timers
+}
+
+/** Lookups need only parsing, so compatibility checks have a thread of their own. */
+export function checkInThreads(ports: Ports): RunCheck {
+  const [parsing, comparing] = [new CheckThread(ports), new CheckThread(ports)]
+  return ((check, signal) => (check.kind === 'can-read' ? comparing : parsing).run(check, signal)) as RunCheck
+}
+
+class CheckThread {
+  readonly #ports: Ports
+  readonly #turn = new Semaphore({ permitsMax: 1 })
+  #waiting = 0
+  #thread: BackgroundThread | null = null
+  /** The next message of the thread. */
+  #reply: Deferred<unknown> | null = null
+  #idle: Timer | null = null
+
+  constructor(ports: Ports) {
+    this.#ports = ports
+  }
+
+  async run(check: Check, signal: AbortSignal): Promise<CheckOutcome> {
+    if (this.#waiting >= WAITING_CHECKS_MAX) {
+      throw new RegistryError('TOO_MANY_REQUESTS', `${WAITING_CHECKS_MAX} checks are already waiting. Retry later`)
+    }
+    this.#waiting++
+    await this.#turn.acquire()
+    this.#idle?.cancel()
+    try {
+      signal.throwIfAborted()
+      return await this.#exchange(this.#thread ?? (await this.#start()), check)
+    } finally {
+      this.#idle = this.#ports.timers.after(IDLE_MS_MAX, () => this.#stop())
+      this.#waiting--
+      this.#turn.release()
+    }
+  }
+
+  async #start(): Promise<BackgroundThread> {
+    this.#reply = deferred()
+    const thread = this.#ports.threads.start(new URL('./check-worker.ts', import.meta.url), {
+      data: null,
+      onMessage: (message) => {
+        // A thread that has timed out may still deliver its result.
+        if (this.#thread === thread) this.#reply?.resolve(message)
+      },
+      onFailure: (error) => this.#fail(error),
+    })
+    this.#thread = thread
+    await this.#reply.promise
+    return thread
+  }
+
+  async #exchange(thread: BackgroundThread, check: Check): Promise<CheckOutcome> {
+    this.#reply = deferred()
+    const timeout = this.#ports.timers.after(CHECK_MS_MAX, () => {
+      const message = `Checking the schema took more than ${CHECK_MS_MAX} ms. Simplify it, or split it into several subjects`
+      this.#fail(new RegistryError('TOO_LARGE', message))
+    })
+    thread.post(check)
+    return (await this.#reply.promise.finally(() => timeout.cancel())) as CheckOutcome
+  }
+
+  #fail(error: Error): void {
+    this.#stop()
+    this.#reply?.reject(error)
+  }
+
+  #stop(): void {
+    void this.#thread?.[Symbol.asyncDispose]()
+    this.#thread = null
+  }
+}

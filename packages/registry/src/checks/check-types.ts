@@ -1,0 +1,31 @@
+/** The work that needs a parsed schema. It is plain data, so that it can run in another thread. */
+import type { CompatibilityOptions, Finding, ReferencedSchema, SchemaType } from '@ottla/schemas/definition'
+
+/** A schema with the texts of all schemas that it depends on. */
+export interface Source {
+  readonly type: SchemaType
+  readonly text: string
+  readonly references: readonly ReferencedSchema[]
+  /** A registry has already accepted the schema, so faults that other registries tolerate are tolerated. */
+  readonly isStored: boolean
+}
+
+export type Check =
+  | { readonly kind: 'parse'; readonly source: Source; readonly normalize: boolean }
+  | { readonly kind: 'format'; readonly source: Source; readonly format: string }
+  | ({ readonly kind: 'can-read'; readonly source: Source; readonly writer: Source } & CompatibilityOptions)
+
+export interface CheckResults {
+  /** The text to store, and a hash that is equal for texts with one meaning. */
+  readonly parse: { readonly text: string; readonly fingerprint: string }
+  readonly format: string
+  readonly 'can-read': readonly Finding[]
+}
+
+/** `invalid` is the reason why a schema cannot be parsed. */
+export type CheckOutcome<Kind extends Check['kind'] = Check['kind']> =
+  | { readonly result: CheckResults[Kind] }
+  | { readonly invalid: string }
+
+/** Rejects with RegistryError if the check exceeds a limit, and with the signal's reason if it has not started when the signal aborts. */
+export type RunCheck = <C extends Check>(check: C, signal: AbortSignal) => Promise<CheckOutcome<C['kind']>>

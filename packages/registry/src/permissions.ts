@@ -1,0 +1,130 @@
+/**
+ * Authorizes callers by Kafka's ACLs. The subjects `T-key` and `T-value` have the ACLs of the topic `T`. Any other subject has those of a
+ * topic with its name, which need not exist. The brokers evaluate the ACLs: a Metadata request of the caller's own client returns the
+ * operations that the caller may perform (KIP-430). So this works with any Kafka and any authorizer.
+ */
+import type { Client } from '@ottla/client'
+import { ask, listAcls } from '@ottla/client/admin'
+import { ACL_OPERATIONS, ProtocolError } from '@ottla/protocol'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
+import { RegistryError } from './errors.ts'
+import { SCHEMAS_TOPIC } from './store/reader.ts'
+import { isContextScope } from './subject-names.ts'
+
+export type Operation = 'describe' | 'write' | 'delete' | 'alterConfigs'
+
+const REQUEST = { timeoutMs: 10_000 }
+const TOPICS_PER_REQUEST_MAX = 1_000
+/** The first version of Metadata with authorized operations. */
+const OPERATIONS_VERSION_MIN = 8
+/** Kafka's protocol cannot carry every name. No subject can be registered with a longer one. */
+const RESOURCE_LENGTH_MAX = 8_000
+/** An authorizer can be enabled by a restart of the brokers, which a standalone registry outlives. */
+const PROBE_AGE_MS_MAX = 5_000
+const PROBE_MS_MAX = 2_000
+
+/** Finds out whether the brokers enforce ACLs. If they do not, a request needs neither a client for its caller nor a round trip. */
+export class AuthorizerProbe {
+  readonly #client: Client
+  #last: { readonly atMs: number; readonly isEnforced: Promise<boolean> } | null = null
+
+  constructor(client: Client) {
+    this.#client = client
+  }
+
+  isEnforced(): Promise<boolean> {
+    const nowMs = this.#client.ports.clock.monotonicMs()
+    if (this.#last === null || nowMs - this.#last.atMs > PROBE_AGE_MS_MAX) {
+      this.#last = { atMs: nowMs, isEnforced: this.#probe(this.#last?.isEnforced) }
+    }
+    return this.#last.isEnforced
+  }
+
+  async #probe(previous: Promise<boolean> | undefined): Promise<boolean> {
+    try {
+      await listAcls(this.#client, { resourceType: 'topic', resourceName: SCHEMAS_TOPIC }, { timeoutMs: PROBE_MS_MAX })
+      return true
+    } catch (error) {
+      if (error instanceof ProtocolError) return error.error !== 'SECURITY_DISABLED'
+      // While the brokers are unavailable, cached schemas are served under the last known rules.
+      return (await previous) ?? true
+    }
+  }
+}
+
+/** The permissions of one request's caller. */
+export class Permissions {
+  readonly #probe: AuthorizerProbe
+  readonly #client: () => Promise<Client>
+
+  constructor(probe: AuthorizerProbe, callerClient: () => Promise<Client>) {
+    this.#probe = probe
+    this.#client = callerClient
+  }
+
+  /** Rejects with FORBIDDEN. Every caller may read the settings of a context. Changing them needs AlterConfigs on the cluster. */
+  async require(operation: Operation, scope: string): Promise<void> {
+    if (isContextScope(scope)) return operation === 'describe' ? undefined : await this.requireAdministrator()
+    if ((await this.#permitted(operation, [scope])).length > 0) return
+    throw forbidden(
+      `subject '${scope}'`,
+      `${operation[0]!.toUpperCase()}${operation.slice(1)} on the topic '${resourceOf(scope)}'`,
+    )
+  }
+
+  async requireAdministrator(): Promise<void> {
+    if (!(await this.#probe.isEnforced())) return
+    const call = { api: DescribeCluster, request: { includeClusterAuthorizedOperations: true }, reads: true }
+    const { clusterAuthorizedOperations } = await ask(await this.#client(), call, REQUEST)
+    if (!allows(clusterAuthorizedOperations, 'alterConfigs'))
+      throw forbidden('the registry', 'AlterConfigs on the cluster')
+  }
+
+  /** Rejects with FORBIDDEN unless the caller may read at least one of the subjects that have a schema. */
+  async requireAnyReadable(versions: readonly { readonly subject: string }[]): Promise<void> {
+    if ((await this.readable(versions)).length > 0) return
+    throw forbidden('this schema', 'Describe on the topic of one of its subjects')
+  }
+
+  /** Returns the items whose subject the caller may read. */
+  async readable<T extends string | { readonly subject: string }>(items: readonly T[]): Promise<T[]> {
+    return await this.#permitted('describe', items)
+  }
+
+  async #permitted<T extends string | { readonly subject: string }>(
+    operation: Operation,
+    given: readonly T[],
+  ): Promise<T[]> {
+    const items = [...given]
+    if (items.length === 0 || !(await this.#probe.isEnforced())) return items
+    const resources = items.map((item) => resourceOf(typeof item === 'string' ? item : item.subject))
+    const names = [...new Set(resources)].filter(({ length }) => length <= RESOURCE_LENGTH_MAX)
+    const allowed = new Set<string | null>()
+    for (let from = 0; from < names.length; from += TOPICS_PER_REQUEST_MAX) {
+      const topics = names.slice(from, from + TOPICS_PER_REQUEST_MAX).map((name) => ({ name }))
+      const request = { topics, allowAutoTopicCreation: false, includeTopicAuthorizedOperations: true }
+      const call = { api: Metadata, request, reads: true, versionMin: OPERATIONS_VERSION_MIN }
+      const response = await ask(await this.#client(), call, REQUEST)
+      for (const topic of response.topics)
+        if (allows(topic.topicAuthorizedOperations, operation)) allowed.add(topic.name)
+    }
+    return items.filter((_, index) => allowed.has(resources[index]!))
+  }
+}
+
+function resourceOf(subject: string): string {
+  return subject.replace(/(?<=.)-(?:key|value)$/, '')
+}
+
+/** The value for "not reported" has only the sign bit, so it allows nothing. */
+function allows(operations: number, operation: Operation): boolean {
+  return (operations & (1 << ACL_OPERATIONS[operation])) !== 0
+}
+
+function forbidden(target: string, acl: string): RegistryError {
+  return new RegistryError(
+    'FORBIDDEN',
+    `Not authorized for this operation on ${target}: it needs the permission ${acl}`,
+  )
+}

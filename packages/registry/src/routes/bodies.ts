@@ -1,0 +1,169 @@
+/** Validates the JSON bodies of requests. Unknown fields are ignored, because newer clients send them, and null means omitted. */
+import { decodeText } from '@ottla/base'
+import { RegistryError, type RegistryErrorKind } from '../errors.ts'
+import { LATEST, REFERENCES_MAX } from '../rules/references.ts'
+import { COMPATIBILITY_LEVELS, MODES } from '../rules/settings.ts'
+import type { SchemaRequest } from '../rules/submission.ts'
+import { type Config, INT32_MAX } from '../store/records.ts'
+import { isObject, type Metadata, type Reference, type RuleSet } from '../store/schema-content.ts'
+
+export type Body = Readonly<Record<string, unknown>>
+
+/** Leaves space for the indentation and escapes that a stored schema does not have. */
+export const BODY_BYTES_MAX = 4 * 1024 * 1024
+const RULE_PHASES = ['migrationRules', 'domainRules', 'encodingRules']
+
+export function parseBody(bytes: Uint8Array): Body {
+  if (bytes.length > BODY_BYTES_MAX) {
+    throw new RegistryError('TOO_LARGE', `The request has ${bytes.length} bytes; the limit is ${BODY_BYTES_MAX}`)
+  }
+  let body: unknown
+  try {
+    body = JSON.parse(decodeText(bytes).text)
+  } catch (cause) {
+    throw new RegistryError('BAD_REQUEST', `The request body is not JSON: ${(cause as Error).message}`)
+  }
+  if (!isObject(body)) throw new RegistryError('BAD_REQUEST', 'The request body must be a JSON object')
+  return body
+}
+
+export function schemaRequestOf(body: Body): SchemaRequest {
+  const fields = new Fields(body, 'INVALID_SCHEMA')
+  const text = fields.get('schema', isString, 'a string. Encode a JSON schema as a string')
+  // Some clients send 0 or -1 for a number that is not set.
+  const positive = (name: string): number | null =>
+    Math.max(0, fields.get(name, isInteger, 'a 32-bit integer') ?? 0) || null
+  return {
+    type: fields.get('schemaType', isString, 'a string') || 'AVRO',
+    text: text === undefined || text.trim() === '' ? null : text,
+    references: referencesOf(fields.get('references', Array.isArray, 'a list') ?? []),
+    metadata: metadataOf(body, 'metadata') ?? null,
+    ruleSet: ruleSetOf(body, 'ruleSet') ?? null,
+    id: positive('id'),
+    version: positive('version'),
+  }
+}
+
+export function configOf(body: Body): Config {
+  const fields = new Fields(body, 'INVALID_COMPATIBILITY')
+  return withoutOmitted({
+    compatibilityLevel:
+      fields.oneOf('compatibility', COMPATIBILITY_LEVELS) ?? fields.oneOf('compatibilityLevel', COMPATIBILITY_LEVELS),
+    compatibilityPolicy: fields.oneOf('compatibilityPolicy', ['STRICT', 'LENIENT']),
+    compatibilityGroup: fields.get('compatibilityGroup', isString, 'a string'),
+    alias: fields.get('alias', isString, 'a string'),
+    normalize: fields.get('normalize', isBoolean, 'true or false'),
+    defaultMetadata: metadataOf(body, 'defaultMetadata'),
+    overrideMetadata: metadataOf(body, 'overrideMetadata'),
+    defaultRuleSet: ruleSetOf(body, 'defaultRuleSet'),
+    overrideRuleSet: ruleSetOf(body, 'overrideRuleSet'),
+  })
+}
+
+export function modeOf(body: Body): string {
+  const mode = new Fields(body, 'INVALID_MODE').oneOf('mode', MODES)
+  if (mode === undefined)
+    throw new RegistryError('INVALID_MODE', `The field "mode" is missing: expected ${MODES.join(', ')}`)
+  return mode
+}
+
+function referencesOf(items: readonly unknown[]): Reference[] {
+  if (items.length > REFERENCES_MAX)
+    throw new RegistryError('TOO_LARGE', `A schema may have at most ${REFERENCES_MAX} references`)
+  const names = new Set<string>()
+  return items.map((item, index) => {
+    const { name, subject, version } = isObject(item) ? item : ({} as Body)
+    if (!isString(name) || !isString(subject) || !isInteger(version) || (version < 1 && version !== LATEST)) {
+      const expected = `"name", "subject", and a "version" that is positive, or ${LATEST} for the latest`
+      throw new RegistryError('INVALID_SCHEMA', `Invalid references[${index}]: expected ${expected}`)
+    }
+    if (names.has(name)) throw new RegistryError('INVALID_SCHEMA', `Invalid references: '${name}' is listed twice`)
+    names.add(name)
+    return { name, subject, version }
+  })
+}
+
+/** Empty parts are dropped and sets are sorted, so that equal metadata gets one id from all clients. */
+function metadataOf(body: Body, name: string): Metadata | undefined {
+  const given = new Fields(body, 'INVALID_SCHEMA').get(name, isObject, 'an object')
+  if (given === undefined) return undefined
+  const fields = new Fields(given, 'INVALID_SCHEMA')
+  const sorted = (strings: readonly string[]): string[] => [...new Set(strings)].sort()
+  const tags = Object.entries(fields.get('tags', isMapOf(isStrings), 'an object with lists of strings') ?? {})
+  const parts = {
+    tags: Object.fromEntries(tags.map(([path, names]) => [path, sorted(names)])),
+    properties: fields.get('properties', isMapOf(isString), 'an object with strings') ?? {},
+    sensitive: sorted(fields.get('sensitive', isStrings, 'a list of strings') ?? []),
+  }
+  return Object.fromEntries(Object.entries(parts).filter(([, part]) => Object.keys(part).length > 0))
+}
+
+function ruleSetOf(body: Body, name: string): RuleSet | undefined {
+  const given = new Fields(body, 'INVALID_RULE_SET').get(name, isObject, 'an object')
+  if (given === undefined) return undefined
+  const fields = new Fields(given, 'INVALID_RULE_SET')
+  const phases = RULE_PHASES.map((phase) => {
+    const rules = fields.get(phase, Array.isArray, 'a list') ?? []
+    const names = rules.map((rule) => (isRule(rule) ? rule['name'] : null))
+    if (!names.every((one) => isString(one) && one !== '') || new Set(names).size < names.length) {
+      const expected = 'rules with distinct names, whose fields are simple values, or lists or objects of strings'
+      throw new RegistryError('INVALID_RULE_SET', `Invalid "${phase}": expected ${expected}`)
+    }
+    return [phase, rules.length === 0 ? undefined : rules.map(withoutOmitted)]
+  })
+  return withoutOmitted({ ...Object.fromEntries(phases), enableAt: fields.get('enableAt', isString, 'a string') })
+}
+
+/** The fields of one object, whose errors have one code. */
+class Fields {
+  readonly #object: Body
+  readonly #kind: RegistryErrorKind
+
+  constructor(object: Body, kind: RegistryErrorKind) {
+    this.#object = object
+    this.#kind = kind
+  }
+
+  get<T>(name: string, isValid: (value: unknown) => value is T, expected: string): T | undefined {
+    const value = this.#object[name] ?? undefined
+    if (value === undefined || isValid(value)) return value as T | undefined
+    throw new RegistryError(this.#kind, `Invalid "${name}": expected ${expected}`)
+  }
+
+  /** Ignores case. */
+  oneOf(name: string, allowed: readonly string[]): string | undefined {
+    const isAllowed = (value: unknown): value is string => isString(value) && allowed.includes(value.toUpperCase())
+    return this.get(name, isAllowed, `one of ${allowed.join(', ')}`)?.toUpperCase()
+  }
+}
+
+function withoutOmitted<T>(object: object): T {
+  return Object.fromEntries(Object.entries(object).filter(([, value]) => value !== undefined && value !== null)) as T
+}
+
+/** Bounds the depth of a rule, which is stored without further interpretation. */
+function isRule(value: unknown): value is Body {
+  const isField = (field: unknown): boolean =>
+    field === null || typeof field !== 'object' || Object.values(field).every(isString)
+  return isObject(value) && Object.values(value).every(isField)
+}
+
+function isString(value: unknown): value is string {
+  return typeof value === 'string'
+}
+
+function isBoolean(value: unknown): value is boolean {
+  return typeof value === 'boolean'
+}
+
+function isInteger(value: unknown): value is number {
+  return Number.isInteger(value) && Math.abs(value as number) <= INT32_MAX
+}
+
+function isStrings(value: unknown): value is string[] {
+  return Array.isArray(value) && value.every(isString)
+}
+
+function isMapOf<T>(isItem: (value: unknown) => value is T): (value: unknown) => value is Record<string, T> {
+  return (value): value is Record<string, T> => isObject(value) && Object.values(value).every(isItem)
+}

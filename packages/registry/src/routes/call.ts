@@ -1,0 +1,162 @@
+/** What a route is, and one call of it: the parameters of the request, and the parts of the registry that it may use. */
+import type { Client } from '@ottla/client'
+import { RegistryError } from '../errors.ts'
+import type { Operation, Permissions } from '../permissions.ts'
+import type { Checking } from '../rules/candidate.ts'
+import type { Visibility } from '../rules/lookups.ts'
+import { sourceOf } from '../rules/references.ts'
+import { resolveAlias } from '../rules/settings.ts'
+import { INT32_MAX, type StoredSchema } from '../store/records.ts'
+import type { RegistryState, Version } from '../store/state.ts'
+import type { Decide, RegistryStore } from '../store/store.ts'
+import { ALL_CONTEXTS, contextOf, DEFAULT_CONTEXT, qualify, scopeOfContext } from '../subject-names.ts'
+import { type Body, parseBody } from './bodies.ts'
+
+export interface Route {
+  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
+  readonly path: string
+  /** The query parameters and the description are for the reference. */
+  readonly query?: readonly string[]
+  readonly about: string
+  /** Resolves with the value of the JSON response, with PlainText, or with undefined for status 204. */
+  readonly handle: (call: Call) => unknown
+}
+
+/** A response body that is sent as it is. */
+export class PlainText {
+  readonly text: string
+
+  constructor(text: string) {
+    this.text = text
+  }
+}
+
+export interface CallOptions {
+  readonly params: Readonly<Record<string, string>>
+  readonly query: URLSearchParams
+  readonly body: Uint8Array
+  /** The registry's own client. */
+  readonly client: Client
+  readonly store: RegistryStore
+  readonly permissions: Permissions
+  readonly checking: Checking
+}
+
+export class Call {
+  readonly params: CallOptions['params']
+  readonly query: URLSearchParams
+  readonly client: Client
+  readonly store: RegistryStore
+  readonly permissions: Permissions
+  readonly checking: Checking
+  readonly #body: Uint8Array
+
+  constructor(options: CallOptions) {
+    this.params = options.params
+    this.query = options.query
+    this.client = options.client
+    this.store = options.store
+    this.permissions = options.permissions
+    this.checking = options.checking
+    this.#body = options.body
+  }
+
+  /** The context in the path. It may be written as `name`, `.name` or `:.name:`. */
+  get context(): string {
+    const given = (this.params['context'] ?? DEFAULT_CONTEXT).replace(/^:|:$/g, '')
+    if (given.includes(':')) throw new RegistryError('INVALID_SUBJECT', 'Invalid context: it contains a colon')
+    return given.startsWith('.') ? given : `.${given}`
+  }
+
+  /** The subject in the path or, without one, the context. */
+  get scope(): string {
+    return qualify(this.params['subject'] ?? '', this.context)
+  }
+
+  get version(): number | 'latest' {
+    const text = this.params['version'] ?? ''
+    if (text.toLowerCase() === 'latest' || text === '-1') return 'latest'
+    if (/^\d+$/.test(text) && Number(text) >= 1 && Number(text) <= INT32_MAX) return Number(text)
+    const expected = `a number from 1 to ${INT32_MAX}, or "latest"`
+    throw new RegistryError(
+      'INVALID_VERSION',
+      `The specified version '${text}' is not a valid version id: expected ${expected}`,
+    )
+  }
+
+  get visibility(): Visibility {
+    if (this.flag('deletedOnly')) return 'deleted'
+    return this.flag('deleted') ? 'all' : 'live'
+  }
+
+  /** `absent` applies if the path names no context either. */
+  subjectPrefix(absent: string): string {
+    const prefix = this.query.get('subjectPrefix')
+    if (prefix === null) return this.params['context'] === undefined ? absent : scopeOfContext(this.context)
+    return prefix.startsWith(ALL_CONTEXTS) ? prefix : qualify(prefix, this.context)
+  }
+
+  /** Ignores case, because Python sends `True`. */
+  flag(name: string): boolean {
+    return this.query.get(name)?.toLowerCase() === 'true'
+  }
+
+  /** Applies `offset` and `limit`. A negative limit means no limit. */
+  page<T>(items: readonly T[], limitMax = Number.POSITIVE_INFINITY): T[] {
+    const [offset, limit] = [Math.max(0, this.#integer('offset') ?? 0), this.#integer('limit') ?? -1]
+    return items.slice(offset, offset + (limit < 0 ? limitMax : Math.min(limit, limitMax)))
+  }
+
+  body(): Body {
+    return parseBody(this.#body)
+  }
+
+  /** Reads the current state, resolves an alias in the path, and authorizes the operation on the resulting subject. */
+  async open(operation: Operation): Promise<{ state: RegistryState; subject: string }> {
+    const state = await this.store.read()
+    const subject = resolveAlias(state, this.scope)
+    await this.permissions.require(operation, subject)
+    return { state, subject }
+  }
+
+  change<T>(decide: Decide<T>): Promise<T> {
+    return this.store.change(decide, { signal: this.checking.signal })
+  }
+
+  /** The fields of a schema in a response. The text is in the requested `format`. */
+  async showSchema(state: RegistryState, { schema, context }: { schema: StoredSchema; context: string }) {
+    const { guid, type, references, metadata, ruleSet } = schema
+    return {
+      guid,
+      schemaType: type,
+      ...(references.length > 0 && { references }),
+      ...(metadata !== null && { metadata }),
+      ...(ruleSet !== null && { ruleSet }),
+      schema: await this.#formatted(state, schema, context),
+    }
+  }
+
+  async showVersion(state: RegistryState, { subject, version, schema, isDeleted }: Version) {
+    const fields = await this.showSchema(state, { schema, context: contextOf(subject) })
+    return { subject, version, id: schema.id, ...fields, ...(isDeleted && { deleted: true }) }
+  }
+
+  async #formatted(state: RegistryState, schema: StoredSchema, context: string): Promise<string> {
+    const format = this.query.get('format') ?? ''
+    if (format === '') return schema.text
+    const { run, signal } = this.checking
+    const outcome = await run({ kind: 'format', source: sourceOf(state, schema, context), format }, signal)
+    if ('result' in outcome) return outcome.result
+    throw new RegistryError(
+      'INVALID_SCHEMA',
+      `Cannot convert schema ${schema.id} to the format ${format}: ${outcome.invalid}`,
+    )
+  }
+
+  #integer(name: string): number | null {
+    const text = this.query.get(name) ?? ''
+    if (text === '') return null
+    if (/^-?\d+$/.test(text)) return Number(text)
+    throw new RegistryError('BAD_REQUEST', `Invalid query parameter ${name}: expected an integer`)
+  }
+}

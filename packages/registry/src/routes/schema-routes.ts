@@ -1,0 +1,142 @@
+/** The routes below /schemas. */
+import { deferred } from '@ottla/base'
+import { RegistryError } from '../errors.ts'
+import { findId, isVisible, listSubjects, visibleVersions } from '../rules/lookups.ts'
+import { SCHEMA_TYPES } from '../rules/references.ts'
+import { resolveAlias } from '../rules/settings.ts'
+import type { Registered, RegistryState, Version } from '../store/state.ts'
+import { qualify } from '../subject-names.ts'
+import { type Call, PlainText, type Route } from './call.ts'
+
+const PAGE_SCHEMAS_MAX = 1_000
+const PAGE_LENGTH_MAX = 32_000_000
+/** How long the lookup of a cached schema waits for the end of the topic. */
+const FRESHNESS_WAIT_MS_MAX = 500
+
+export const SCHEMA_ROUTES: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/schemas',
+    query: ['subjectPrefix', 'latestOnly', 'deleted', 'offset', 'limit'],
+    about: `Lists the versions that the caller may read, at most ${PAGE_SCHEMAS_MAX} in one response.`,
+    async handle(call) {
+      const state = await call.store.read()
+      const { visibility } = call
+      const subjects = await call.permissions.readable(listSubjects(state, call.subjectPrefix(''), 'all'))
+      const from = call.flag('latestOnly') ? -1 : 0
+      const page = call.page(
+        subjects.flatMap((one) => visibleVersions(state, one, visibility).slice(from)),
+        PAGE_SCHEMAS_MAX,
+      )
+      if (page.reduce((sum, { schema }) => sum + schema.text.length, 0) > PAGE_LENGTH_MAX) {
+        throw new RegistryError(
+          'TOO_LARGE',
+          `These schemas have more than ${PAGE_LENGTH_MAX} characters. Lower the limit`,
+        )
+      }
+      return await Array.fromAsync(page, (version) => call.showVersion(state, version))
+    },
+  },
+  { method: 'GET', path: '/schemas/types', about: 'Lists the supported schema types.', handle: () => SCHEMA_TYPES },
+  {
+    method: 'GET',
+    path: '/schemas/ids/:id',
+    query: ['subject', 'format', 'fetchMaxId'],
+    about: 'Returns the schema with an id, even if its versions are soft-deleted. `subject` selects the context.',
+    async handle(call) {
+      const [state, registered] = await readSchema(call, (current) => byId(call, current))
+      const highest = call.flag('fetchMaxId') && { maxId: state.highestId(registered.context) }
+      return { ...(await call.showSchema(state, registered)), ...highest }
+    },
+  },
+  {
+    method: 'GET',
+    path: '/schemas/ids/:id/schema',
+    query: ['subject', 'format'],
+    about: 'Returns only the text of the schema with an id.',
+    async handle(call) {
+      const { schema } = await call.showSchema(...(await readSchema(call, (current) => byId(call, current))))
+      return new PlainText(schema)
+    },
+  },
+  {
+    method: 'GET',
+    path: '/schemas/ids/:id/subjects',
+    query: ['subject', 'deleted', 'offset', 'limit'],
+    about: 'Lists the subjects that have the schema with an id.',
+    handle: async (call) => call.page([...new Set((await versionsOfId(call)).map(({ subject }) => subject))]),
+  },
+  {
+    method: 'GET',
+    path: '/schemas/ids/:id/versions',
+    query: ['subject', 'deleted', 'offset', 'limit'],
+    about: 'Lists the subjects and versions that have the schema with an id.',
+    handle: async (call) => call.page(await versionsOfId(call)).map(({ subject, version }) => ({ subject, version })),
+  },
+  {
+    method: 'GET',
+    path: '/schemas/guids/:guid',
+    query: ['format'],
+    about: 'Returns the schema with a GUID.',
+    handle: async (call) => await call.showSchema(...(await readSchema(call, (current) => byGuid(call, current)))),
+  },
+  {
+    method: 'GET',
+    path: '/schemas/guids/:guid/ids',
+    about: 'Lists the contexts and ids of the schema with a GUID.',
+    async handle(call) {
+      const found = await authorized(call, byGuid(call, await call.store.read()))
+      return found.map(({ context, schema }) => ({ context, id: schema.id }))
+    },
+  },
+]
+
+/**
+ * The schema of an id never changes, so a cached one is served even while `_schemas` is unavailable, and consumers keep running. Only the
+ * current state can show that a schema does not exist.
+ */
+async function readSchema(
+  call: Call,
+  find: (state: RegistryState) => readonly Registered[],
+): Promise<[RegistryState, Registered]> {
+  const { cached } = call.store
+  const reading = call.store.read()
+  const state =
+    cached === null || find(cached).length === 0 ? await reading : ((await ifPrompt(call, reading)) ?? cached)
+  const [registered] = await authorized(call, find(state))
+  return [state, registered!]
+}
+
+async function ifPrompt<T>(call: Call, pending: Promise<T>): Promise<T | null> {
+  const late = deferred<null>()
+  const timeout = call.client.ports.timers.after(FRESHNESS_WAIT_MS_MAX, () => late.resolve(null))
+  return await Promise.race([pending.catch(() => null), late.promise]).finally(() => timeout.cancel())
+}
+
+/** Never returns an empty list. */
+async function authorized(call: Call, found: readonly Registered[]): Promise<readonly Registered[]> {
+  const { id, guid } = call.params
+  if (found.length === 0) throw new RegistryError('SCHEMA_NOT_FOUND', `Schema ${id ?? guid} not found`)
+  await call.permissions.requireAnyReadable(found.flatMap(({ versions }) => versions))
+  return found
+}
+
+function byId(call: Call, state: RegistryState): Registered[] {
+  const id = call.params['id'] ?? ''
+  const scope = resolveAlias(state, qualify(call.query.get('subject') ?? '', call.context))
+  const found = /^\d+$/.test(id) ? findId(state, Number(id), scope) : undefined
+  return found === undefined ? [] : [found]
+}
+
+function byGuid(call: Call, state: RegistryState): Registered[] {
+  const guid = call.params['guid']?.toLowerCase() ?? ''
+  return state.byHash(guid).filter(({ schema }) => schema.guid === guid)
+}
+
+async function versionsOfId(call: Call): Promise<Version[]> {
+  const [registered] = await authorized(call, byId(call, await call.store.read()))
+  const versions = await call.permissions.readable(
+    registered!.versions.filter((one) => isVisible(one, call.visibility)),
+  )
+  return versions.sort((a, b) => (a.subject === b.subject ? a.version - b.version : a.subject < b.subject ? -1 : 1))
+}

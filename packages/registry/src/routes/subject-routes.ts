@@ -1,0 +1,173 @@
+/** The routes below /subjects and /compatibility. */
+import { RegistryError } from '../errors.ts'
+import { deleteSubject, deleteVersion } from '../rules/deletion.ts'
+import { findVersion, listSubjects, requireVersion, requireVersions, versionNotFound } from '../rules/lookups.ts'
+import { Submission } from '../rules/submission.ts'
+import type { RegistryState, Version } from '../store/state.ts'
+import { ALL_CONTEXTS, contextOf, qualify } from '../subject-names.ts'
+import { schemaRequestOf } from './bodies.ts'
+import { type Call, PlainText, type Route } from './call.ts'
+
+export const SUBJECT_ROUTES: readonly Route[] = [
+  {
+    method: 'GET',
+    path: '/subjects',
+    query: ['subjectPrefix', 'deleted', 'deletedOnly', 'offset', 'limit'],
+    about: 'Lists the subjects that the caller may read.',
+    async handle(call) {
+      const subjects = listSubjects(await call.store.read(), call.subjectPrefix(ALL_CONTEXTS), call.visibility)
+      return call.page(await call.permissions.readable(subjects))
+    },
+  },
+  {
+    method: 'POST',
+    path: '/subjects/:subject/versions',
+    query: ['normalize', 'format'],
+    about:
+      'Registers a schema, and returns its id and version. If the subject already has the schema, nothing is written.',
+    async handle(call) {
+      const { state, subject } = await call.open('write')
+      const submission = await submissionOf(call, subject)
+      const registered = await call.change((current) => submission.register(current))
+      return await call.showVersion(call.store.cached ?? state, registered)
+    },
+  },
+  {
+    method: 'POST',
+    path: '/subjects/:subject',
+    query: ['normalize', 'format', 'deleted'],
+    about: 'Returns the version of the subject that has the schema in the body.',
+    async handle(call) {
+      const { state, subject } = await call.open('describe')
+      const submission = await submissionOf(call, subject)
+      return await call.showVersion(state, await submission.lookUp(state, call.visibility))
+    },
+  },
+  {
+    method: 'GET',
+    path: '/subjects/:subject/versions',
+    query: ['deleted', 'deletedOnly', 'offset', 'limit'],
+    about: 'Lists the version numbers of a subject.',
+    async handle(call) {
+      const { state, subject } = await call.open('describe')
+      return call.page(requireVersions(state, subject, call.visibility)).map(({ version }) => version)
+    },
+  },
+  {
+    method: 'GET',
+    path: '/subjects/:subject/versions/:version',
+    query: ['format', 'deleted'],
+    about: 'Returns a version, by its number or as `latest`.',
+    handle: async (call) => await call.showVersion(...(await requestedVersion(call))),
+  },
+  {
+    method: 'GET',
+    path: '/subjects/:subject/versions/:version/schema',
+    query: ['format', 'deleted'],
+    about: 'Returns only the text of a version.',
+    handle: async (call) => new PlainText((await call.showVersion(...(await requestedVersion(call)))).schema),
+  },
+  {
+    method: 'GET',
+    path: '/subjects/:subject/versions/:version/referencedby',
+    query: ['deleted', 'offset', 'limit'],
+    about: 'Lists the ids of the schemas that refer to a version.',
+    async handle(call) {
+      const [state, version] = await requestedVersion(call)
+      const referrers = state.referrersOf(version).filter(({ isDeleted }) => !isDeleted || call.flag('deleted'))
+      return call.page([...new Set(referrers.map(({ schema }) => schema.id))].sort((a, b) => a - b))
+    },
+  },
+  {
+    method: 'GET',
+    path: '/subjects/:subject/metadata',
+    query: ['key', 'value', 'format', 'deleted'],
+    about: 'Returns the latest version whose metadata has all given properties.',
+    async handle(call) {
+      const { state, subject } = await call.open('describe')
+      const [keys, values] = [call.query.getAll('key'), call.query.getAll('value')]
+      const found = requireVersions(state, subject, call.visibility).findLast(({ schema: { metadata } }) =>
+        keys.every((key, index) => metadata?.properties?.[key] === (values[index] ?? '')),
+      )
+      if (found === undefined) throw new RegistryError('SCHEMA_NOT_FOUND', 'No version has these metadata properties')
+      return await call.showVersion(state, found)
+    },
+  },
+  {
+    method: 'DELETE',
+    path: '/subjects/:subject',
+    query: ['permanent'],
+    about: 'Deletes all versions of a subject, and its config and mode. Returns the version numbers.',
+    async handle(call) {
+      const { subject } = await call.open('delete')
+      return await call.change((state) => deleteSubject(state, { subject, isPermanent: call.flag('permanent') }))
+    },
+  },
+  {
+    method: 'DELETE',
+    path: '/subjects/:subject/versions/:version',
+    query: ['permanent'],
+    about: 'Deletes a version, and returns its number.',
+    async handle(call) {
+      const { version } = call
+      const { subject } = await call.open('delete')
+      return await call.change((state) =>
+        deleteVersion(state, { subject, version, isPermanent: call.flag('permanent') }),
+      )
+    },
+  },
+  {
+    method: 'POST',
+    path: '/compatibility/subjects/:subject/versions',
+    query: ['verbose', 'normalize'],
+    about: 'Tests a schema against the versions that a registration would be checked against.',
+    async handle(call) {
+      const { state, subject } = await call.open('describe')
+      return await testCompatibility(call, { state, subject, version: undefined })
+    },
+  },
+  {
+    method: 'POST',
+    path: '/compatibility/subjects/:subject/versions/:version',
+    query: ['verbose', 'normalize'],
+    about:
+      'Tests a schema against one version. Any valid schema is compatible with `latest` of a subject without versions.',
+    async handle(call) {
+      const { state, subject } = await call.open('describe')
+      const version = findVersion(state, { subject, version: call.version, visibility: 'live' })
+      if (version === undefined && call.version !== 'latest') throw versionNotFound(call.version)
+      return await testCompatibility(call, { state, subject, version })
+    },
+  },
+]
+
+/** A response can contain the referenced schemas, so the caller must be allowed to read them. */
+async function submissionOf(call: Call, subject: string): Promise<Submission> {
+  const request = schemaRequestOf(call.body())
+  const referenced = request.references.map((reference) => qualify(reference.subject, contextOf(subject)))
+  const readable = new Set(await call.permissions.readable(referenced))
+  const denied = referenced.find((one) => !readable.has(one))
+  if (denied !== undefined) await call.permissions.require('describe', denied)
+  return new Submission({ subject, request, normalize: call.flag('normalize'), checking: call.checking })
+}
+
+async function requestedVersion(call: Call): Promise<[RegistryState, Version]> {
+  const { version, visibility } = call
+  const { state, subject } = await call.open('describe')
+  return [state, requireVersion(state, { subject, version, visibility })]
+}
+
+async function testCompatibility(
+  call: Call,
+  { state, subject, version }: { state: RegistryState; subject: string; version: Version | undefined },
+): Promise<{ is_compatible: boolean; messages?: readonly string[] }> {
+  const isVerbose = call.flag('verbose')
+  const submission = await submissionOf(call, subject)
+  try {
+    const { errors, warnings } = await submission.test(state, version)
+    return { is_compatible: errors.length === 0, ...(isVerbose && { messages: [...errors, ...warnings] }) }
+  } catch (error) {
+    if (!isVerbose || !(error instanceof RegistryError) || error.kind !== 'INVALID_SCHEMA') throw error
+    return { is_compatible: false, messages: [error.message] }
+  }
+}

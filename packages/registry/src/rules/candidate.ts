@@ -1,0 +1,148 @@
+/**
+ * The schema of one request, and its comparisons with stored schemas. A change is decided more than once, so the results of checks are
+ * cached: the writer repeats a check only if the subject has changed in the meantime.
+ */
+import { getOrInsert } from '@ottla/base'
+import type { Finding } from '@ottla/schemas/definition'
+import type { CheckOutcome, CheckResults, RunCheck } from '../checks/check-types.ts'
+import { RegistryError } from '../errors.ts'
+import type { StoredSchema } from '../store/records.ts'
+import { isSameReferences, type SchemaContent } from '../store/schema-content.ts'
+import type { RegistryState, Version } from '../store/state.ts'
+import { contextOf } from '../subject-names.ts'
+import { sourceOf } from './references.ts'
+import type { EffectiveConfig } from './settings.ts'
+
+/** The fingerprints that were computed for stored schemas, shared by all requests. Null stands for a schema that cannot be parsed. */
+export class FingerprintCache {
+  readonly plain = new WeakMap<StoredSchema, string | null>()
+  readonly normalized = new WeakMap<StoredSchema, string | null>()
+}
+
+export interface Checking {
+  readonly run: RunCheck
+  readonly fingerprints: FingerprintCache
+  readonly signal: AbortSignal
+}
+
+export interface CandidateOptions extends Pick<SchemaContent, 'type' | 'text' | 'references'> {
+  readonly context: string
+  readonly normalize: boolean
+  /** True for an import. */
+  readonly isStored: boolean
+}
+
+export interface Verdict {
+  readonly errors: readonly string[]
+  readonly warnings: readonly string[]
+}
+
+export class Candidate {
+  readonly #options: CandidateOptions
+  readonly #checking: Checking
+  #parsed: CheckResults['parse'] | null = null
+  /** By the stored schema, then by direction and policy. */
+  readonly #findings = new Map<StoredSchema, Map<string, CheckOutcome<'can-read'>>>()
+
+  constructor(options: CandidateOptions, checking: Checking) {
+    this.#options = options
+    this.#checking = checking
+  }
+
+  /** Rejects with INVALID_SCHEMA. */
+  async parse(state: RegistryState): Promise<CheckResults['parse']> {
+    if (this.#parsed !== null) return this.#parsed
+    const { context, normalize } = this.#options
+    const source = sourceOf(state, this.#options, context)
+    const outcome = await this.#checking.run({ kind: 'parse', source, normalize }, this.#checking.signal)
+    if ('invalid' in outcome) throw new RegistryError('INVALID_SCHEMA', outcome.invalid)
+    this.#parsed = outcome.result
+    return outcome.result
+  }
+
+  /** Returns the last of the items whose schema means the same as this one. Metadata and rules are not compared. */
+  async findAmong<T extends { readonly schema: StoredSchema }>(
+    state: RegistryState,
+    items: readonly T[],
+  ): Promise<T | undefined> {
+    const { type, text, references } = this.#options
+    const possible = items.filter(
+      ({ schema }) => schema.type === type && isSameReferences(schema.references, references),
+    )
+    const verbatim = possible.findLast(({ schema }) => schema.text === text)
+    if (verbatim !== undefined) return verbatim
+    const parsed = await this.parse(state)
+    const printed = possible.findLast(({ schema }) => schema.text === parsed.text)
+    if (printed !== undefined) return printed
+    for (const item of possible.reverse()) {
+      if ((await this.#fingerprintOf(state, item.schema)) === parsed.fingerprint) return item
+    }
+    return undefined
+  }
+
+  /** Compares with each version in the directions of the level, the newest first, and stops at the first incompatible one. */
+  async checkAgainst(state: RegistryState, versions: readonly Version[], config: EffectiveConfig): Promise<Verdict> {
+    await this.parse(state)
+    const level = config.compatibilityLevel
+    const directions = (['BACKWARD', 'FORWARD'] as const).filter(
+      (one) => level.startsWith(one) || level.startsWith('FULL'),
+    )
+    const policy = config.compatibilityPolicy === 'LENIENT' ? 'LENIENT' : 'STRICT'
+    const verdict = { errors: [] as string[], warnings: [] as string[] }
+    for (const version of versions.toReversed()) {
+      for (const direction of directions) {
+        const [reader, writer] =
+          direction === 'BACKWARD'
+            ? ['the new schema', `version ${version.version}`]
+            : [`version ${version.version}`, 'the new schema']
+        for (const { rule, message, severity } of await this.#compare(state, version, { direction, policy })) {
+          const line = `Reading data of ${writer} with ${reader}: ${message} (${rule})`
+          if (severity === 'error') verdict.errors.push(line)
+          else verdict.warnings.push(`Warning: ${line}`)
+        }
+      }
+      if (verdict.errors.length > 0) break
+    }
+    return verdict
+  }
+
+  async #compare(
+    state: RegistryState,
+    { subject, schema }: Version,
+    { direction, policy }: { direction: 'BACKWARD' | 'FORWARD'; policy: 'STRICT' | 'LENIENT' },
+  ): Promise<readonly Omit<Finding, 'path'>[]> {
+    const { type, context } = this.#options
+    if (schema.type !== type) {
+      return [
+        {
+          rule: 'SCHEMA_TYPE_CHANGED',
+          severity: 'error',
+          message: `The type changes from ${schema.type} to ${type}. Use a new subject`,
+        },
+      ]
+    }
+    const known = getOrInsert(this.#findings, schema, () => new Map<string, CheckOutcome<'can-read'>>())
+    let outcome = known.get(direction + policy)
+    if (outcome === undefined) {
+      const [own, stored] = [sourceOf(state, this.#options, context), sourceOf(state, schema, contextOf(subject))]
+      const roles = direction === 'BACKWARD' ? { source: own, writer: stored } : { source: stored, writer: own }
+      outcome = await this.#checking.run({ kind: 'can-read', ...roles, policy }, this.#checking.signal)
+      known.set(direction + policy, outcome)
+    }
+    if ('result' in outcome) return outcome.result
+    const message = `The stored version is invalid: ${outcome.invalid}. Delete it, or set the compatibility level to NONE`
+    return [{ rule: 'INVALID_STORED_SCHEMA', severity: 'error', message }]
+  }
+
+  async #fingerprintOf(state: RegistryState, schema: StoredSchema): Promise<string | null> {
+    const { context, normalize } = this.#options
+    if (!normalize && schema.fingerprint !== null) return schema.fingerprint
+    const { run, fingerprints, signal } = this.#checking
+    const cache = normalize ? fingerprints.normalized : fingerprints.plain
+    if (!cache.has(schema)) {
+      const outcome = await run({ kind: 'parse', source: sourceOf(state, schema, context), normalize }, signal)
+      cache.set(schema, 'result' in outcome ? outcome.result.fingerprint : null)
+    }
+    return cache.get(schema) ?? null
+  }
+}

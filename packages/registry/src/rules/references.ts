@@ -1,0 +1,63 @@
+/** Resolves the references of a schema to the texts that its parser needs. */
+import type { ReferencedSchema, SchemaType } from '@ottla/schemas/definition'
+import type { Source } from '../checks/check-types.ts'
+import { RegistryError } from '../errors.ts'
+import type { Reference, SchemaContent } from '../store/schema-content.ts'
+import type { RegistryState } from '../store/state.ts'
+import { contextOf, qualify } from '../subject-names.ts'
+import { findVersion } from './lookups.ts'
+
+export const SCHEMA_TYPES: readonly SchemaType[] = ['AVRO', 'JSON', 'PROTOBUF']
+/** The limits for all schemas that one schema depends on, directly or not. */
+export const REFERENCES_MAX = 1_000
+const REFERENCED_LENGTH_MAX = 16_000_000
+/** As the version of a reference in a request. */
+export const LATEST = -1
+
+/** Replaces LATEST by a version number. Throws if a referenced version does not exist or is soft-deleted. */
+export function pinReferences(state: RegistryState, references: readonly Reference[], context: string): Reference[] {
+  return references.map((reference) => {
+    const version = reference.version === LATEST ? 'latest' : reference.version
+    const found = findVersion(state, { subject: qualify(reference.subject, context), version, visibility: 'live' })
+    if (found === undefined) throw missing(reference)
+    return { ...reference, version: found.version }
+  })
+}
+
+/** Throws RegistryError if the type is unknown, or if a reference cannot be resolved. */
+export function sourceOf(
+  state: RegistryState,
+  schema: Pick<SchemaContent, 'type' | 'text' | 'references'> & { readonly isStored?: boolean },
+  context: string,
+): Source {
+  const type = SCHEMA_TYPES.find((one) => one === schema.type)
+  if (type === undefined) {
+    throw new RegistryError('INVALID_SCHEMA', `Invalid schema type ${schema.type}: expected ${SCHEMA_TYPES.join(', ')}`)
+  }
+  const references: ReferencedSchema[] = []
+  const names = new Set<string>()
+  let length = 0
+  const visit = (reference: Reference, from: string): void => {
+    if (names.has(reference.name)) return
+    names.add(reference.name)
+    const found = state.version(qualify(reference.subject, from), reference.version)
+    if (found === undefined) throw missing(reference)
+    length += found.schema.text.length
+    if (names.size > REFERENCES_MAX || length > REFERENCED_LENGTH_MAX) {
+      const limits = `${REFERENCES_MAX} schemas or ${REFERENCED_LENGTH_MAX} characters`
+      throw new RegistryError('TOO_LARGE', `The schema depends on more than ${limits}. Remove references`)
+    }
+    for (const next of found.schema.references) visit(next, contextOf(found.subject))
+    references.push({ name: reference.name, text: found.schema.text })
+  }
+  for (const reference of schema.references) visit(reference, context)
+  return { type, text: schema.text, references, isStored: schema.isStored ?? true }
+}
+
+function missing({ name, subject, version }: Reference): RegistryError {
+  const problem = `subject '${subject}' has no ${version === LATEST ? 'versions' : `version ${version}`}`
+  return new RegistryError(
+    'INVALID_SCHEMA',
+    `Invalid reference '${name}': ${problem}. Register the referenced schema first`,
+  )
+}

@@ -1,0 +1,142 @@
+/** The schema registry as a service: binds the routes to HTTP, bounds the time of each request, and converts errors to the API's format. */
+import { deferred, getOrInsert } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import { nodeBackgroundThreads } from '@ottla/base/threads'
+import { systemTimers, type Timers } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { type Caller, HttpError, httpErrorOf, type Service, type ServiceContext } from '@ottla/service'
+import { checkInThreads } from './checks/check-threads.ts'
+import type { RunCheck } from './checks/check-types.ts'
+import { RegistryError } from './errors.ts'
+import { AuthorizerProbe, Permissions } from './permissions.ts'
+import { Call, PlainText, type Route } from './routes/call.ts'
+import { pathsOf, ROUTES } from './routes/route-table.ts'
+import { FingerprintCache } from './rules/candidate.ts'
+import { RegistryStore } from './store/store.ts'
+
+const REQUEST_MS_MAX = 30_000
+const HEADERS = { 'content-type': 'application/vnd.schemaregistry.v1+json' }
+
+export interface RegistryPorts {
+  readonly runCheck: RunCheck
+  readonly timers: Timers
+}
+
+export const service: Service = (context) => {
+  const timers = systemTimers
+  serveRegistry(context, { timers, runCheck: checkInThreads({ threads: nodeBackgroundThreads, timers }) })
+}
+
+/** Adds the routes. The registry connects to the brokers at its first request, and stops when the service's own client is disposed. */
+export function serveRegistry(context: ServiceContext, ports: RegistryPorts): void {
+  const registry = new Registry(context, ports)
+  const methodsByPath = new Map<string, string[]>()
+  for (const route of ROUTES) {
+    for (const path of pathsOf(route)) {
+      context.routes.on(route.method, path, ({ req, env }) =>
+        registry.respond(route, { request: req.raw, params: req.param(), caller: env }),
+      )
+      getOrInsert(methodsByPath, path, () => []).push(route.method)
+    }
+  }
+  for (const [path, methods] of methodsByPath) {
+    const allow = methods.join(', ')
+    context.routes.all(path, () =>
+      errorResponse(new RegistryError('METHOD_NOT_ALLOWED', `Use the method ${allow}`), { allow }),
+    )
+  }
+  context.routes.all('*', () => errorResponse(new RegistryError('ROUTE_NOT_FOUND', 'HTTP 404 Not Found')))
+}
+
+interface Received {
+  readonly request: Request
+  readonly params: Readonly<Record<string, string>>
+  readonly caller: Caller
+}
+
+class Registry {
+  readonly #ownClient: () => Promise<Client>
+  readonly #logger: Logger
+  readonly #ports: RegistryPorts
+  readonly #fingerprints = new FingerprintCache()
+  readonly #onRetry: (error: unknown) => void
+  #connected: { readonly store: RegistryStore; readonly probe: AuthorizerProbe } | null = null
+
+  constructor({ ownClient, logger, metrics }: ServiceContext, ports: RegistryPorts) {
+    this.#ownClient = ownClient
+    this.#logger = logger
+    this.#ports = ports
+    const retries = metrics.counter(
+      'write_retries_total',
+      'Writes that were retried, mostly because another broker had become the writer.',
+    )
+    this.#onRetry = (error) => {
+      retries.add()
+      logger.debug('Retrying a write of the registry', { event: 'registry.write-retried', error })
+    }
+    metrics.gauge('schemas', 'Schema ids in all contexts.', () => this.#connected?.store.cached?.schemaCount ?? 0)
+    metrics.gauge(
+      'other_writer',
+      '1 if the registry is read-only because another registry writes its topic, otherwise 0.',
+      () => Number(this.#connected?.store.cached?.lastWriter === 'other'),
+    )
+  }
+
+  async respond(route: Route, received: Received): Promise<Response> {
+    const deadline = new AbortController()
+    const late = deferred<never>()
+    const timeout = this.#ports.timers.after(REQUEST_MS_MAX, () => {
+      const outcome = route.method === 'GET' ? '' : '. A requested change may still be stored'
+      deadline.abort(new RegistryError('TIMEOUT', `The request timed out after ${REQUEST_MS_MAX} ms${outcome}`))
+      late.reject(deadline.signal.reason)
+    })
+    try {
+      const result = await Promise.race([this.#handle(route, received, deadline.signal), late.promise])
+      if (result === undefined) return new Response(null, { status: 204 })
+      return new Response(result instanceof PlainText ? result.text : JSON.stringify(result), { headers: HEADERS })
+    } catch (error) {
+      return errorResponse(this.#registryErrorOf(error, received.caller))
+    } finally {
+      timeout.cancel()
+    }
+  }
+
+  async #handle(route: Route, { request, params, caller }: Received, signal: AbortSignal): Promise<unknown> {
+    const body = new Uint8Array(request.body === null ? [] : await request.arrayBuffer())
+    const client = await this.#ownClient()
+    this.#connected ??= {
+      store: new RegistryStore({ client, logger: this.#logger, onRetry: this.#onRetry }),
+      probe: new AuthorizerProbe(client),
+    }
+    const { store, probe } = this.#connected
+    const permissions = new Permissions(probe, caller.client)
+    const checking = { run: this.#ports.runCheck, fingerprints: this.#fingerprints, signal }
+    const query = new URL(request.url).searchParams
+    return await route.handle(new Call({ params, query, body, client, store, permissions, checking }))
+  }
+
+  /** The registry's own client gets Kafka's errors, so their statuses would mislead the caller. */
+  #registryErrorOf(error: unknown, caller: Caller): RegistryError {
+    if (error instanceof RegistryError) return error
+    if (error instanceof HttpError || caller.signal.aborted) throw error
+    const { status, message } = httpErrorOf(error)
+    // An outage is expected to end, and the brokers log it.
+    if (status !== 503 && status !== 504) {
+      this.#logger.error(
+        'A request to the registry failed. Check the error, and the permissions of a standalone registry',
+        {
+          event: 'registry.request-failed',
+          error,
+        },
+      )
+    }
+    return new RegistryError(status === 504 ? 'TIMEOUT' : 'STORE_ERROR', `Error in the backend data store: ${message}`)
+  }
+}
+
+function errorResponse(
+  { status, code, message }: RegistryError,
+  headers: Readonly<Record<string, string>> = {},
+): Response {
+  return new Response(JSON.stringify({ error_code: code, message }), { status, headers: { ...HEADERS, ...headers } })
+}

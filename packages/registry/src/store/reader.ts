@@ -1,0 +1,188 @@
+/** Follows `_schemas`, and keeps the state of its committed records. It never creates the topic, and never writes to it. */
+import { Notifier } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import { type Client, listOffsets } from '@ottla/client'
+import { AssignedConsumer, type FetchedBatch } from '@ottla/client/consumer'
+import { ProtocolError } from '@ottla/protocol'
+import { isControl } from '@ottla/protocol/records'
+import { RegistryError } from '../errors.ts'
+import { RegistryState } from './state.ts'
+
+export const SCHEMAS_TOPIC = '_schemas'
+/** Marks the records of an Ottla registry. Its value identifies the change that the record belongs to. */
+export const CHANGE_HEADER = 'ottla.change'
+
+/** The timeout for finding the end of the topic, and for reading up to it after the first replay. */
+const CATCH_UP_MS_MAX = 10_000
+/** Markers and aborted records are read too, so that the position reaches every end offset. */
+const FETCHING = {
+  isolation: 'read_committed',
+  marksAborted: true,
+  showsControl: true,
+  partitionBytesMax: 1024 * 1024,
+  bufferBytesMax: 4 * 1024 * 1024,
+} as const
+
+export interface ReaderOptions {
+  readonly client: Client
+  readonly logger: Logger
+  /** Called for each committed record of an Ottla registry, with the value of its CHANGE_HEADER. */
+  readonly onChange?: (changeId: Buffer) => void
+}
+
+/** The state of all records below `position`. Both advance as records arrive. */
+export interface Replica {
+  readonly state: RegistryState
+  readonly position: number
+}
+
+export class RegistryReader implements AsyncDisposable {
+  readonly #options: ReaderOptions
+  #follower: Follower | null = null
+  /** Settles when the running catch-up has ended. */
+  #running: Promise<unknown> = Promise.resolve()
+  /** The catch-up that has not started yet. Callers share it. */
+  #next: Promise<Replica> | null = null
+
+  constructor(options: ReaderOptions) {
+    this.#options = options
+  }
+
+  /** The state that was read last, which may be stale. Null before the first replay. */
+  get cached(): RegistryState | null {
+    return this.#follower?.state ?? null
+  }
+
+  /**
+   * Resolves with a state that contains every change that any registry had acknowledged before the call. A missing topic is an empty
+   * registry. Rejects with RegistryError or with the client's errors.
+   */
+  read(): Promise<Replica> {
+    // The running catch-up may have found the end of the topic before this call, so its result could be stale.
+    if (this.#next !== null) return this.#next
+    const next = this.#running.then(() => {
+      this.#next = null
+      return this.#catchUp()
+    })
+    this.#next = next
+    this.#running = next.catch(() => {})
+    return next
+  }
+
+  /** Resolves when the records below the offset have been applied. */
+  async reach(offset: number): Promise<void> {
+    await this.#follower?.reach(offset)
+  }
+
+  async #catchUp(): Promise<Replica> {
+    const { client } = this.#options
+    const topicId = await this.#findTopic()
+    if (topicId === null) return { state: new RegistryState(), position: 0 }
+    const query = { topic: SCHEMAS_TOPIC, partition: 0, at: 'end' } as const
+    const [end] = await listOffsets(client, [query], { isolation: 'read_committed', timeoutMs: CATCH_UP_MS_MAX })
+    if (this.#follower?.topicId === topicId && this.#follower.failure === null) {
+      await this.#follower.reach(end!.offset)
+      return this.#follower
+    }
+    // A follower that has fallen behind may have missed tombstones, so it is replaced and not resumed.
+    await this.#follower?.[Symbol.asyncDispose]()
+    this.#follower = await Follower.open(this.#options, { topicId, endOffset: end!.offset })
+    return this.#follower
+  }
+
+  /** Returns null if the topic does not exist. */
+  async #findTopic(): Promise<string | null> {
+    try {
+      const topic = await this.#options.client.metadata.find(SCHEMAS_TOPIC, { timeoutMs: 0, autoCreate: false })
+      return topic.topicId
+    } catch (error) {
+      if (!(error instanceof ProtocolError) || error.error !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
+      if (this.#follower === null) return null
+      // An empty registry would assign the old ids again.
+      const advice = 'Restore it, or create it with cleanup.policy=compact to start without schemas'
+      throw new RegistryError('STORE_ERROR', `The topic ${SCHEMAS_TOPIC} no longer exists. ${advice}`)
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#running
+    await this.#follower?.[Symbol.asyncDispose]()
+  }
+}
+
+/** One pass over the topic: a replay, and then every new record until the first failure. */
+class Follower implements Replica, AsyncDisposable {
+  readonly state = new RegistryState()
+  readonly topicId: string
+  readonly #options: ReaderOptions
+  readonly #progress = new Notifier()
+  #consumer: AssignedConsumer | null = null
+  position = 0
+  failure: Error | null = null
+
+  static async open(options: ReaderOptions, topic: { topicId: string; endOffset: number }): Promise<Follower> {
+    const follower = new Follower(options, topic.topicId)
+    const partition = { topic: SCHEMAS_TOPIC, partition: 0 }
+    const stored = { ...partition, from: 'beginning', until: topic.endOffset } as const
+    await using replay = await AssignedConsumer.open(options.client, { ...FETCHING, assignments: [stored] })
+    await replay.forEachBatch((batch) => follower.#apply(batch))
+    // Compaction may have removed the last records.
+    follower.position = topic.endOffset
+    const assignments = [{ ...partition, from: topic.endOffset }]
+    follower.#consumer = await AssignedConsumer.open(options.client, { ...FETCHING, assignments })
+    follower.#consumer.forEachBatch((batch) => follower.#apply(batch)).catch((error) => follower.#fail(error))
+    return follower
+  }
+
+  private constructor(options: ReaderOptions, topicId: string) {
+    this.#options = options
+    this.topicId = topicId
+  }
+
+  async reach(offset: number): Promise<void> {
+    if (this.position >= offset) return
+    const timeout = this.#options.client.ports.timers.after(CATCH_UP_MS_MAX, () => {
+      this.#fail(new RegistryError('TIMEOUT', `Timed out reading the topic ${SCHEMAS_TOPIC} up to offset ${offset}`))
+    })
+    while (this.position < offset && this.failure === null) await this.#progress.wait()
+    timeout.cancel()
+    if (this.position < offset) throw this.failure
+  }
+
+  #apply(batch: FetchedBatch): void {
+    const { logger, onChange } = this.#options
+    const skipped: { offset: number; reason: string }[] = []
+    const writerBefore = this.state.lastWriter
+    for (const { offset, key, value, headers } of isControl(batch.header.attributes) ? [] : batch.records()) {
+      const changeId = headers.find((header) => header.key === CHANGE_HEADER)?.value ?? null
+      const record = { offset, key: key?.toString() ?? '', value: value?.toString() ?? null, isOwn: changeId !== null }
+      if (batch.isAborted) {
+        this.state.applyAborted(record)
+        continue
+      }
+      const reason = this.state.apply(record)
+      if (reason !== null) skipped.push({ offset, reason })
+      if (changeId !== null) onChange?.(changeId)
+    }
+    if (skipped.length > 0) {
+      const message = `Skipped invalid records of ${SCHEMAS_TOPIC}. Check that no schema is missing`
+      logger.warn(message, { event: 'registry.records-skipped', count: skipped.length, ...skipped[0] })
+    }
+    if (this.#consumer !== null && writerBefore === 'ottla' && this.state.lastWriter === 'other') {
+      const message = `Another writer has appended to ${SCHEMAS_TOPIC}, so the registry is read-only. Stop that writer, then POST /takeover`
+      logger.warn(message, { event: 'registry.other-writer', offset: batch.nextOffset - 1 })
+    }
+    this.position = batch.nextOffset
+    this.#progress.notifyAll()
+  }
+
+  #fail(error: Error): void {
+    this.failure ??= error
+    this.#progress.notifyAll()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#fail(new Error(`The topic ${SCHEMAS_TOPIC} is being read again from its beginning`))
+    await this.#consumer?.[Symbol.asyncDispose]()
+  }
+}

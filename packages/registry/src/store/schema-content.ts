@@ -1,0 +1,81 @@
+/** What a schema id stands for, and its GUID. */
+import { createHash } from 'node:crypto'
+
+export interface Reference {
+  readonly name: string
+  /** Relative to the context of the referring schema, unless it names a context. */
+  readonly subject: string
+  readonly version: number
+}
+
+export interface Metadata {
+  readonly tags?: Readonly<Record<string, readonly string[]>>
+  readonly properties?: Readonly<Record<string, string>>
+  readonly sensitive?: readonly string[]
+}
+
+export interface Rule {
+  readonly name: string
+}
+
+/** Lists of rules by their phase, such as `domainRules`. The registry stores rules, and clients run them. */
+export type RuleSet = Readonly<Record<string, readonly Rule[] | string>>
+
+export interface SchemaContent {
+  /** AVRO, JSON or PROTOBUF, unless another registry has stored a type of its own. */
+  readonly type: string
+  readonly text: string
+  readonly references: readonly Reference[]
+  readonly metadata: Metadata | null
+  readonly ruleSet: RuleSet | null
+}
+
+const PRESENT = Buffer.of(1)
+
+/** Equals Confluent's GUID for the same text, references and metadata. Rules are hashed differently, so their GUID is stored. */
+export function guidOf({ text, references, metadata, ruleSet }: SchemaContent): string {
+  const hash = createHash('md5').update(text)
+  for (const { name, subject, version } of references) {
+    const number = Buffer.alloc(4)
+    number.writeInt32BE(version)
+    hash.update(name).update(subject).update(number)
+  }
+  if (metadata !== null) hash.update(PRESENT).update(stringsOf(metadata).join(''))
+  if (ruleSet !== null) hash.update(PRESENT).update(canonicalJson(ruleSet))
+  return guidOfDigest(hash.digest())
+}
+
+export function guidOfDigest(md5: Buffer): string {
+  const hex = md5.toString('hex')
+  // `join` returns a flat string. A concatenation would keep its five parts in memory.
+  return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-')
+}
+
+/** Whether two values are equal apart from the order of their properties. */
+export function isSameJson(one: unknown, other: unknown): boolean {
+  return one === other || canonicalJson(one) === canonicalJson(other)
+}
+
+export function isSameReferences(one: readonly Reference[], other: readonly Reference[]): boolean {
+  return one.length === other.length && (one.length === 0 || isSameJson(sortedByName(one), sortedByName(other)))
+}
+
+export function sortedByName(references: readonly Reference[]): Reference[] {
+  return references.toSorted((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+function stringsOf({ tags, properties, sensitive }: Metadata): string[] {
+  return [sortedEntries(tags ?? {}), sortedEntries(properties ?? {}), sensitive ?? []].flat(3)
+}
+
+function canonicalJson(value: unknown): string {
+  return JSON.stringify(value, (_, part) => (isObject(part) ? Object.fromEntries(sortedEntries(part)) : part))
+}
+
+function sortedEntries<T>(object: Readonly<Record<string, T>>): [string, T][] {
+  return Object.entries(object).sort(([a], [b]) => (a < b ? -1 : 1))
+}

@@ -1,0 +1,134 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { RegistryError } from '../errors.ts'
+import { deleteSubject, deleteVersion } from '../rules/deletion.ts'
+import type { Entry } from './records.ts'
+import { guidOf } from './schema-content.ts'
+import { RegistryState, type StoredRecord } from './state.ts'
+
+type Row = readonly [key: object, value: object | null]
+
+function replay(rows: readonly Row[]): { state: RegistryState; skipped: string[] } {
+  const state = new RegistryState()
+  const reasons = rows.map(([key, value], offset) =>
+    state.apply({ offset, key: JSON.stringify(key), value: value && JSON.stringify(value), isOwn: false }),
+  )
+  return { state, skipped: reasons.filter((reason) => reason !== null) }
+}
+
+function schemaRow(
+  subject: string,
+  version: number,
+  { key = {}, ...value }: { id: number; key?: object; [field: string]: unknown },
+): Row {
+  return [
+    { keytype: 'SCHEMA', subject, version, magic: 1, ...key },
+    { subject, version, schema: `"t${value.id}"`, deleted: false, ...value },
+  ]
+}
+
+function summary(state: RegistryState): string[] {
+  const versions = [...state.subjects()].sort().flatMap((subject) => state.versionsOf(subject))
+  return versions.map(
+    ({ subject, version, schema, isDeleted }) => `${subject} v${version} #${schema.id}${isDeleted ? ' deleted' : ''}`,
+  )
+}
+
+test('replays the records of Confluent and Karapace, and skips what it does not know', () => {
+  const { state, skipped } = replay([
+    [{ keytype: 'NOOP', magic: 0 }, null],
+    [
+      { keytype: 'CONFIG', subject: null, magic: 0 },
+      { compatibilityLevel: 'FULL', alias: null },
+    ],
+    [
+      { keytype: 'MODE', subject: 'b', magic: 0 },
+      { subject: 'b', mode: 'READONLY' },
+    ],
+    schemaRow('a', 1, { id: 1, md5: Buffer.alloc(16, 0xab).toString('base64'), future: true }),
+    schemaRow('b', 1, { id: 2, references: null, schemaType: 'JSON' }),
+    schemaRow('c', 1, { id: 2, schema: '"another"' }),
+    schemaRow('d', 1, { id: 3, schema: 7 }),
+    [{ keytype: 'ASSOC', magic: 0 }, {}],
+    [
+      { keytype: 'DELETE_SUBJECT', subject: 'a', magic: 0 },
+      { subject: 'a', version: 1 },
+    ],
+    schemaRow('a', 2, { id: 4 }),
+    schemaRow('e', 1, { id: 5, deleted: true }),
+    [{ keytype: 'CLEAR_SUBJECT', subject: 'e', magic: 0 }, { subject: 'e' }],
+  ])
+  assert.deepEqual(summary(state), ['a v1 #1 deleted', 'a v2 #4', 'b v1 #2'])
+  assert.deepEqual(skipped, ['id 2 belongs to another schema', '"schema" is not a string'])
+  assert.deepEqual(
+    [state.config(''), state.mode('b'), state.highestId('.')],
+    [{ compatibilityLevel: 'FULL' }, 'READONLY', 5],
+  )
+  assert.equal(state.byHash('abababab-abab-abab-abab-abababababab')[0]?.schema.id, 1)
+  assert.equal(state.lastWriter, 'other')
+})
+
+test('a record of Redpanda counts only at the offset in its key', () => {
+  const { state } = replay([
+    schemaRow('a', 1, { id: 1, key: { seq: 0, node: 1 } }),
+    schemaRow('b', 1, { id: 9, key: { seq: 0, node: 2 } }),
+    schemaRow('b', 1, { id: 2, key: { seq: 2, node: 2 } }),
+    [{ keytype: 'SCHEMA', subject: 'a', version: 1, magic: 1, seq: 0, node: 1 }, null],
+  ])
+  assert.deepEqual(summary(state), ['b v1 #2'])
+})
+
+test('a permanent delete writes a tombstone for each spelling of the key', () => {
+  const rows = [schemaRow('a', 1, { id: 1, key: { magic: 0 } }), schemaRow('a', 1, { id: 1, deleted: true })]
+  const records = replay(rows).state.recordsOf([{ kind: 'version', subject: 'a', version: 1, value: null }])
+  assert.deepEqual(
+    records,
+    rows.map(([key]) => ({ key: JSON.stringify(key), value: null })),
+  )
+})
+
+test('compaction changes neither the versions nor the highest id', () => {
+  const random = seededRandom('compaction')
+  for (let run = 0; run < 100; run++) {
+    const state = new RegistryState()
+    const log: StoredRecord[] = []
+    for (let step = 0; step < 30; step++) {
+      const [subject, isPermanent] = [`s${random.below(2)}`, random.below(2) === 0]
+      const changes = [
+        () => [registration(state, subject)],
+        () => deleteVersion(state, { subject, version: 1 + random.below(3), isPermanent }).entries,
+        () => deleteSubject(state, { subject, isPermanent }).entries,
+      ]
+      for (const record of state.recordsOf(unlessRejected(changes[random.below(changes.length)]!))) {
+        log.push({ ...record, offset: log.length, isOwn: true })
+        state.apply(log.at(-1)!)
+      }
+    }
+    const compacted = new RegistryState()
+    const last = new Map(log.map((record) => [record.key, record]))
+    for (const record of log) if (last.get(record.key) === record && record.value !== null) compacted.apply(record)
+    assert.deepEqual(
+      [summary(compacted), compacted.highestId('.')],
+      [summary(state), state.highestId('.')],
+      `run ${run}`,
+    )
+  }
+})
+
+function registration(state: RegistryState, subject: string): Entry {
+  const id = state.highestId('.') + 1
+  const content = { type: 'AVRO', text: `"t${id}"`, references: [], metadata: null, ruleSet: null }
+  const schema = { ...content, id, guid: guidOf(content), fingerprint: null }
+  const version = (state.versionsOf(subject).at(-1)?.version ?? 0) + 1
+  return { kind: 'version', subject, version, value: { schema, isDeleted: false } }
+}
+
+function unlessRejected(change: () => readonly Entry[]): readonly Entry[] {
+  try {
+    return change()
+  } catch (error) {
+    if (error instanceof RegistryError) return []
+    throw error
+  }
+}

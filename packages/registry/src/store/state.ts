@@ -1,0 +1,277 @@
+/**
+ * The state of the registry, as a function of the records of `_schemas`. Only `apply` and `applyAborted` change it. It performs no I/O, and
+ * does not parse schemas, so a replay costs two `JSON.parse` calls and one hash for each record.
+ */
+import { firstIndex, getOrInsert, unreachable } from '@ottla/base'
+import { contextOf, DEFAULT_CONTEXT, isInScope, qualify } from '../subject-names.ts'
+import {
+  type Config,
+  decodeRecord,
+  type Entry,
+  encodeKey,
+  encodeValue,
+  MalformedRecordError,
+  type StoredSchema,
+  type TextRecord,
+} from './records.ts'
+
+export interface Version {
+  readonly subject: string
+  readonly version: number
+  /** Shared by all versions with this id in the context. */
+  readonly schema: StoredSchema
+  /** A soft-deleted version is hidden, but its id can still be read. */
+  readonly isDeleted: boolean
+}
+
+export interface StoredRecord extends TextRecord {
+  readonly offset: number
+  /** Whether an Ottla registry has written it. */
+  readonly isOwn: boolean
+}
+
+/** An id in its context. */
+export interface Registered {
+  readonly context: string
+  readonly schema: StoredSchema
+  /** Never empty: an id is forgotten with its last version. */
+  readonly versions: readonly Version[]
+}
+
+const NONE: readonly never[] = []
+
+export class RegistryState {
+  /** Each list is sorted by version, and is not empty. */
+  readonly #subjects = new Map<string, Version[]>()
+  /** By context, then by id. */
+  readonly #ids = new Map<string, Map<number, Registered & { versions: Version[] }>>()
+  /** By GUID, and also by fingerprint. */
+  readonly #hashes = new Map<string, Registered[]>()
+  /** The versions that refer to a version, by `versionKey` of the latter. */
+  readonly #referrers = new Map<string, Version[]>()
+  readonly #highestIds = new Map<string, number>()
+  readonly #configs = new Map<string, Config>()
+  readonly #modes = new Map<string, string>()
+  readonly #contexts = new Set([DEFAULT_CONTEXT])
+  /** The other spellings under which a key has a value, by its canonical spelling. Each needs a tombstone of its own. */
+  readonly #keySpellings = new Map<string, string[]>()
+  #lastWriter: 'none' | 'ottla' | 'other' = 'none'
+
+  /** Returns why the record was skipped, if an operator should know; otherwise null. */
+  apply(record: StoredRecord): string | null {
+    this.#lastWriter = record.isOwn ? 'ottla' : 'other'
+    const entry = decodeOrExplain(record)
+    if (entry === null || typeof entry === 'string') return entry
+    if (!record.isOwn || record.value === null) this.#noteSpelling(entry, record.key)
+    return this.#applyEntry(entry)
+  }
+
+  /** Other registries also read aborted records. Their ids are not reused, so that such a registry can take over the topic. */
+  applyAborted(record: StoredRecord): void {
+    const entry = decodeOrExplain(record)
+    if (entry === null || typeof entry === 'string' || entry.kind !== 'version' || entry.value === null) return
+    this.#raiseHighestId(contextOf(entry.subject), entry.value.schema.id)
+  }
+
+  /** Returns the records that store the entries. */
+  recordsOf(entries: readonly Entry[]): TextRecord[] {
+    return entries.flatMap((entry) => {
+      const [key, value] = [encodeKey(entry), encodeValue(entry)]
+      const others = value === null ? (this.#keySpellings.get(key) ?? NONE) : NONE
+      return [...others, key].map((spelling) => ({ key: spelling, value }))
+    })
+  }
+
+  /** Which registry has written the last record. */
+  get lastWriter(): 'none' | 'ottla' | 'other' {
+    return this.#lastWriter
+  }
+
+  get schemaCount(): number {
+    return this.#ids.values().reduce((sum, { size }) => sum + size, 0)
+  }
+
+  /** Includes subjects whose versions are all soft-deleted. */
+  subjects(): IteratorObject<string> {
+    return this.#subjects.keys()
+  }
+
+  contexts(): ReadonlySet<string> {
+    return this.#contexts
+  }
+
+  /** In ascending order, including soft-deleted versions. The list changes with the next record, so copy it before an `await`. */
+  versionsOf(subject: string): readonly Version[] {
+    return this.#subjects.get(subject) ?? NONE
+  }
+
+  version(subject: string, version: number): Version | undefined {
+    const versions = this.versionsOf(subject)
+    const found = versions[positionOf(versions, version)]
+    return found?.version === version ? found : undefined
+  }
+
+  byId(context: string, id: number): Registered | undefined {
+    return this.#ids.get(context)?.get(id)
+  }
+
+  /** Returns the ids of all contexts that have this GUID or fingerprint. */
+  byHash(hash: string): readonly Registered[] {
+    return this.#hashes.get(hash) ?? NONE
+  }
+
+  /** Includes soft-deleted versions. */
+  referrersOf({ subject, version }: Version): readonly Version[] {
+    return this.#referrers.get(versionKey(subject, version)) ?? NONE
+  }
+
+  /** The highest id that the context has ever had, or 0. */
+  highestId(context: string): number {
+    return this.#highestIds.get(context) ?? 0
+  }
+
+  /** The scope's own config, without inherited settings. */
+  config(scope: string): Config | undefined {
+    return this.#configs.get(scope)
+  }
+
+  /** The scope's own mode. */
+  mode(scope: string): string | undefined {
+    return this.#modes.get(scope)
+  }
+
+  #noteSpelling(entry: Entry, spelling: string): void {
+    const key = encodeKey(entry)
+    if (spelling === key) return
+    removeFrom(this.#keySpellings, key, spelling)
+    if (entry.value !== null) addTo(this.#keySpellings, key, spelling)
+  }
+
+  #applyEntry(entry: Entry): string | null {
+    switch (entry.kind) {
+      case 'version':
+        return this.#applyVersion(entry)
+      case 'config':
+        setOrDelete(this.#configs, entry.scope, entry.value)
+        return null
+      case 'mode':
+        setOrDelete(this.#modes, entry.scope, entry.value)
+        return null
+      case 'subject-deleted':
+        if (entry.value !== null) this.#softDelete(entry.subject, entry.value)
+        return null
+      case 'scope-cleared':
+        if (entry.value !== null) this.#forgetDeleted(entry.scope)
+        return null
+      case 'context':
+        if (entry.value !== null) this.#contexts.add(entry.context)
+        else if (entry.context !== DEFAULT_CONTEXT) this.#contexts.delete(entry.context)
+        return null
+      case 'highest-id':
+        this.#raiseHighestId(entry.context, entry.value ?? 0)
+        return null
+      default:
+        return unreachable(entry)
+    }
+  }
+
+  #applyVersion({ subject, version, value }: Entry & { kind: 'version' }): string | null {
+    const context = contextOf(subject)
+    const owner = value === null ? undefined : this.byId(context, value.schema.id)?.schema
+    // Two writers of another registry have assigned the same id. As in Confluent's registry, the first one wins.
+    if (owner !== undefined && owner.text !== value?.schema.text) return `id ${owner.id} belongs to another schema`
+    const previous = this.version(subject, version)
+    if (previous !== undefined) this.#remove(previous)
+    if (value !== null) this.#add({ subject, version, schema: owner ?? value.schema, isDeleted: value.isDeleted })
+    return null
+  }
+
+  #softDelete(subject: string, upTo: number): void {
+    for (const one of this.versionsOf(subject).filter(({ version, isDeleted }) => version <= upTo && !isDeleted)) {
+      this.#remove(one)
+      this.#add({ ...one, isDeleted: true })
+    }
+  }
+
+  #forgetDeleted(scope: string): void {
+    const subjects = [...this.subjects().filter((subject) => isInScope(subject, scope))]
+    for (const one of subjects.flatMap((subject) => this.versionsOf(subject))) if (one.isDeleted) this.#remove(one)
+  }
+
+  #add(added: Version): void {
+    const { subject, version, schema } = added
+    const context = contextOf(subject)
+    const versions = this.#subjects.get(subject)
+    if (versions === undefined) this.#subjects.set(subject, [added])
+    else versions.splice(positionOf(versions, version), 0, added)
+    for (const key of referencedKeys(added)) addTo(this.#referrers, key, added)
+    this.#contexts.add(context)
+    this.#raiseHighestId(context, schema.id)
+    const ids = getOrInsert(this.#ids, context, () => new Map())
+    const known = ids.get(schema.id)
+    if (known !== undefined) return void known.versions.push(added)
+    const registered = { context, schema, versions: [added] }
+    ids.set(schema.id, registered)
+    for (const hash of hashesOf(schema)) addTo(this.#hashes, hash, registered)
+  }
+
+  #remove(removed: Version): void {
+    const { subject, schema } = removed
+    removeFrom(this.#subjects, subject, removed)
+    for (const key of referencedKeys(removed)) removeFrom(this.#referrers, key, removed)
+    const ids = this.#ids.get(contextOf(subject))!
+    const registered = ids.get(schema.id)!
+    registered.versions.splice(registered.versions.indexOf(removed), 1)
+    if (registered.versions.length > 0) return
+    ids.delete(schema.id)
+    for (const hash of hashesOf(schema)) removeFrom(this.#hashes, hash, registered)
+  }
+
+  #raiseHighestId(context: string, id: number): void {
+    if (id > this.highestId(context)) this.#highestIds.set(context, id)
+  }
+}
+
+function decodeOrExplain(record: StoredRecord): Entry | string | null {
+  try {
+    return decodeRecord(record, record.offset)
+  } catch (error) {
+    if (error instanceof MalformedRecordError) return error.message
+    throw error
+  }
+}
+
+function positionOf(versions: readonly Version[], version: number): number {
+  return firstIndex((index) => versions[index]!.version >= version, { to: versions.length })
+}
+
+function versionKey(subject: string, version: number): string {
+  return `${version} ${subject}`
+}
+
+function referencedKeys({ subject, schema }: Version): string[] {
+  return schema.references.map((one) => versionKey(qualify(one.subject, contextOf(subject)), one.version))
+}
+
+function hashesOf({ guid, fingerprint }: StoredSchema): string[] {
+  return fingerprint === null ? [guid] : [guid, fingerprint]
+}
+
+function setOrDelete<T>(map: Map<string, T>, key: string, value: T | null): void {
+  if (value === null) map.delete(key)
+  else map.set(key, value)
+}
+
+/** Most lists keep one item. A push to an empty array would reserve memory for 17. */
+function addTo<T>(lists: Map<string, T[]>, key: string, item: T): void {
+  const list = lists.get(key)
+  if (list === undefined) lists.set(key, [item])
+  else list.push(item)
+}
+
+function removeFrom<T>(lists: Map<string, T[]>, key: string, item: T): void {
+  const list = lists.get(key) ?? []
+  const index = list.indexOf(item)
+  if (index >= 0) list.splice(index, 1)
+  if (list.length === 0) lists.delete(key)
+}

@@ -1,0 +1,152 @@
+/** Several registries on one broker, in fake time. Each has its own host, so the tests can cut it off. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deferred, seededRandom } from '@ottla/base'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
+import { openClient } from '@ottla/client'
+import { Producer } from '@ottla/client/producer'
+import { SCHEMAS_TOPIC } from './reader.ts'
+import { encodeKey, encodeValue } from './records.ts'
+import { guidOf } from './schema-content.ts'
+import type { RegistryState } from './state.ts'
+import { type Decision, RegistryStore, TRANSACTIONAL_ID } from './store.ts'
+
+const { signal } = new AbortController()
+const WITHIN = { withinMs: 600_000 }
+const BROKER = 'broker'
+
+async function open(seed = 'store') {
+  const fixture = await BrokerFixture.start({
+    host: BROKER,
+    settings: { listeners: `PLAINTEXT://${BROKER}:9092`, 'transaction.state.log.num.partitions': '1' },
+  })
+  const { time, network } = fixture
+  const hosts = await Array.fromAsync(['a', 'b', 'c'], async (name) => {
+    const ports = { network: network.join(name), clock: time, timers: time, random: seededRandom(seed + name) }
+    const client = await time.until(openClient({ bootstrap: fixture.broker.bootstrap, ports, requestTimeoutMs: 5_000 }))
+    const retries: unknown[] = []
+    const store = new RegistryStore({ client, logger: new MemoryLogger(), onRetry: (error) => retries.push(error) })
+    /** `pause` runs after each decision. */
+    const register = (subject: string, pause: () => unknown = () => {}): Promise<number> =>
+      store.change(
+        async (state) => {
+          const decision = nextVersion(state, subject)
+          await pause()
+          return decision
+        },
+        { signal },
+      )
+    return { name, client, store, retries, register }
+  })
+  const dispose = async (): Promise<void> => {
+    for (const { client } of hosts) await time.until(client[Symbol.asyncDispose]())
+    await fixture[Symbol.asyncDispose]()
+  }
+  const [a, b, c] = hosts
+  return { time, network, hosts, a: a!, b: b!, c: c!, [Symbol.asyncDispose]: dispose }
+}
+
+/** Unlike a real registration it is not idempotent, so a change that is stored twice shows as a second version. */
+function nextVersion(state: RegistryState, subject: string): Decision<number> {
+  const content = { type: 'AVRO', text: subject, references: [], metadata: null, ruleSet: null }
+  const schema = { ...content, id: state.highestId('.') + 1, guid: guidOf(content), fingerprint: null }
+  const version = state.versionsOf(subject).length + 1
+  return { entries: [{ kind: 'version', subject, version, value: { schema, isDeleted: false } }], result: schema.id }
+}
+
+function idsOf(state: RegistryState): Record<string, number[]> {
+  return Object.fromEntries(state.subjects().map((one) => [one, state.versionsOf(one).map(({ schema }) => schema.id)]))
+}
+
+/** Holds a change after its second decision, which is the first that the writer makes in its transaction. */
+function writerPause() {
+  const [reached, resumed] = [deferred<void>(), deferred<void>()]
+  let decisions = 0
+  const pause = async (): Promise<void> => {
+    if (++decisions !== 2) return
+    reached.resolve()
+    await resumed.promise
+  }
+  return { pause, reached: reached.promise, resume: resumed.resolve }
+}
+
+test('a writer that is paused after its decision is fenced, and decides again', async () => {
+  await using cluster = await open()
+  const { time, a, b, c } = cluster
+  const { pause, reached, resume } = writerPause()
+  const late = a.register('late', pause)
+  await time.until(reached)
+  assert.equal(await time.until(b.register('quick')), 1)
+  resume()
+  assert.equal(await time.until(late), 2)
+  assert.deepEqual(idsOf(await time.until(c.store.read())), { quick: [1], late: [2] })
+})
+
+test('a writer does not commit after a record that it has not read, even if it is not fenced', async () => {
+  await using cluster = await open()
+  const { time, a, b, c } = cluster
+  const { pause, reached, resume } = writerPause()
+  const late = assert.rejects(a.register('late', pause), { kind: 'OPERATION_NOT_PERMITTED' })
+  await time.until(reached)
+  const [entry] = nextVersion(await time.until(b.store.read()), 'foreign').entries
+  await time.until(new Producer(b.client).send(SCHEMAS_TOPIC, { key: encodeKey(entry!), value: encodeValue(entry!) }))
+  resume()
+  await time.until(late)
+  assert.deepEqual(idsOf(await time.until(c.store.read())), { foreign: [1] })
+})
+
+test('the open transaction of a dead writer blocks neither reads nor the next writer, and its id is not reused', async () => {
+  await using cluster = await open()
+  const { time, a, b, c } = cluster
+  await time.until(a.register('first'))
+  const [entry] = nextVersion(await time.until(a.store.read()), 'lost').entries
+  const sent = deferred<void>()
+  const dead = new Producer(a.client, { transactionalId: TRANSACTIONAL_ID }).transaction(async (transaction) => {
+    await transaction.send(SCHEMAS_TOPIC, { key: encodeKey(entry!), value: encodeValue(entry!) })
+    sent.resolve()
+    await deferred().promise
+  })
+  dead.catch(() => {})
+  await time.until(sent.promise)
+  assert.deepEqual(idsOf(await time.until(c.store.read(), { withinMs: 100 })), { first: [1] })
+  assert.equal(await time.until(b.register('next'), { withinMs: 2_000 }), 3)
+})
+
+test('under delays, resets and partitions, each change is stored once, and is visible everywhere when it is acknowledged', async () => {
+  let retries = 0
+  for (const seed of ['1', '2', '3']) {
+    await using cluster = await open(seed)
+    const { time, network, hosts } = cluster
+    const random = seededRandom(seed)
+    await time.until(cluster.a.register('first'))
+    const acknowledged: Record<string, number[]> = { first: [1] }
+    let isOver = false
+    const faults = (async () => {
+      while (!isOver) {
+        const { name } = hosts[random.below(hosts.length)]!
+        if (random.below(2) === 0) network.cutOneWay(BROKER, name)
+        await time.sleep(random.below(200))
+        network.reset(name, BROKER)
+        network.heal(BROKER, name)
+        await time.sleep(random.below(50))
+      }
+    })()
+    for (const { name } of hosts) network.slow(name, BROKER, 5)
+    const writers = hosts.map(async ({ name, register }, index) => {
+      for (let count = 0; count < 15; count++) {
+        const subject = `${name}${count}`
+        const id = await register(subject, () => time.sleep(random.below(10)))
+        acknowledged[subject] = [id]
+        const elsewhere = await hosts[(index + 1) % hosts.length]!.store.read()
+        assert.equal(elsewhere.byId('.', id)?.schema.text, subject, `seed ${seed}`)
+      }
+    })
+    await time.until(Promise.all(writers), WITHIN)
+    isOver = true
+    await time.until(faults)
+    assert.deepEqual(idsOf(await time.until(cluster.c.store.read())), acknowledged, `seed ${seed}`)
+    retries += hosts.flatMap((host) => host.retries).length
+  }
+  assert.ok(retries > 30, `The writers competed: ${retries} retries`)
+})

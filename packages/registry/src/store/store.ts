@@ -1,0 +1,241 @@
+/**
+ * Reads and changes the registry. Any number of processes may do so, and they communicate only through Kafka. README.md has the invariant.
+ * A change takes these steps:
+ *
+ * 1. Become the writer, if this process is not: a new producer with the shared transactional id fences the previous one, and aborts its
+ *    open transaction.
+ * 2. Read to the end of the topic, and decide.
+ * 3. Append the records in a transaction. Commit only if they directly follow the records that were read.
+ * 4. Wait until the records are readable, so that every later read at any broker includes them.
+ */
+import { Semaphore } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import { retry } from '@ottla/base/time'
+import { type Client, isRetriable } from '@ottla/client'
+import { DeliveryTimeoutError, ProducerFencedError } from '@ottla/client/errors'
+import { Producer, type Transaction } from '@ottla/client/producer'
+import { ProtocolError } from '@ottla/protocol'
+import { RegistryError } from '../errors.ts'
+import { CHANGE_HEADER, RegistryReader, SCHEMAS_TOPIC } from './reader.ts'
+import type { Entry, TextRecord } from './records.ts'
+import type { RegistryState } from './state.ts'
+import { checkNoOtherRegistry, createSchemasTopic, protectSchemasTopic } from './topic.ts'
+
+export const TRANSACTIONAL_ID = 'ottla-registry'
+/** Slightly less than the default of `max.message.bytes`. */
+export const RECORD_BYTES_MAX = 1_000_000
+export const WAITING_CHANGES_MAX = 1_000
+
+const CHANGE_ID_BYTES = 12
+const BACKOFF = { firstMs: 20, maxMs: 1_000 }
+const PRODUCING = {
+  transactionalId: TRANSACTIONAL_ID,
+  autoCreateTopics: false,
+  recordBytesMax: RECORD_BYTES_MAX + 1_000,
+  requestTimeoutMs: 5_000,
+  deliveryTimeoutMs: 10_000,
+  transactionTimeoutMs: 15_000,
+}
+
+/** What to store, and what to respond when it is stored. */
+export interface Decision<T> {
+  readonly entries: readonly Entry[]
+  readonly result: T
+}
+
+/** Called several times for one change, so it must have no effects. Throws RegistryError to reject the change. */
+export type Decide<T> = (state: RegistryState) => Decision<T> | Promise<Decision<T>>
+
+export interface ChangeOptions {
+  /** Stops further attempts. */
+  readonly signal: AbortSignal
+  /** Writes even if another registry has written the last record. `forced` also skips the check that it has stopped. */
+  readonly takeover?: 'checked' | 'forced'
+}
+
+export interface StoreOptions {
+  readonly client: Client
+  readonly logger: Logger
+  /** Called when an attempt has failed and is retried. */
+  readonly onRetry?: (error: unknown) => void
+}
+
+/** The records of an attempt were sent. Only the topic shows whether an attempt that failed afterwards was committed. */
+interface Sent {
+  readonly changeId: Buffer
+  readonly result: unknown
+  isCommitted: boolean
+}
+
+/** Other records were appended after the ones from which a change was decided. */
+class ConflictError extends Error {
+  override readonly name = 'ConflictError'
+}
+
+export class RegistryStore implements AsyncDisposable {
+  readonly #options: StoreOptions
+  readonly #reader: RegistryReader
+  readonly #turn = new Semaphore({ permitsMax: 1 })
+  #waiting = 0
+  /** Not null while this process believes that it is the writer. */
+  #producer: Producer | null = null
+  /** The last attempt of the running change. */
+  #sent: Sent | null = null
+
+  constructor(options: StoreOptions) {
+    this.#options = options
+    const onChange = (changeId: Buffer): void => {
+      if (this.#sent?.changeId.equals(changeId) === true) this.#sent.isCommitted = true
+    }
+    this.#reader = new RegistryReader({ client: options.client, logger: options.logger, onChange })
+  }
+
+  /** The state that was read last, which may be stale. */
+  get cached(): RegistryState | null {
+    return this.#reader.cached
+  }
+
+  /** Resolves with a state that contains every change that was acknowledged before the call. */
+  async read(): Promise<RegistryState> {
+    return (await this.#reader.read()).state
+  }
+
+  /** Resolves when the change is durable and visible at all brokers. After an error other than a rejection, it may have been stored. */
+  async change<T>(decide: Decide<T>, options: ChangeOptions): Promise<T> {
+    // Most requests register a known schema or are rejected. They need neither the queue nor the writer.
+    const state = await this.read()
+    const { entries, result } = await decide(state)
+    if (recordsToWrite(state, entries, options).length === 0) return result
+    if (this.#waiting >= WAITING_CHANGES_MAX) {
+      throw new RegistryError('TOO_MANY_REQUESTS', `${WAITING_CHANGES_MAX} changes are already waiting. Retry later`)
+    }
+    this.#waiting++
+    await this.#turn.acquire()
+    try {
+      return await this.#write(decide, options)
+    } finally {
+      this.#sent = null
+      this.#waiting--
+      this.#turn.release()
+    }
+  }
+
+  #write<T>(decide: Decide<T>, options: ChangeOptions): Promise<T> {
+    const { timers, random } = this.#options.client.ports
+    const attempt = async (): Promise<T> => {
+      options.signal.throwIfAborted()
+      try {
+        return await this.#attempt(decide, options)
+      } catch (error) {
+        if (!isRejection(error)) this.#resign()
+        throw error
+      }
+    }
+    const canRetry = (error: unknown): boolean => {
+      if (isTransient(error)) this.#options.onRetry?.(error)
+      return isTransient(error)
+    }
+    // A random backoff lets one of several competing writers finish.
+    const backoffMs = (failures: number): number =>
+      random.float() * Math.min(BACKOFF.maxMs, BACKOFF.firstMs * 2 ** failures)
+    return retry(attempt, { timers, canRetry, backoffMs, signal: options.signal })
+  }
+
+  async #attempt<T>(decide: Decide<T>, options: ChangeOptions): Promise<T> {
+    if (this.#producer === null || options.takeover !== undefined) await this.#prepareTopic(options)
+    this.#producer ??= new Producer(this.#options.client, PRODUCING)
+    // The function runs after the previous writer was fenced, so the outcome of every earlier attempt is final.
+    const { result, endOffset } = await this.#producer.transaction(async (transaction) => {
+      const { state, position } = await this.#reader.read()
+      if (this.#sent?.isCommitted === true) return { result: this.#sent.result as T, endOffset: position }
+      const { entries, result } = await decide(state)
+      const records = recordsToWrite(state, entries, options)
+      if (records.length > 0) await this.#append(transaction, { records, position, result })
+      return { result, endOffset: position + records.length }
+    })
+    await this.#reader.reach(endOffset)
+    return result
+  }
+
+  async #append(
+    transaction: Transaction,
+    { records, position, result }: { records: readonly TextRecord[]; position: number; result: unknown },
+  ): Promise<void> {
+    const changeId = this.#options.client.ports.random.bytes(CHANGE_ID_BYTES)
+    this.#sent = { changeId, result, isCommitted: false }
+    const headers = [{ key: CHANGE_HEADER, value: changeId }]
+    const { ranges } = await transaction.sendBatch(
+      SCHEMAS_TOPIC,
+      records.map((record) => ({ ...record, partition: 0, headers })),
+    )
+    // Fencing does not cover a read from a deposed partition leader, or a writer without the transactional id.
+    const isAdjacent = ranges.every(
+      ({ firstOffset, count }) => firstOffset >= position && firstOffset + count <= position + records.length,
+    )
+    if (!isAdjacent) throw new ConflictError(`Another writer has appended to ${SCHEMAS_TOPIC} at offset ${position}`)
+  }
+
+  async #prepareTopic({ takeover }: ChangeOptions): Promise<void> {
+    const { client, logger } = this.#options
+    const isCreated = this.cached === null && (await createSchemasTopic(client, logger))
+    // Karapace creates the topic at startup, and writes nothing until its first change.
+    const mayBeShared = takeover === 'checked' || (takeover === undefined && (await this.read()).lastWriter === 'none')
+    if (mayBeShared && !isCreated) await checkNoOtherRegistry(client)
+    await protectSchemasTopic(client)
+  }
+
+  /** Does not wait for the abort: the next writer aborts the transaction too. */
+  #resign(): void {
+    this.#producer?.discard().catch(() => {})
+    this.#producer = null
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#producer?.discard()
+    await this.#reader[Symbol.asyncDispose]()
+  }
+}
+
+/** Throws RegistryError if the entries may not be written. */
+function recordsToWrite(state: RegistryState, entries: readonly Entry[], { takeover }: ChangeOptions): TextRecord[] {
+  if (entries.length > 0 && state.lastWriter === 'other' && takeover === undefined) {
+    throw new RegistryError(
+      'OPERATION_NOT_PERMITTED',
+      `This registry is read-only, because another registry writes the topic ${SCHEMAS_TOPIC}. To replace that registry, stop it and ` +
+        'send POST /takeover',
+    )
+  }
+  const records = state.recordsOf(entries)
+  for (const { key, value } of records) {
+    const bytes = Buffer.byteLength(key) + Buffer.byteLength(value ?? '')
+    if (bytes <= RECORD_BYTES_MAX) continue
+    const advice = 'Move parts of the schema into references'
+    throw new RegistryError(
+      'TOO_LARGE',
+      `The record would have ${bytes} bytes; the limit is ${RECORD_BYTES_MAX}. ${advice}`,
+    )
+  }
+  return records
+}
+
+function isRejection(error: unknown): boolean {
+  return error instanceof RegistryError && error.status < 500
+}
+
+/** The errors that a fenced producer gets, depending on the request and on the broker's version. */
+const FENCING_ERRORS = [
+  'INVALID_PRODUCER_EPOCH',
+  'INVALID_PRODUCER_ID_MAPPING',
+  'INVALID_TXN_STATE',
+  'TRANSACTION_ABORTABLE',
+  'UNKNOWN_PRODUCER_ID',
+]
+
+function isTransient(error: unknown): boolean {
+  if (error instanceof RegistryError) return error.kind === 'TIMEOUT'
+  if (error instanceof ProtocolError && FENCING_ERRORS.includes(error.error)) return true
+  return (
+    isRetriable(error) ||
+    [ConflictError, ProducerFencedError, DeliveryTimeoutError].some((kind) => error instanceof kind)
+  )
+}

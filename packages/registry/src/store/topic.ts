@@ -1,0 +1,76 @@
+/** Prepares `_schemas` for writing: creates it, checks that it retains its records, and detects another registry that uses it. */
+import type { Logger } from '@ottla/base/logging'
+import type { Client } from '@ottla/client'
+import {
+  createTopics,
+  describeCluster,
+  describeConfigs,
+  describeGroups,
+  incrementalAlterConfigs,
+} from '@ottla/client/admin'
+import { orThrow } from '@ottla/service'
+import { RegistryError } from '../errors.ts'
+import { SCHEMAS_TOPIC } from './reader.ts'
+
+/** The group in which Confluent's registry and Karapace elect their writer by default. */
+const OTHER_REGISTRY_GROUP = 'schema-registry'
+const REPLICAS_MAX = 3
+const ADMIN = { timeoutMs: 10_000 }
+const RESOURCE = { type: 'topic', name: SCHEMAS_TOPIC } as const
+/** Settings that only Ottla's brokers have. Each is set unless the topic has its own value. */
+const SAFEGUARDS = new Map([
+  ['deletion.protection', 'true'],
+  ['write.caching', 'false'],
+])
+
+/** Resolves with false if the topic exists already. */
+export async function createSchemasTopic(client: Client, logger: Logger): Promise<boolean> {
+  const { brokers } = await describeCluster(client, ADMIN)
+  const replicationFactor = Math.min(REPLICAS_MAX, brokers.length)
+  const configs = {
+    'cleanup.policy': 'compact',
+    'min.insync.replicas': replicationFactor === REPLICAS_MAX ? '2' : '1',
+    'unclean.leader.election.enable': 'false',
+  }
+  const [outcome] = await createTopics(
+    client,
+    [{ name: SCHEMAS_TOPIC, partitions: 1, replicationFactor, configs }],
+    ADMIN,
+  )
+  const isCreated = outcome?.error?.error !== 'TOPIC_ALREADY_EXISTS'
+  if (isCreated) {
+    orThrow(outcome)
+    logger.info(`Created the topic ${SCHEMAS_TOPIC}`, { event: 'registry.topic-created', replicationFactor })
+  }
+  await client.metadata.find(SCHEMAS_TOPIC, { ...ADMIN, autoCreate: false })
+  return isCreated
+}
+
+/** Rejects if retention could delete schemas. */
+export async function protectSchemasTopic(client: Client): Promise<void> {
+  const names = ['cleanup.policy', ...SAFEGUARDS.keys()]
+  const [described] = await describeConfigs(client, [RESOURCE], { ...ADMIN, names })
+  orThrow(described)
+  const { entries } = described!
+  const policy = entries.find(({ name }) => name === 'cleanup.policy')?.value
+  if (policy?.trim() !== 'compact') {
+    const problem = `has cleanup.policy=${policy}, so retention could delete schemas. Set cleanup.policy=compact`
+    throw new RegistryError('STORE_ERROR', `The topic ${SCHEMAS_TOPIC} ${problem}`)
+  }
+  const changes = entries
+    .filter(({ name, source }) => SAFEGUARDS.has(name) && source !== 'topic')
+    .map(({ name }) => ({ name, operation: 'set', value: SAFEGUARDS.get(name)! }) as const)
+  if (changes.length > 0) orThrow((await incrementalAlterConfigs(client, [{ resource: RESOURCE, changes }], ADMIN))[0])
+}
+
+/** Rejects if another registry is running, as far as its group shows. */
+export async function checkNoOtherRegistry(client: Client): Promise<void> {
+  const [group] = await describeGroups(client, [OTHER_REGISTRY_GROUP], ADMIN)
+  if (group?.error?.error !== 'GROUP_ID_NOT_FOUND') orThrow(group)
+  if (group!.members.length === 0) return
+  throw new RegistryError(
+    'OPERATION_NOT_PERMITTED',
+    `Another schema registry is running: the group '${OTHER_REGISTRY_GROUP}' has members. Stop it first. If it does not use the topic ` +
+      `${SCHEMAS_TOPIC}, send POST /takeover?force=true`,
+  )
+}

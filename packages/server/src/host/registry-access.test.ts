@@ -1,0 +1,185 @@
+/** The registry in its threads, on listeners with authentication and ACLs. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { NodeNetwork } from '@ottla/base/network'
+import { selfSigned, testClientTls } from '@ottla/base/testing/certificates.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { securedNetwork, type TlsIdentity } from '@ottla/base/tls'
+import { LocalCluster } from '@ottla/broker/local-cluster'
+import { servicePrincipal } from '@ottla/broker/service-principal'
+import { httpSendOn } from '@ottla/broker/testing/http-get.ts'
+import { openClient } from '@ottla/client'
+import { createAcls, createTopics, listTopics } from '@ottla/client/admin'
+import type { Acl } from '@ottla/protocol'
+import { SERVICES } from '../services.ts'
+import { serveAlone } from '../standalone.ts'
+import { trafficOf } from '../supervisor/traffic-counts.ts'
+import { ServiceHost } from './service-host.ts'
+
+const AUTHORIZER = { 'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer' }
+const SASL = {
+  ...AUTHORIZER,
+  'super.users': 'User:admin',
+  listeners: 'SASL_PLAINTEXT://127.0.0.1:0',
+  'inter.broker.listener.name': 'SASL_PLAINTEXT',
+  'sasl.mechanism.inter.broker.protocol': 'PLAIN',
+  'sasl.enabled.mechanisms': 'PLAIN',
+  'listener.name.sasl_plaintext.plain.sasl.jaas.config':
+    'a.PlainLoginModule required username="peer" password="pw" user_peer="pw" user_admin="pw" user_ann="pw" user_bob="pw";',
+}
+const STRING = { schema: '"string"' }
+const as = (username: string) => ({ mechanism: 'PLAIN', username, password: 'pw' }) as const
+
+async function startCluster(settings: Record<string, string>, brokers: number) {
+  await using stack = new AsyncDisposableStack()
+  const host = new ServiceHost({ settings }, SERVICES)
+  const cluster = stack.use(await LocalCluster.start({ ...host.added({ storage: 'memory', settings }), brokers }))
+  const first = cluster.brokers[0]!
+  stack.use(host).serve({
+    bootstrap: cluster.bootstrap,
+    port: brokers === 1 ? first.port : null,
+    traffic: async () => trafficOf(cluster.brokers),
+    signPrincipal: (caller) => first.signPrincipal(caller),
+  })
+  return Object.assign(stack.move(), { bootstrap: cluster.bootstrap, first })
+}
+
+/** Returns a function that resolves with the response, or with the status of an error. */
+function callerAt(
+  port: number,
+  { user = '', prefix = '/registry', network = new NodeNetwork() as ReturnType<typeof securedNetwork> },
+) {
+  return async (line: string, body?: object): Promise<unknown> => {
+    const [method, path] = line.split(' ') as [string, string]
+    const header = `Authorization: Basic ${btoa(`${user}:pw`)}\r\nContent-Type: application/vnd.schemaregistry.v1+json`
+    const reply = await httpSendOn(network, {
+      port,
+      method,
+      path: prefix + path,
+      header,
+      body: JSON.stringify(body) ?? '',
+    })
+    if (reply.status >= 500) assert.fail(reply.body)
+    const parsed = JSON.parse(reply.body)
+    return reply.status === 200 ? (parsed.id ?? parsed.schema ?? parsed) : reply.status
+  }
+}
+
+function allow(user: string, operation: Acl['operation'], resource: Partial<Acl> & { resourceName: string }): Acl {
+  const principal = `User:${user}`
+  return {
+    principal,
+    operation,
+    host: '*',
+    permission: 'allow',
+    resourceType: 'topic',
+    patternType: 'literal',
+    ...resource,
+  }
+}
+
+test('a subject has the ACLs of its topic, and callers get no access to the registry’s topic', async () => {
+  await using cluster = await startCluster(SASL, 2)
+  await using client = await openClient({ bootstrap: cluster.bootstrap, sasl: as('admin') })
+  await createAcls(client, [
+    allow('ann', 'write', { resourceName: 'orders' }),
+    allow('ann', 'all', { resourceName: ':.eu:', patternType: 'prefixed' }),
+    allow('bob', 'read', { resourceName: 'orders' }),
+  ])
+  const [admin, ann, bob, stranger] = ['admin', 'ann', 'bob', 'eve'].map((user) =>
+    callerAt(cluster.first.port, { user }),
+  )
+  assert.equal(await admin!('POST /subjects/secret/versions', { schema: '"int"' }), 1)
+  const referring = { ...STRING, references: [{ name: 'x', subject: 'secret', version: 1 }] }
+  const cases: [typeof ann, string, object | undefined, unknown][] = [
+    [ann, 'POST /subjects/orders-value/versions', STRING, 2],
+    [ann, 'POST /subjects/:.eu:a%2Fb.proto/versions', STRING, 1],
+    [ann, 'POST /subjects/other-value/versions', STRING, 403],
+    [ann, 'POST /subjects/orders-key/versions', referring, 403],
+    [ann, 'DELETE /subjects/orders-value', undefined, 403],
+    [ann, 'PUT /config/orders-value', { compatibility: 'NONE' }, 403],
+    [ann, 'PUT /config/:.eu:alias', { alias: ':.:secret' }, { alias: ':.:secret' }],
+    [ann, 'GET /subjects/:.eu:alias/versions/1', undefined, 403],
+    [ann, 'PUT /mode/:.eu:new', { mode: 'IMPORT' }, 403],
+    [ann, 'PUT /config', { compatibility: 'NONE' }, 403],
+    [ann, 'POST /takeover', undefined, 403],
+    [bob, 'POST /subjects/orders-value/versions', STRING, 403],
+    [bob, 'GET /subjects', undefined, ['orders-value']],
+    [bob, 'GET /schemas/ids/2', undefined, STRING.schema],
+    [bob, 'GET /schemas/ids/1', undefined, 403],
+    [bob, 'GET /schemas?subjectPrefix=sec', undefined, []],
+    [stranger, 'GET /subjects', undefined, 401],
+    [admin, 'PUT /config', { compatibility: 'NONE' }, { compatibility: 'NONE' }],
+  ]
+  for (const [caller, line, body, expected] of cases) assert.deepEqual(await caller!(line, body), expected, line)
+  await using ofAnn = await openClient({ bootstrap: cluster.bootstrap, sasl: as('ann') })
+  assert.deepEqual(await listTopics(ofAnn), [])
+})
+
+test('a service’s principal needs a broker’s signature, and may use only what it owns', async () => {
+  await using cluster = await startCluster(SASL, 1)
+  const signed = cluster.first.signPrincipal({
+    address: '127.0.0.1',
+    principal: servicePrincipal('x', { topic: 'own' }),
+  })!
+  const connect = (told: Buffer) => openClient({ bootstrap: cluster.bootstrap, caller: { told, isRequired: true } })
+  await using client = await connect(signed)
+  const outcomes = await createTopics(client, [{ name: 'own' }, { name: 'other' }])
+  assert.deepEqual(Object.fromEntries(outcomes.map(({ name, error }) => [name, error?.error])), {
+    own: undefined,
+    other: 'TOPIC_AUTHORIZATION_FAILED',
+  })
+  await assert.rejects(connect(Buffer.from(signed.toString().replace('=own', '=other'))), {
+    name: 'AuthenticationError',
+  })
+})
+
+test('the registry works on a listener that requires client certificates', async () => {
+  const [own, ann] = [selfSigned('broker'), selfSigned('ann')]
+  const settings = {
+    ...AUTHORIZER,
+    listeners: 'SSL://127.0.0.1:0',
+    'inter.broker.listener.name': 'SSL',
+    'ssl.keystore.type': 'PEM',
+    'ssl.keystore.key': own.key,
+    'ssl.keystore.certificate.chain': own.chain,
+    'ssl.truststore.type': 'PEM',
+    'ssl.truststore.certificates': own.chain + ann.chain,
+    'ssl.client.auth': 'required',
+    'ssl.principal.mapping.rules': 'RULE:^CN=(.*?),.*$/$1/',
+    'super.users': 'User:ann',
+  }
+  await using cluster = await startCluster(settings, 1)
+  const caller = (identity: TlsIdentity) =>
+    callerAt(cluster.first.port, { network: securedNetwork(new NodeNetwork(), testClientTls(own, { identity })) })
+  assert.equal(await caller(ann)('POST /subjects/s/versions', STRING), 1)
+  assert.equal(await caller(own)('GET /schemas/ids/1'), 403)
+})
+
+test('a standalone registry needs only the ACLs that the manual lists, and authorizes its callers', async () => {
+  await using cluster = await startCluster(SASL, 1)
+  const { bootstrap } = cluster
+  await using client = await openClient({ bootstrap, sasl: as('admin') })
+  const operations = ['create', 'read', 'write', 'describeConfigs', 'alterConfigs'] as const
+  await createAcls(client, [
+    ...operations.map((operation) => allow('bob', operation, { resourceName: '_schemas' })),
+    allow('bob', 'write', { resourceType: 'transactionalId', resourceName: 'ottla-registry' }),
+    allow('bob', 'describe', { resourceType: 'group', resourceName: 'schema-registry' }),
+    allow('ann', 'write', { resourceName: 'orders' }),
+  ])
+  const address = { bootstrap, mechanisms: ['PLAIN'], tls: null, shortcuts: [] } as const
+  const options = {
+    host: '127.0.0.1',
+    port: 0,
+    cluster: address,
+    sasl: as('bob'),
+    settings: {},
+    logger: new MemoryLogger(),
+  }
+  await using registry = await serveAlone('registry', options)
+  const ann = callerAt(registry.port, { user: 'ann', prefix: '' })
+  assert.deepEqual(
+    [await ann('POST /subjects/orders-key/versions', STRING), await ann('POST /subjects/s/versions', STRING)],
+    [1, 403],
+  )
+})

@@ -1,0 +1,46 @@
+/** Owns the client with which a service acts on its own behalf. It connects on first use, and stays open until the service stops. */
+import { NodeNetwork } from '@ottla/base/network'
+import { securedNetwork } from '@ottla/base/tls'
+import { type Client, openClient } from '@ottla/client'
+import { withShortcuts } from './caller-clients.ts'
+import type { ServiceConfig } from './service-config.ts'
+
+/** Short timeouts let the client turn to another broker before the service's callers time out. */
+const TIMEOUTS = { connectTimeoutMs: 3_000, requestTimeoutMs: 5_000 }
+
+export class OwnClient implements AsyncDisposable {
+  readonly #config: ServiceConfig
+  #client: Promise<Client> | null = null
+
+  constructor(config: ServiceConfig) {
+    this.#config = config
+  }
+
+  get(): Promise<Client> {
+    this.#client ??= this.#open().catch((error) => {
+      // The next call retries.
+      this.#client = null
+      throw error
+    })
+    return this.#client
+  }
+
+  async #open(): Promise<Client> {
+    const { name, cluster, own = { cluster } } = this.#config
+    const { bootstrap, clientOptions, shortcuts, tls, identity = null } = own.cluster
+    const network = withShortcuts(new NodeNetwork(), shortcuts)
+    return await openClient({
+      bootstrap,
+      clientId: `ottla-${name}`,
+      ...TIMEOUTS,
+      ...clientOptions,
+      ports: { network: tls === null ? network : securedNetwork(network, { ...tls, identity }) },
+      ...(own.sasl && { sasl: own.sasl }),
+      ...(own.signed && { caller: { told: Buffer.from(own.signed), isRequired: true } }),
+    })
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#client?.then((client) => client[Symbol.asyncDispose]()).catch(() => {})
+  }
+}
