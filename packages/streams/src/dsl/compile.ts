@@ -60,15 +60,18 @@ function factsOf({ nodes, joinedTopics }: Graph, groups: readonly Node[][]): Gra
       if (node.isTable === true || tabled.has(node)) tabled.add(parent)
     }
   }
-  const inputsOfGroup = (has: (node: Node) => boolean): string[] =>
-    inputsOf(groups.find((group) => group.some(has))!).map(({ reads }) => reads)
+  const groupWith = (has: (node: Node) => boolean): Node[] => groups.find((group) => group.some(has))!
   const joined = new Set(joinedTopics)
   return {
     usesTime: (topic) => timed.has(readerOf.get(topic)),
     feedsTable: (topic) => tabled.has(readerOf.get(topic)),
     isJoined: (topic) => joined.has(topic),
-    inputsBeside: (topic) => inputsOfGroup((node) => node === readerOf.get(topic)),
-    inputsBefore: (topic) => inputsOfGroup((node) => 'parents' in node && node.writes === topic),
+    allowsPacks(topic) {
+      const group = groupWith((node) => node === readerOf.get(topic))
+      return inputsOf(group).length === 1 && !operatorsOf(group).some(({ isAsync }) => isAsync)
+    },
+    inputsBefore: (topic) =>
+      inputsOf(groupWith((node) => 'parents' in node && node.writes === topic)).map(({ reads }) => reads),
   }
 }
 

@@ -26,6 +26,8 @@ export interface OperatorNode extends Described {
   readonly writes?: string
   readonly usesTime?: boolean
   readonly isTable?: boolean
+  /** Whether the node's handler is known to be asynchronous. */
+  readonly isAsync?: boolean
   /** Returns one receiver for each parent. */
   create(scope: Scope, outputs: readonly Receiver[], facts: GraphFacts): readonly Receiver[]
 }
@@ -44,8 +46,11 @@ export interface GraphFacts {
   usesTime(topic: string): boolean
   feedsTable(topic: string): boolean
   isJoined(topic: string): boolean
-  /** The inputs of the sub-topology that reads a topic. */
-  inputsBeside(topic: string): readonly string[]
+  /**
+   * Whether a repartition record may carry many events, which are then processed in one step. That would defeat a merge with other inputs
+   * by time, and the bound on queued asynchronous calls.
+   */
+  allowsPacks(topic: string): boolean
   /** The inputs of the sub-topology that writes a repartition topic. */
   inputsBefore(topic: string): readonly string[]
 }

@@ -93,6 +93,7 @@ export function handled(
   const [concurrency, deliver] = [checkedConcurrency(options.concurrency), DELIVERIES[label]]
   return append(flow, {
     label,
+    isAsync: concurrency > 1 || isAsyncFunction(handle),
     create: (scope, next) =>
       calling(scope, {
         concurrency,
@@ -102,6 +103,10 @@ export function handled(
         next,
       }),
   })
+}
+
+function isAsyncFunction(handler: unknown): boolean {
+  return Object.prototype.toString.call(handler) === '[object AsyncFunction]'
 }
 
 export function rekeyed(flow: Flow, keyOf: unknown, of: string): Flow {
@@ -165,7 +170,7 @@ export function repartitioned(
         topic,
         keyFormat,
         sendsTime: facts.usesTime(topic),
-        packsEvents: facts.inputsBeside(topic).length === 1,
+        packsEvents: facts.allowsPacks(topic),
       }),
     ],
   })
@@ -215,6 +220,7 @@ export function processed(
     label: `process ${name}`,
     store,
     usesTime: true,
+    isAsync: concurrency > 1 || [handlers.onRecord, handlers.onTimer].some(isAsyncFunction),
     create: (scope, next) => new Process(scope, { name, handlers, format, concurrency, next }),
   })
   return [

@@ -13,6 +13,8 @@ import { type WindowEntry, type Windowed, WindowOperator, type WindowQuery, type
 
 const WINDOWS = 'v'
 const CURSOR_KEY = 'c'
+/** While asynchronous handlers are in flight, a slice ends early, so reading a whole page would be wasted. */
+const BUSY_PAGE_ENTRIES = 32
 
 export class FixedWindows extends WindowOperator {
   #cursor = (this.store.get(CURSOR_KEY) as StoreKey | undefined) ?? WINDOWS
@@ -53,18 +55,24 @@ export class FixedWindows extends WindowOperator {
 
   #close(lastStartMs: number): boolean {
     const { sizeMs, graceMs, retentionMs } = this.shape
-    const page = this.store.range({ from: this.#cursor, to: WINDOWS + timeKey(lastStartMs + 1), limit: PAGE_ENTRIES })
+    if (this.scope.isSaturated) return false
+    const limit = this.scope.busy.size > 0 ? BUSY_PAGE_ENTRIES : PAGE_ENTRIES
+    const page = this.store.range({ from: this.#cursor, to: WINDOWS + timeKey(lastStartMs + 1), limit })
     if (page.length === 0) return true
+    let isDone = page.length < limit
     for (const [key, entry] of page) {
       const start = timeAt(key, 1)
       const window = { start, end: start + sizeMs, value: this.fold.result((entry as WindowEntry)[0]) }
       this.reach(window.end + graceMs)
+      this.#cursor = keyAfter(key)
       if (retentionMs === 0) this.store.delete(key)
       this.emitFinal(keyOf(key.slice(1 + TIME_LENGTH)), window, window.end - 1)
+      if (!this.scope.isSaturated) continue
+      isDone = false
+      break
     }
-    this.#cursor = keyAfter(page.at(-1)![0])
     this.store.put(CURSOR_KEY, this.#cursor)
-    return page.length < PAGE_ENTRIES
+    return isDone
   }
 
   /** Also runs without retention, because an earlier version of the application may have had one. */

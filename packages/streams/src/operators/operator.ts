@@ -121,6 +121,11 @@ export class Scope {
     this.context.report({ type: 'skipped', source })
   }
 
+  /** Whether an operator has as many asynchronous calls queued as it may. No new work is started then. */
+  get isSaturated(): boolean {
+    return this.busy.size > 0 && this.busy.values().some(({ isFull }) => isFull)
+  }
+
   get isStopped(): boolean {
     return this.#failure !== null || this.context.signal.aborted
   }

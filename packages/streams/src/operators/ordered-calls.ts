@@ -5,7 +5,10 @@
 import { type Deferred, deferred } from '@ottla/base'
 import { isPromise, type Scope } from './operator.ts'
 
-/** Results wait for a slow call before them, so the queue is longer than the number of calls in flight. */
+/**
+ * Results wait for a slow call before them, so the queue is longer than the number of calls in flight. The calls of one key have the same
+ * bound, because a commit waits for all of them.
+ */
 const QUEUED_PER_CALL_MAX = 16
 
 export interface CallOptions<Job, Result> {
@@ -34,7 +37,8 @@ export class OrderedCalls<Job, Result> {
   readonly #turns: Turn[] = []
   /** Calls that wait only for `concurrency`. */
   readonly #ready: Slot<Job>[] = []
-  readonly #lastOfKey = new Map<string, Slot<Job>>()
+  readonly #chains = new Map<string, { last: Slot<Job>; length: number }>()
+  #fullChainCount = 0
   #runningCount = 0
   #emptied: Deferred<void> | null = null
 
@@ -49,7 +53,7 @@ export class OrderedCalls<Job, Result> {
   }
 
   get isFull(): boolean {
-    return this.#turns.length >= this.#options.concurrency * QUEUED_PER_CALL_MAX
+    return this.#fullChainCount > 0 || this.#turns.length >= this.#options.concurrency * QUEUED_PER_CALL_MAX
   }
 
   submit(job: Job): void {
@@ -75,10 +79,14 @@ export class OrderedCalls<Job, Result> {
     this.#turns.push(slot.turn)
     this.#scope.busy.add(this)
     if (slot.id === null) return { slot, isFirstOfKey: true }
-    const previous = this.#lastOfKey.get(slot.id)
-    this.#lastOfKey.set(slot.id, slot)
-    if (previous !== undefined) previous.nextOfKey = slot
-    return { slot, isFirstOfKey: previous === undefined }
+    const chain = this.#chains.get(slot.id)
+    if (chain === undefined) this.#chains.set(slot.id, { last: slot, length: 1 })
+    else {
+      chain.last.nextOfKey = slot
+      chain.last = slot
+      if (++chain.length === QUEUED_PER_CALL_MAX) this.#fullChainCount++
+    }
+    return { slot, isFirstOfKey: chain === undefined }
   }
 
   #startReady(): void {
@@ -115,8 +123,10 @@ export class OrderedCalls<Job, Result> {
 
   #complete(slot: Slot<Job>, result: Result): void {
     slot.turn.act = () => this.#options.deliver(slot.job, result)
-    if (slot.nextOfKey !== null) this.#ready.push(slot.nextOfKey)
-    else if (slot.id !== null) this.#lastOfKey.delete(slot.id)
+    if (slot.id === null) return
+    if (this.#chains.get(slot.id)!.length-- === QUEUED_PER_CALL_MAX) this.#fullChainCount--
+    if (slot.nextOfKey === null) this.#chains.delete(slot.id)
+    else this.#ready.push(slot.nextOfKey)
   }
 
   /** Also ends when the task is closed, because a handler may ignore the signal. */

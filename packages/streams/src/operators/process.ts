@@ -10,7 +10,7 @@
  */
 import type { Format } from '@ottla/client'
 import { type Duration, durationMs } from '../duration.ts'
-import { keyId, keyOf, PAGE_ENTRIES, TIME_MS_MAX } from '../encoding/keys.ts'
+import { keyId, keyOf, TIME_MS_MAX } from '../encoding/keys.ts'
 import { changed, type Item, isPromise, type Receiver, type Scope, type StreamRecord } from './operator.ts'
 import { OrderedCalls } from './ordered-calls.ts'
 import { Schedule } from './schedule.ts'
@@ -87,7 +87,7 @@ export class Process extends TimedOperator implements Receiver {
     scope: Scope,
     options: { name: string; handlers: Handlers; format: Format<unknown>; concurrency: number; next: Receiver },
   ) {
-    super(scope, options.name)
+    super(scope, options.name, 0)
     this.#handlers = options.handlers
     this.#format = options.format
     this.#next = options.next
@@ -110,13 +110,10 @@ export class Process extends TimedOperator implements Receiver {
     if (timeMs !== Infinity) this.#endMs = null
     else if (this.#calls.isEmpty) this.#endMs ??= this.#timers.lastMs
     const dueMs = timeMs === Infinity ? (this.#endMs ?? -Infinity) : timeMs
-    for (let count = 0; count < PAGE_ENTRIES && !this.#calls.isFull; count++) {
-      const timer = this.#timers.take(dueMs + 1)
-      if (timer === null) return true
+    return this.takeDue(this.#timers, dueMs + 1, (timer) => {
       this.reach(timer.timeMs)
       this.#calls.submit({ id: timer.subject, timeMs: timer.timeMs, record: null, emitted: [] })
-    }
-    return false
+    })
   }
 
   protected forward(timeMs: number, isIdle: boolean): void {

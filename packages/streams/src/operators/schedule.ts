@@ -58,24 +58,13 @@ export class Schedule {
     if (this.#keys[index] === key) this.#keys.splice(index, 1)
   }
 
-  /** Removes and returns the earliest entry if its time is before `beforeMs`. */
-  take(beforeMs: number): Scheduled | null {
+  /** Removes and returns the earliest entry, which must exist. */
+  takeFirst(): Scheduled {
     const timeMs = this.firstMs
-    if (timeMs >= beforeMs) return null
     const key = this.#keys.shift()!
     const payload = this.#store.get(key)
     this.#store.delete(key)
     return { timeMs, subject: key.slice(1 + TIME_LENGTH), payload }
-  }
-
-  /** Takes up to one page of the entries before `beforeMs`. Returns whether none remain. */
-  takeEach(beforeMs: number, act: (entry: Scheduled) => void): boolean {
-    for (let count = 0; count < PAGE_ENTRIES; count++) {
-      const entry = this.take(beforeMs)
-      if (entry === null) return true
-      act(entry)
-    }
-    return false
   }
 
   #indexOf(key: StoreKey): number {

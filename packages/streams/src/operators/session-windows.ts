@@ -69,9 +69,9 @@ export class SessionWindows extends WindowOperator {
 
   protected expire(timeMs: number): boolean {
     const { sizeMs: gapMs, graceMs, retentionMs } = this.shape
-    if (!this.#closing.takeEach(timeMs - gapMs - graceMs, (entry) => this.#close(entry))) return false
+    if (!this.takeDue(this.#closing, timeMs - gapMs - graceMs, (entry) => this.#close(entry))) return false
     const expiredMs = this.watermarkMs - gapMs - graceMs - retentionMs
-    return this.#retained.takeEach(expiredMs, ({ subject }) => this.store.delete(subject))
+    return this.takeDue(this.#retained, expiredMs, ({ subject }) => this.store.delete(subject))
   }
 
   #close({ timeMs, subject: id }: Scheduled): void {

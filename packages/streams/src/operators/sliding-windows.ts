@@ -73,8 +73,8 @@ export class SlidingWindows extends WindowOperator {
 
   protected expire(timeMs: number): boolean {
     const { graceMs } = this.shape
-    if (!this.#closing.takeEach(timeMs - graceMs, (entry) => this.#close(entry))) return false
-    return this.#expiring.takeEach(this.watermarkMs - graceMs, ({ subject }) => this.store.delete(subject))
+    if (!this.takeDue(this.#closing, timeMs - graceMs, (entry) => this.#close(entry))) return false
+    return this.takeDue(this.#expiring, this.watermarkMs - graceMs, ({ subject }) => this.store.delete(subject))
   }
 
   #close({ timeMs: end, subject: id }: Scheduled): void {

@@ -43,7 +43,7 @@ export class StreamJoin extends TimedOperator {
   #purgedBucket = -Infinity
 
   constructor(scope: Scope, options: StreamJoinOptions) {
-    super(scope, options.name)
+    super(scope, options.name, options.graceMs)
     this.#options = options
     this.#bucketMs = options.beforeMs + options.afterMs + 1
   }
@@ -115,7 +115,7 @@ export class StreamJoin extends TimedOperator {
   }
 
   protected expire(timeMs: number): boolean {
-    return this.#unmatched.takeEach(timeMs - this.#options.graceMs, (entry) => this.#close(entry)) && this.#purge()
+    return this.takeDue(this.#unmatched, timeMs - this.#options.graceMs, (entry) => this.#close(entry)) && this.#purge()
   }
 
   #close({ timeMs, subject, payload }: Scheduled): void {

@@ -78,7 +78,7 @@ export class VersionedTable extends TimedOperator implements Receiver {
   readonly #versions = new Schedule(this.store, 'x')
 
   constructor(scope: Scope, { name, historyMs, next }: { name: string; historyMs: number; next: Receiver }) {
-    super(scope, name)
+    super(scope, name, historyMs)
     this.#historyMs = historyMs
     this.#next = next
   }
@@ -102,7 +102,7 @@ export class VersionedTable extends TimedOperator implements Receiver {
   }
 
   protected expire(): boolean {
-    return this.#versions.takeEach(this.watermarkMs - this.#historyMs, (version) => this.#expireBefore(version))
+    return this.takeDue(this.#versions, this.watermarkMs - this.#historyMs, (version) => this.#expireBefore(version))
   }
 
   #expireBefore({ timeMs, subject: id }: Scheduled): void {

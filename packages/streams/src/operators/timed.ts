@@ -1,9 +1,13 @@
 /**
- * The base of the operators that act on event time. It keeps the operator's watermark, which never decreases and is stored under the key
- * "w", and runs the work that is due in slices. A commit between two slices is safe, because the remaining work is still in the store.
+ * The base of the operators that act on event time. It keeps the operator's watermark, which never decreases, and runs the work that is due
+ * in slices. A commit between two slices is safe, because the remaining work is still in the store.
+ *
+ * The key "w" has the watermark minus the grace period, so that a deployment with a longer grace period does not open closed windows.
  */
+import { PAGE_ENTRIES } from '../encoding/keys.ts'
 import type { Store } from '../topology.ts'
 import type { Item, Scope } from './operator.ts'
+import type { Schedule, Scheduled } from './schedule.ts'
 
 const WATERMARK_KEY = 'w'
 
@@ -13,15 +17,17 @@ export abstract class TimedOperator {
   protected readonly store: Store
   /** Never Infinity. At the end of a bounded run it moves only as far as the last result needs, so a later run can continue. */
   protected watermarkMs: number
+  readonly #graceMs: number
   #storedMs: number
   #isEnding = false
   #isIdle = false
 
-  constructor(scope: Scope, name: string) {
+  constructor(scope: Scope, name: string, graceMs: number) {
+    this.#graceMs = graceMs
     this.scope = scope
     this.name = name
     this.store = scope.store(name)
-    this.watermarkMs = (this.store.get(WATERMARK_KEY) as number | undefined) ?? -Infinity
+    this.watermarkMs = ((this.store.get(WATERMARK_KEY) as number | undefined) ?? -Infinity) + graceMs
     this.#storedMs = this.watermarkMs
     scope.drains.push(() => this.#save())
   }
@@ -46,6 +52,15 @@ export abstract class TimedOperator {
   protected abstract forward(timeMs: number, isIdle: boolean): void
   protected abstract hasPendingResults(): boolean
 
+  /** Takes one slice of the entries before `beforeMs`. Returns whether none remain. */
+  protected takeDue(schedule: Schedule, beforeMs: number, act: (entry: Scheduled) => void): boolean {
+    for (let count = 0; schedule.firstMs < beforeMs; count++) {
+      if (count === PAGE_ENTRIES || this.scope.isSaturated) return false
+      act(schedule.takeFirst())
+    }
+    return true
+  }
+
   protected reach(timeMs: number): void {
     if (timeMs > this.watermarkMs) this.watermarkMs = timeMs
   }
@@ -62,6 +77,6 @@ export abstract class TimedOperator {
   #save(): void {
     if (this.watermarkMs === this.#storedMs) return
     this.#storedMs = this.watermarkMs
-    this.store.put(WATERMARK_KEY, this.watermarkMs)
+    this.store.put(WATERMARK_KEY, this.watermarkMs - this.#graceMs)
   }
 }

@@ -55,7 +55,7 @@ export abstract class WindowOperator extends TimedOperator implements Receiver {
   readonly #options: WindowOptions
 
   constructor(scope: Scope, options: WindowOptions) {
-    super(scope, options.name)
+    super(scope, options.name, options.shape.graceMs)
     this.shape = options.shape
     this.fold = options.fold
     this.#options = options

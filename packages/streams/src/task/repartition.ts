@@ -57,7 +57,6 @@ export interface WriterOptions {
   readonly keyFormat: KeyFormat
   /** Without operators downstream that use time, only the start and the end of a channel are reported. */
   readonly sendsTime: boolean
-  /** A task that merges several inputs by time needs the events one by one. */
   readonly packsEvents: boolean
 }
 

@@ -34,7 +34,7 @@ export class StreamTask implements Task {
     this.#scope.check()
     if (this.#lastInput === null) this.#tick(nowMs)
     let count = 0
-    while (count < recordsMax && !this.#isSaturated()) {
+    while (count < recordsMax && !this.#scope.isSaturated) {
       if (deferred.size > 0) {
         this.#resume()
         count += PAGE_ENTRIES
@@ -45,7 +45,7 @@ export class StreamTask implements Task {
       count += this.#step(input)
     }
     // A saturated operator gets no further watermarks, which would queue without bound.
-    if (this.#isSaturated()) return count
+    if (this.#scope.isSaturated) return count
     if (deferred.size === 0) this.#tick(nowMs)
     return Math.max(count, deferred.size)
   }
@@ -81,11 +81,6 @@ export class StreamTask implements Task {
     const input = this.#inputs.find((one) => one.topic === topic)
     if (input === undefined) throw new Error(`"${topic}" is not an input of task ${this.#scope.context.partition}`)
     return input
-  }
-
-  #isSaturated(): boolean {
-    const { busy } = this.#scope
-    return busy.size > 0 && busy.values().some(({ isFull }) => isFull)
   }
 
   #tick(nowMs: number): void {

@@ -1,0 +1,117 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deferred } from '@ottla/base'
+import { MemoryCluster } from '../driver/memory-cluster.ts'
+import { type Stream, StreamsApp, session, sliding, tumbling, type Windows } from '../index.ts'
+import { LEFT, OUT, pair, RIGHT, windowText } from '../testing/app-fixture.ts'
+
+function clusterOf(define: (app: StreamsApp) => Stream<string | null, string>): MemoryCluster {
+  const app = new StreamsApp({ id: 'test', idle: 'never' })
+  define(app).to(OUT)
+  return new MemoryCluster(app.compile(), () => 1)
+}
+
+function output(cluster: MemoryCluster): string[] {
+  return cluster.records('out').map(({ value }) => String(value))
+}
+
+function counting(windows: Windows): (app: StreamsApp) => Stream<string, string> {
+  return (app) => app.stream(LEFT).groupByKey().window(windows).count('counts').final().map(windowText)
+}
+
+test('inputs are merged by event time however they are fetched, and a table change does not overtake a slow handler', async () => {
+  const cluster = clusterOf((app) =>
+    app
+      .stream(LEFT)
+      .map(async (value) => value, { concurrency: 8 })
+      .join('join', app.table('rows', RIGHT), { combine: pair }),
+  )
+  for (const timestampMs of [10, 11, 12, 13, 20, 30])
+    cluster.append('l', { key: 'a', value: `${timestampMs}`, timestampMs })
+  for (const timestampMs of [10, 20, 31]) cluster.append('r', { key: 'a', value: `${timestampMs}`, timestampMs })
+  while (await cluster.step(cluster.tasks[0]!, 3));
+  assert.deepEqual(output(cluster), ['10+10', '11+10', '12+10', '13+10', '20+20', '30+20'])
+})
+
+test('a commit waits for a bounded number of calls of one key, whatever the concurrency', async () => {
+  const cluster = clusterOf((app) => app.stream(LEFT).map(async (value) => value, { concurrency: 1000 }))
+  for (let index = 0; index < 100; index++) cluster.append('l', { key: 'a', value: 'x' })
+  await cluster.step(cluster.tasks[0]!)
+  assert.deepEqual([output(cluster).length, cluster.tasks[0]!.positions.get('l')?.offset], [16, 16])
+})
+
+test('a task that is closed does not wait for its handlers, and discards their results', async () => {
+  const answer = deferred<string>()
+  const cluster = clusterOf((app) => app.stream(LEFT).map(() => answer.promise))
+  cluster.append('l', { value: 'x' })
+  const [one] = cluster.tasks
+  const stepping = cluster.step(one!)
+  const draining = one!.running!.task.drain()
+  cluster.close(one!)
+  await assert.rejects(draining, { name: 'AbortError' })
+  answer.resolve('too late')
+  one!.woken.resolve()
+  await assert.rejects(stepping, { name: 'AbortError' })
+  assert.deepEqual(output(cluster), [])
+})
+
+for (const windowsOf of [tumbling, sliding, session]) {
+  test(`${windowsOf.name} windows close in slices that a slow handler bounds, with a restart after each`, async () => {
+    const cluster = clusterOf((app) => counting(windowsOf(10, { grace: 0 }))(app).map(async (_text, { key }) => key))
+    const keys = Array.from({ length: 100 }, (_, index) => `${100 + index}`)
+    for (const key of keys) cluster.append('l', { key, value: 'x', timestampMs: 50 })
+    await cluster.settle()
+    cluster.isBounded = true
+    await cluster.step(cluster.tasks[0]!)
+    assert.equal(output(cluster).length, 16)
+    do cluster.close(cluster.tasks[0]!)
+    while (await cluster.step(cluster.tasks[0]!))
+    assert.deepEqual(output(cluster), keys)
+  })
+
+  test(`a longer grace period in a new deployment does not open closed ${windowsOf.name} windows`, async () => {
+    const [before, after] = [0, 100].map((grace) => clusterOf(counting(windowsOf(10, { grace })))) as [
+      MemoryCluster,
+      MemoryCluster,
+    ]
+    for (const timestampMs of [50, 80]) before.append('l', { key: 'a', value: 'x', timestampMs })
+    await before.settle()
+    Object.assign(after.tasks[0]!, { stores: before.tasks[0]!.stores })
+    after.append('l', { key: 'a', value: 'x', timestampMs: 50 })
+    await after.settle()
+    assert.deepEqual(after.events, [{ type: 'late', source: 'counts' }])
+  })
+}
+
+test('expired windows, join records, versions and timers leave nothing in the stores', async () => {
+  const cluster = clusterOf((app) => {
+    const [left, right] = [app.stream(LEFT), app.stream(RIGHT, { tombstones: true })]
+    for (const windowsOf of [tumbling, sliding, session]) {
+      left
+        .groupByKey()
+        .window(windowsOf(10, { grace: 5, retention: 20 }))
+        .count(windowsOf.name)
+    }
+    right.toTable('versions', { history: 20 })
+    left.process('timers', { onRecord: (_value, { timers }) => void timers.after(5) })
+    return left.outerJoin('join', right, { within: 10, grace: 5, combine: pair })
+  })
+  for (let timestampMs = 0; timestampMs < 60; timestampMs++) {
+    cluster.append('l', { key: 'old', value: 'x', timestampMs })
+    cluster.append('r', { key: 'old', value: timestampMs < 59 ? 'x' : null, timestampMs })
+  }
+  for (const topic of ['l', 'r']) cluster.append(topic, { key: 'new', value: 'x', timestampMs: 200 })
+  await cluster.settle()
+  for (const [name, store] of cluster.tasks[0]!.stores) {
+    const keys = store.range({ from: '\x00', to: '\xff', limit: 1000 }).map(([key]) => key)
+    assert.deepEqual(
+      keys.filter((key) => key.includes('old')),
+      [],
+      name,
+    )
+    assert.ok(
+      keys.some((key) => key.includes('new')),
+      name,
+    )
+  }
+})
