@@ -38,6 +38,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [KAFKA],
   },
   {
+    name: 'gateway-load',
+    path: 'e2e/gateway-load.ts',
+    usage: '[SECONDS_PER_CASE]',
+    summary: 'Measures single and batched POSTs beside the native client, and the cost of 1,000 followers',
+    needs: [],
+    duration: '90 s',
+  },
+  {
     name: 'crash',
     path: 'chaos/crash/main.ts',
     usage:

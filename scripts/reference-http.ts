@@ -1,6 +1,7 @@
 /** Writes docs/reference/http-api.md from the route tables of the broker's HTTP endpoint and of the services. */
 import { ADMIN_ROUTES } from '@ottla/broker/testing/reference.ts'
 import { API, ROUTES } from '@ottla/console/testing/reference.ts'
+import { ROUTES as GATEWAY_ROUTES } from '@ottla/gateway/testing/reference.ts'
 import { ERROR_CODES, ROUTES as REGISTRY_ROUTES } from '@ottla/registry/testing/reference.ts'
 import { code, page, plain, table } from './reference-markdown.ts'
 
@@ -21,6 +22,13 @@ export function httpPage(): string {
       ['route', 'description'],
       ADMIN_ROUTES.map(({ path, summary }) => [code(`GET ${path}`), plain(summary)]),
     ),
+    '## Gateway',
+    '[Records and jobs over HTTP](../develop/http.md) explains these routes, and `/openapi.json` has the schemas of their bodies.',
+    ...GATEWAY_ROUTES.flatMap(({ method, path, summary, query }) => {
+      const parameters = Object.entries(query).map(([name, { description }]) => [code(name), plain(description)])
+      const tables = parameters.length === 0 ? [] : [table(['parameter', 'description'], parameters)]
+      return [`### ${method} ${path}`, plain(summary), ...tables]
+    }),
     '## Console API',
     `The API is served wherever [the console](../operate/console.md) is, with the same authentication. Requests and responses are JSON, and
 \`${API}/openapi.json\` has the schemas of the types below. A route without a response type returns 204 if it changes something. An error is an \`ApiError\`.

@@ -51,7 +51,10 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       name: 'broker: requests',
       files: [`${BROKER}/!(testing|coordinator|share-partition|partition|cluster|integration|lifecycle)/**/*`],
     },
-    { name: 'cli, server, console, nestjs', files: ['packages/{cli,server,service,insight,console,nestjs}/src/**/*'] },
+    {
+      name: 'cli, server, console, nestjs',
+      files: ['packages/{cli,server,service,insight,console,gateway,nestjs}/src/**/*'],
+    },
     { name: 'streams', files: ['packages/streams/src/**/*'] },
     { name: 'sql', files: ['packages/sql/src/**/*'] },
     { name: 'registry', files: ['packages/registry/src/**/*'] },
@@ -143,7 +146,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       cores: 0.5,
     },
     // Chromium aborts its requests when a network interface appears, so the test of hosts must not run beside it.
-    { name: 'browser, hosts', files: ['tests/compat/console', 'tests/chaos/hosts/hosts'] },
+    { name: 'browser, hosts', files: ['tests/compat/console', 'tests/compat/gateway', 'tests/chaos/hosts/hosts'] },
     // Both install the oldest Node into the same folder.
     { name: 'package, Node versions', files: within('tests/compat', 'package', 'node-versions') },
     {

@@ -21,8 +21,8 @@ import { BUILT_OTTLA, REPOSITORY, succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 import { contextFor, HANDLED, MODULES } from './manual-context.ts'
 
-/** manual-languages.test.ts runs these. */
-const OTHER_PROGRAMS = ['python', 'java', 'go']
+/** manual-languages.test.ts and tests/compat/gateway.test.ts run these. */
+const OTHER_PROGRAMS = ['html', 'python', 'java', 'go']
 /** Commands, settings and output. */
 const NO_PROGRAMS = ['', 'sh', 'properties', 'ini', 'yaml', 'json', 'text']
 /** Its block quotes the broker's source. */

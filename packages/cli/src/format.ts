@@ -3,8 +3,8 @@
  * string writes the bytes of keys and values unchanged. JSON needs text, so it writes bytes that are not UTF-8 as
  * {"base64": "…"}.
  */
-import { isUtf8 } from 'node:buffer'
 import { printable } from '@ottla/base'
+import { jsonBytes } from '@ottla/insight/record-json'
 import { parseEscapes, UsageError } from './arguments.ts'
 import type { ByteSink } from './byte-sink.ts'
 
@@ -80,11 +80,6 @@ function jsonText(record: PrintableRecord): string {
   const [key, value] = [jsonBytes(record.key), jsonBytes(record.value)]
   // JSON omits members that are `undefined`.
   return `${JSON.stringify({ topic, partition, offset, timestamp, key, value, headers, transaction })}\n`
-}
-
-export function jsonBytes(bytes: Buffer | null): string | null | { base64: string } {
-  if (bytes === null) return null
-  return isUtf8(bytes) ? bytes.toString('utf8') : { base64: bytes.toString('base64') }
 }
 
 function escaped(bytes: Buffer): Uint8Array {

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from '@ottla/base/testing/fast-check.ts'
+import { InputError, jsonLines } from '@ottla/insight/record-json'
 import { UsageError } from './arguments.ts'
 import { ByteSink } from './byte-sink.ts'
 import { writeJson } from './format.ts'
-import { InputError, jsonLines, type LineOptions, parseHeaders, plainLines } from './input-records.ts'
+import { type LineOptions, parseHeaders, plainLines } from './input-records.ts'
 
 const refuse = (): never => assert.fail('No record is left out')
 const plain: LineOptions = { keySeparator: null, nullMarker: null, headers: [], partition: null }

@@ -3,6 +3,7 @@ export { blameOf } from './blame.ts'
 export { AddressError, parseBootstrap } from './bootstrap.ts'
 export { Client, type ClientOptions, openClient } from './client.ts'
 export type { ClientEvent, ClientEventData, ClientFacts, ClientMetrics, EventName } from './client-events.ts'
+export type { Lane } from './connections.ts'
 export { Coordinator } from './coordinator.ts'
 export {
   type AsyncFormat,
@@ -13,6 +14,7 @@ export {
   type RecordPart,
   type StandardSchema,
 } from './formats.ts'
+export type { TopicMetadata } from './metadata.ts'
 export { type Isolation, listOffsets, type OffsetSpec } from './offsets.ts'
 export { type Backoff, isLostConnection, isRetriable, retryRequest } from './retry.ts'
 export type { SaslOptions, SaslTokenOptions } from './sasl.ts'

@@ -56,6 +56,15 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'fetch.max.bytes': 'The maximum size of a fetch response. A single larger batch is still returned.',
   'follower.replication.throttled.rate':
     'The maximum rate, in bytes per second, at which this broker fetches throttled replicas.',
+  'gateway.allow.anonymous':
+    'Whether the HTTP gateway admits other machines without a token, on listeners that have no authentication.',
+  'gateway.allowed.origins': 'The origins whose web pages may use the HTTP gateway, such as https://shop.example.com.',
+  'gateway.read.only':
+    'Whether the HTTP gateway rejects writes and workers. If it is not set, console.read.only applies.',
+  'gateway.schema.registry.token': 'A bearer token for the schema registry, instead of a user and password.',
+  'gateway.schema.registry.url': 'The schema registry of the HTTP gateway. By default, it uses the built-in registry.',
+  'gateway.schema.registry.user.info': 'The credentials for the schema registry: USER:PASSWORD.',
+  'gateway.token': 'The token that callers of the HTTP gateway must present on a cluster without authentication.',
   'group.consumer.assignors':
     'The server-side assignors of consumer groups: uniform, range or both. The first is the default.',
   'group.consumer.max.size': 'The maximum number of members of a consumer group (KIP-848).',

@@ -61,6 +61,7 @@ export interface ListRule {
 export type ValueForm =
   | 'host:port list'
   | 'voter list'
+  | 'origin list'
   | 'throttled replicas'
   | 'share offset reset'
   | 'client metrics match'

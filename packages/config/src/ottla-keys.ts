@@ -16,6 +16,14 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   long('diskless.merge.interval.ms', '600000', { update: 'cluster-wide', min: 1 }),
   long('diskless.upload.bytes', '4194304', { update: 'cluster-wide', min: 1 }),
   long('diskless.upload.interval.ms', '250', { update: 'cluster-wide', min: 1 }),
+  // These are for the HTTP gateway of `ottla start`.
+  boolean('gateway.allow.anonymous', 'false'),
+  list('gateway.allowed.origins', '', { valid: { ...anyItems, form: 'origin list' } }),
+  boolean('gateway.read.only', 'false'),
+  password('gateway.schema.registry.token', null, { sensitive: true }),
+  string('gateway.schema.registry.url', null),
+  password('gateway.schema.registry.user.info', null, { sensitive: true }),
+  password('gateway.token', null, { sensitive: true, valid: { nonEmpty: true } }),
   // For tests. A manifest page of 500 segments takes a millisecond to process (packages/storage/src/remote/manifest.ts).
   int('internal.remote.log.chapter.segments', '500', { importance: 'low', internal: true, min: 1 }),
   // Defaults to true once every version that can join the cluster supports the journal (lifecycle/join-cluster.ts).

@@ -133,6 +133,10 @@ const FORMS: { readonly [F in ValueForm]: { expected: string; matches: (text: st
     expected: 'an empty list or items like 1@host:9093',
     matches: (text) => items(text).every((item) => /^\d+@\S+:\d{1,5}$/.test(item)),
   },
+  'origin list': {
+    expected: 'an empty list or origins like https://shop.example.com, without a path or a wildcard',
+    matches: (text) => items(text).every((item) => /^https?:\/\/[^\s/*?#@]+\/?$/i.test(item) && URL.canParse(item)),
+  },
   'throttled replicas': {
     expected: 'an empty list, a single *, or items like 0:1 (partition:broker)',
     matches: (text) => text.trim() === '*' || items(text).every((item) => /^\d+:\d+$/.test(item)),

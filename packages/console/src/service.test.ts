@@ -12,6 +12,7 @@ import { openClient } from '@ottla/client'
 import { alterGroupOffsets, createTopics, describeTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { ClusterMemory, partitionFigures, readCluster } from '@ottla/insight/cluster'
+import { fieldsIn } from '@ottla/insight/records'
 import type {
   ClusterOverview,
   DeletionPlan,
@@ -22,7 +23,6 @@ import type {
   TopicFigures,
   TopicSummary,
 } from './api.ts'
-import { fieldsIn } from './service.ts'
 import { TestConsole } from './testing/console-fixture.ts'
 
 async function open() {

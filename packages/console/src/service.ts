@@ -1,7 +1,7 @@
 /** The console as a service: its API below `/api/v1`, and the files of its pages at every other path. */
 import { NodeDisk } from '@ottla/base/disk'
 import { RegistryConnection } from '@ottla/client/registry'
-import { Masks, RecordReader, Schemas, type SchemasTime } from '@ottla/insight/records'
+import { fieldsIn, Masks, RecordReader, Schemas, type SchemasTime } from '@ottla/insight/records'
 import { HttpError, type Service, type ServiceContext, type ServiceSettings } from '@ottla/service'
 import { PageFiles } from './page-files.ts'
 import { addApi } from './server/api/router.ts'
@@ -16,12 +16,6 @@ export function consoleService(registryTime?: SchemasTime): Service {
     addApi(routes, { reader, traffic, readOnly: settings.boolean('read.only') })
     addPages(routes)
   }
-}
-
-/** In a properties file a `#` after a value is part of it. As part of a name it would leave the last field unmasked. */
-export function fieldsIn(settings: Pick<ServiceSettings, 'text'>, name: string): string[] {
-  const text = (settings.text(name) ?? '').replace(/(?<=[^,\s])\s+#.*$/s, '')
-  return text.trim() === '' ? [] : text.split(',').map((field) => field.trim())
 }
 
 function registryOf(settings: ServiceSettings): RegistryConnection | null {

@@ -16,13 +16,23 @@ export interface ServiceEntry {
   readonly settings?: readonly string[]
   /** The resources that the service's own client may use in `ottla start`. Without them, that client has no identity. */
   readonly owns?: OwnedResources
+  /** Settings of other services that it also reads. It gets them by their full names. */
+  readonly sharedSettings?: readonly string[]
   readonly load: () => Promise<{ readonly service: Service }>
 }
 
-const CONSOLE_SETTINGS = [
-  ...['read.only', 'masked.fields', 'shown.fields'],
-  ...['schema.registry.url', 'schema.registry.user.info', 'schema.registry.token'],
-]
+const REGISTRY_SETTINGS = ['schema.registry.url', 'schema.registry.user.info', 'schema.registry.token']
+const CONSOLE_SETTINGS = ['read.only', 'masked.fields', 'shown.fields', ...REGISTRY_SETTINGS]
+
+const GATEWAY: ServiceEntry = {
+  name: 'gateway',
+  path: '/',
+  only: /^\/(?:topics\/[^/]+\/records|queues\/.*|openapi\.json)$/,
+  access: { bodies: 'any', isForWebApps: true, callersMax: 2_000 },
+  settings: ['allow.anonymous', 'allowed.origins', 'read.only', ...REGISTRY_SETTINGS],
+  sharedSettings: ['masked.fields', 'shown.fields', 'read.only', 'token'].map((name) => `console.${name}`),
+  load: () => import('@ottla/gateway'),
+}
 
 const REGISTRY_BODIES = [
   'application/vnd.schemaregistry.v1+json',
@@ -41,15 +51,20 @@ export const SERVICES: readonly ServiceEntry[] = [
     owns: { topic: '_schemas', transactionalId: 'ottla-registry', group: 'schema-registry' },
     load: () => import('@ottla/registry'),
   },
+  GATEWAY,
 ]
 
 /** The names of all service settings, including their prefix. */
-export function settingNames({ name, settings = [] }: ServiceEntry): string[] {
-  return ['token', ...settings].map((setting) => `${name}.${setting}`)
+export function settingNames({ name, settings = [], sharedSettings = [] }: ServiceEntry): string[] {
+  return [...['token', ...settings].map((setting) => `${name}.${setting}`), ...sharedSettings]
 }
 
 /** The settings that have a value, by name without the prefix. */
 export function settingsOf(entry: ServiceEntry, lookUp: (name: string) => string | null): Record<string, string> {
-  const found = settingNames(entry).map((name) => [name.slice(entry.name.length + 1), lookUp(name)])
+  const prefix = `${entry.name}.`
+  const found = settingNames(entry).map((name) => [
+    name.startsWith(prefix) ? name.slice(prefix.length) : name,
+    lookUp(name),
+  ])
   return Object.fromEntries(found.filter(([, value]) => value !== null))
 }

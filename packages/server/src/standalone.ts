@@ -8,7 +8,7 @@ import { type HttpAnswer, type HttpRequest, HttpServer } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import { nodeBackgroundThreads as threads } from '@ottla/base/threads'
 import { systemTimers as timers } from '@ottla/base/time'
-import type { ClusterAddress, OwnIdentity } from '@ottla/service/host'
+import { answerWebApp, type ClusterAddress, type OwnIdentity, originsIn } from '@ottla/service/host'
 import { ServiceThread } from './host/service-thread.ts'
 import { SERVICES, type ServiceEntry, settingNames, settingsOf } from './services.ts'
 
@@ -69,10 +69,13 @@ function checkSettings(entry: ServiceEntry, settings: StandaloneOptions['setting
 }
 
 async function answer(thread: ServiceThread, request: HttpRequest): Promise<HttpAnswer> {
+  const { access, settings } = thread.config
   const path = request.url.split('?', 1)[0]!
   if (path === '/metrics')
     return { status: 200, contentType: 'text/plain; version=0.0.4', body: await thread.metrics() }
   if (path === '/live' || path === '/ready')
     return { status: 200, contentType: 'text/plain', body: `${path.slice(1)}\n` }
-  return await thread.answer(request)
+  const respond = (): Promise<HttpAnswer> => thread.answer(request)
+  if (access?.isForWebApps !== true) return await respond()
+  return await answerWebApp(request, { origins: originsIn(settings['allowed.origins']), respond })
 }

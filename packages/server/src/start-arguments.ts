@@ -41,7 +41,7 @@ export const START_OPTIONS = {
     value: 'HOST:PORT',
     help: 'serve /live, /ready, /metrics and the console on this address; https://HOST:PORT with TLS',
   },
-  'no-console': { type: 'boolean', help: 'disable the console' },
+  'no-console': { type: 'boolean', help: 'disable the console and the HTTP gateway' },
   set: {
     type: 'string',
     multiple: true,
@@ -147,7 +147,7 @@ export function startOptions({ values, positionals, tokens }: StartArguments): S
 }
 
 export function enabledServices(values: StartArguments['values']): readonly ServiceEntry[] {
-  return SERVICES.filter(({ name }) => name !== 'console' || values['no-console'] !== true)
+  return SERVICES.filter(({ name }) => !['console', 'gateway'].includes(name) || values['no-console'] !== true)
 }
 
 /** Few settings refer to external values, so the code that resolves them is loaded lazily. */

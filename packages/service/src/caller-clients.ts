@@ -47,6 +47,7 @@ interface Entry {
 
 export class CallerClients implements AsyncDisposable {
   readonly #service: string
+  readonly #callersMax: number
   readonly #address: ClusterAddress
   readonly #network: Network
   /** For callers who have presented a certificate to a listener that requires one. */
@@ -54,7 +55,11 @@ export class CallerClients implements AsyncDisposable {
   readonly #timers: Timers
   readonly #entries = new Map<string, Entry>()
 
-  constructor({ name, cluster: address }: Pick<AccessRules, 'name' | 'cluster'>, timers: Timers = systemTimers) {
+  constructor(
+    { name, cluster: address, callersMax = USERS_MAX }: Pick<AccessRules, 'name' | 'cluster' | 'callersMax'>,
+    timers: Timers = systemTimers,
+  ) {
+    this.#callersMax = callersMax
     this.#service = name
     this.#address = address
     this.#timers = timers
@@ -94,7 +99,7 @@ export class CallerClients implements AsyncDisposable {
 
   #begin(key: string, user: User): Entry {
     if (user.login !== null) this.#limitPendingAuthentications(user.caller)
-    if (this.#entries.size >= USERS_MAX) this.#evictIdleClient()
+    if (this.#entries.size >= this.#callersMax) this.#evictIdleClient()
     const state = { requests: 0, idle: null, age: null, isLoginOld: false, checking: null }
     const entry: Entry = { user, mechanism: null, client: null, ...state }
     this.#entries.set(key, entry)
@@ -113,7 +118,10 @@ export class CallerClients implements AsyncDisposable {
   #evictIdleClient(): void {
     const left = this.#entries.entries().find(([, { requests }]) => requests === 0)
     if (left === undefined)
-      throw new HttpError(503, `The ${this.#service} has reached its limit of ${USERS_MAX} users: try again later`)
+      throw new HttpError(
+        503,
+        `The ${this.#service} has reached its limit of ${this.#callersMax} users: try again later`,
+      )
     this.#end(...left)
   }
 

@@ -8,13 +8,15 @@
  * - Without SASL or a token, requests that a local proxy forwards for remote callers are rejected, as far as they can be detected.
  * - Without SASL or a token, the Host header must be an IP address or localhost. This prevents DNS rebinding. A service that admits all
  *   clients applies this rule only to the requests of web pages.
- * - Cross-site requests are rejected, and so are bodies of a media type that the service has not declared.
+ * - Cross-site requests are rejected, unless the operator has allowed their origin.
+ * - A body must have a media type that the service has declared.
  *
  * The brokers authorize an authenticated user, as they do for every client.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { HttpError } from './http-error.ts'
 import type { AccessPolicy, ClusterAddress, ServiceConfig, ServiceRequest } from './service-config.ts'
+import { originsIn } from './web-apps.ts'
 
 /** `localhost` and its subdomains, or an IP address. An attacker cannot rebind these to this machine. */
 const LOCAL_NAME = /^$|^(?:.+\.)?localhost$|^\d+\.\d+\.\d+\.\d+$|^\[[0-9a-f:.]+\]$/i
@@ -31,6 +33,8 @@ export interface AccessRules extends AccessPolicy {
   readonly name: string
   /** Callers must present it, unless the cluster has SASL. If null, `anonymous` decides who is served. */
   readonly token: string | null
+  /** The other origins whose pages may use the service. */
+  readonly origins?: readonly string[]
   readonly cluster: ClusterAddress
 }
 
@@ -42,14 +46,17 @@ export function rulesAt(
   const own = listener === undefined ? undefined : listeners?.[listener]
   // The `--http` address may be reachable from networks that cannot reach any client listener.
   const isForClients = own !== undefined || listeners === undefined
-  const anonymous = access?.anonymous === 'clients' && isForClients ? 'clients' : 'local'
-  return { ...access, anonymous, name, token: settings['token'] ?? null, cluster: own ?? cluster }
+  const isOpened = settings['allow.anonymous']?.toLowerCase() === 'true'
+  const anonymous = (access?.anonymous === 'clients' || isOpened) && isForClients ? 'clients' : 'local'
+  const origins = originsIn(settings['allowed.origins'])
+  return { ...access, anonymous, origins, name, token: settings['token'] ?? null, cluster: own ?? cluster }
 }
 
 /** Returns the credentials to use with the brokers; null on a cluster without SASL. Throws HttpError. */
 export function guard(request: ServiceRequest, rules: AccessRules): Login | null {
   const { name, token, cluster } = rules
-  rejectCrossSite(request)
+  const isAllowedOrigin = rules.origins?.includes(request.headers['origin'] ?? '') === true
+  if (!isAllowedOrigin) rejectCrossSite(request, rules)
   rejectMediaType(request, rules)
   if (request.caller != null && request.caller.principal !== null) return null
   rejectWithoutCertificate(rules)
@@ -63,31 +70,38 @@ export function guard(request: ServiceRequest, rules: AccessRules): Login | null
     return login
   }
   if (token !== null) {
-    const given = tokenOf(request.headers['authorization']) ?? login?.password
+    const given = tokenOf(request.headers['authorization']) ?? login?.password ?? tokenInUrl(request, rules)
     if (given !== undefined && given !== '' && isSame(given, token)) return null
     throw new HttpError(401, `Log in with any user name, and the ${name} token as the password`)
   }
-  if (rules.anonymous === 'clients') rejectReboundPage(request, name)
-  else rejectRemote(request, name)
+  if (rules.anonymous !== 'clients') rejectRemote(request, name)
+  else if (!isAllowedOrigin) rejectReboundPage(request, name)
   return null
 }
 
 /** Whether the request presents a token, and its admission depends on that token. */
-export function isTokenGiven({ headers }: ServiceRequest, { token, cluster }: AccessRules): boolean {
-  return token !== null && cluster.mechanisms.length === 0 && headers['authorization'] !== undefined
+export function isTokenGiven(request: ServiceRequest, rules: AccessRules): boolean {
+  if (rules.token === null || rules.cluster.mechanisms.length > 0) return false
+  return (request.headers['authorization'] ?? tokenInUrl(request, rules)) !== undefined
 }
 
-function rejectCrossSite({ headers, method }: ServiceRequest): void {
+function tokenInUrl({ url }: ServiceRequest, { isForWebApps }: AccessRules): string | undefined {
+  if (isForWebApps !== true) return undefined
+  return URL.parse(url, 'http://service')?.searchParams.get('access_token') ?? undefined
+}
+
+function rejectCrossSite({ headers, method }: ServiceRequest, { name, isForWebApps }: AccessRules): void {
+  const advice = isForWebApps === true ? `: add the origin of the page to ${name}.allowed.origins` : ''
   const site = headers['sec-fetch-site']
   // A link from another site to a page is allowed: the browser navigates, and the other site cannot read the response.
   const isNavigation = headers['sec-fetch-mode'] === 'navigate' && headers['sec-fetch-dest'] === 'document'
   const isSafe = method === 'GET' || method === 'HEAD'
   if (site !== undefined && site !== 'same-origin' && site !== 'none' && !(isNavigation && isSafe)) {
-    throw new HttpError(403, 'Cross-site requests are not allowed')
+    throw new HttpError(403, `Cross-site requests are not allowed${advice}`)
   }
   const origin = headers['origin']
   if (site === undefined && origin !== undefined && hostOf(origin) !== headers['host']) {
-    throw new HttpError(403, `Cross-site requests from ${origin} are not allowed`)
+    throw new HttpError(403, `Cross-site requests from ${origin} are not allowed${advice}`)
   }
 }
 

@@ -9,7 +9,9 @@ export type {
   ForwardedCaller,
   OwnIdentity,
   SaslMechanism,
+  ServiceCall,
   ServiceConfig,
   ServiceRequest,
   Traffic,
 } from './service-config.ts'
+export { answerWebApp, originsIn } from './web-apps.ts'

@@ -1,5 +1,5 @@
 /** Errors of a service with their HTTP status, and the mapping from client library errors to statuses. */
-import { HandshakeError } from '@ottla/base/network'
+import { HandshakeError, NetworkError } from '@ottla/base/network'
 import {
   AuthenticationError,
   BrokenProtocolError,
@@ -44,8 +44,11 @@ const STATUS: Readonly<Record<string, number>> = {
   UNKNOWN_MEMBER_ID: 409,
   SECURITY_DISABLED: 409,
   OFFSET_OUT_OF_RANGE: 409,
+  MESSAGE_TOO_LARGE: 413,
+  RECORD_LIST_TOO_LARGE: 413,
   THROTTLING_QUOTA_EXCEEDED: 429,
   LEADER_NOT_AVAILABLE: 503,
+  SHARE_SESSION_LIMIT_REACHED: 503,
   COORDINATOR_NOT_AVAILABLE: 503,
   COORDINATOR_LOAD_IN_PROGRESS: 503,
   REQUEST_TIMED_OUT: 504,
@@ -62,6 +65,7 @@ const STATUS_OF_KIND: readonly (readonly [kind: new (...args: never[]) => Error,
   [BrokenProtocolError, 502],
   [BrokersUnreachableError, 503],
   [ConnectionClosedError, 503],
+  [NetworkError, 503],
   [DisposedError, 503],
   [OverloadError, 503],
   [RequestTimeoutError, 504],

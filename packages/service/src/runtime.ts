@@ -3,7 +3,7 @@
  * no thread. The host passes it complete requests, and bounds their size.
  */
 import { getOrInsert } from '@ottla/base'
-import type { HttpAnswer } from '@ottla/base/http'
+import type { HttpAnswer, HttpClient, HttpReply } from '@ottla/base/http'
 import type { Client } from '@ottla/client'
 import { AuthenticationError } from '@ottla/client/errors'
 import { Hono } from 'hono'
@@ -14,12 +14,14 @@ import { guard, rulesAt } from './guard.ts'
 import { HttpError } from './http-error.ts'
 import { OwnClient } from './own-client.ts'
 import type { Caller, Service, ServiceContext } from './service.ts'
-import type { ServiceConfig, ServiceRequest } from './service-config.ts'
+import type { ServiceCall, ServiceConfig, ServiceRequest } from './service-config.ts'
 import { ServiceMetrics } from './service-metrics.ts'
 import { ServiceSettings } from './service-settings.ts'
 
 /** What the host provides to a service. */
-export type RuntimePorts = Pick<ServiceContext, 'logger' | 'traffic'>
+export interface RuntimePorts extends Pick<ServiceContext, 'logger' | 'traffic'> {
+  readonly call?: (call: ServiceCall) => Promise<HttpReply>
+}
 
 /** A placeholder, because a URL needs an origin. Routes see the real name in the Host header. */
 const ORIGIN = 'http://service'
@@ -27,6 +29,7 @@ const ORIGIN = 'http://service'
 export class ServiceRuntime implements AsyncDisposable {
   readonly #config: ServiceConfig
   readonly #logger: RuntimePorts['logger']
+  readonly #call: RuntimePorts['call']
   /** Routes match the path as it was sent, and only their parameters are decoded. So the guard and the router see the same path. */
   readonly #routes = new Hono<{ Bindings: Caller }>({ getPath: ({ url }) => new URL(url).pathname })
   readonly #metrics: ServiceMetrics
@@ -43,7 +46,8 @@ export class ServiceRuntime implements AsyncDisposable {
     return runtime
   }
 
-  private constructor(config: ServiceConfig, { logger }: RuntimePorts) {
+  private constructor(config: ServiceConfig, { logger, call }: RuntimePorts) {
+    this.#call = config.listeners === undefined ? undefined : call
     this.#config = config
     this.#logger = logger
     this.#metrics = new ServiceMetrics(config.name)
@@ -96,7 +100,9 @@ export class ServiceRuntime implements AsyncDisposable {
     if (request.isLoginOnly === true) return { status: 204, contentType: 'text/plain', body: '' }
     const name = user.login?.user ?? user.caller?.principal?.replace('User:', '') ?? null
     try {
-      const response = await this.#routes.fetch(fetchRequestOf(request, signal), { client, user: name, signal })
+      const callService = this.#call === undefined ? null : callingAs(request, this.#call)
+      const caller = { client, user: name, callService, signal }
+      const response = await this.#routes.fetch(fetchRequestOf(request, signal), caller)
       return await answerOf(response, signal)
     } catch (error) {
       if (error instanceof AuthenticationError) clients.doubt(user)
@@ -107,6 +113,17 @@ export class ServiceRuntime implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     for (const clients of this.#clients.values()) await clients[Symbol.asyncDispose]()
     await this.#ownClient[Symbol.asyncDispose]()
+  }
+}
+
+/** The result does not retain the body of the request. */
+function callingAs(
+  { headers: { authorization }, isLocal, listener, caller }: ServiceRequest,
+  call: NonNullable<RuntimePorts['call']>,
+): HttpClient {
+  return ({ url, headers, body }) => {
+    const all = { ...headers, ...(authorization !== undefined && { authorization }) }
+    return call({ url: url.pathname + url.search, headers: all, body, isLocal, listener, caller })
   }
 }
 

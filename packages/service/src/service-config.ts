@@ -33,6 +33,13 @@ export interface AccessPolicy {
   readonly anonymous?: 'local' | 'clients'
   /** The media types of request bodies, in lower case. Default: `application/json`. */
   readonly bodies?: readonly string[] | 'any'
+  /**
+   * Whether the operator can open it to web applications, with its settings `allowed.origins` and `allow.anonymous`. It also accepts its
+   * token in the query parameter `access_token`, because an EventSource cannot send headers. See web-apps.ts.
+   */
+  readonly isForWebApps?: boolean
+  /** The maximum number of callers with a client, at each listener. Default: 200. */
+  readonly callersMax?: number
 }
 
 export interface ClusterAddress {
@@ -76,6 +83,15 @@ export interface ServiceRequest {
   readonly listener?: string
   /** If absent, the brokers see the address of this machine. */
   readonly caller?: ForwardedCaller
+}
+
+/** A request to another service, on behalf of the caller of a request. With a body it is a POST. */
+export interface ServiceCall extends Pick<ServiceRequest, 'headers' | 'isLocal'> {
+  /** Path and query, including the path of the other service. */
+  readonly url: string
+  readonly body: string | undefined
+  readonly listener: string | undefined
+  readonly caller: ForwardedCaller | undefined
 }
 
 /** A caller on whose behalf a client connects, so that the brokers see the caller's address and certificate. */

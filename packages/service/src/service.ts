@@ -3,6 +3,7 @@
  * runs in a thread of `ottla start`, or standalone with `ottla serve`, and cannot tell which. packages/server/README.md shows how to add
  * one.
  */
+import type { HttpClient } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import type { Client } from '@ottla/client'
 import type { Hono } from 'hono'
@@ -10,8 +11,10 @@ import type { Traffic } from './service-config.ts'
 import type { ServiceMetrics } from './service-metrics.ts'
 import type { ServiceSettings } from './service-settings.ts'
 
+export { errorAnswer } from './answers.ts'
 export { HttpError, httpErrorOf, orThrow } from './http-error.ts'
 export { streamResponse } from './stream-response.ts'
+export { EVENT_STREAM, failureEvent, RETRY_FIELD, wantsEvents } from './web-apps.ts'
 export type { ServiceSettings, Traffic }
 
 /**
@@ -48,6 +51,11 @@ export interface Caller {
   readonly client: () => Promise<Client>
   /** The SASL user, or the principal of the certificate without `User:`. Null if the cluster has no authentication. */
   readonly user: string | null
+  /**
+   * Sends a request to another service of the same listener, as this caller. The host of the URL is ignored. It may be used for as long as
+   * the caller's client is open. Null if the service runs standalone.
+   */
+  readonly callService: HttpClient | null
   /** Aborts when the caller has disconnected, or the response is complete. */
   readonly signal: AbortSignal
 }

@@ -6,10 +6,10 @@ import type { HttpConnections, HttpHandler } from '@ottla/base/http'
 import type { Connection as Socket } from '@ottla/base/network'
 
 /**
- * Limit per listener. A browser opens up to six connections, and a page with live updates holds one. Above the limit, the connection that
+ * Limit per listener. A browser opens up to six connections, and a page with live updates or an EventSource holds one. Above the limit, the connection that
  * has been idle longest is closed.
  */
-export const BROWSER_CONNECTIONS_MAX = 1000
+export const BROWSER_CONNECTIONS_MAX = 2000
 
 /** The response body if there is no console. */
 export const NO_CONSOLE =

@@ -8,6 +8,7 @@ import { type ConfigEntry, type ConfigResource, describeConfigs, incrementalAlte
 import { listShareOffsets } from '../admin/share-group-offsets.ts'
 import { createTopics, type NewTopic } from '../admin/topics.ts'
 import type { Client } from '../client.ts'
+import { ShareConsumer } from '../consumer/share-consumer.ts'
 import { Coordinator } from '../coordinator.ts'
 import { retryRequest } from '../retry.ts'
 
@@ -96,6 +97,15 @@ export async function awaitLeaders(client: Client, name: string): Promise<void> 
     }
   }
   await retryRequest(client, check, { timeoutMs: ADMIN_TIMEOUT_MS })
+}
+
+/** Sets up the queue and joins its group, for a caller that fetches the jobs itself. Resolves when the group has start offsets. */
+export async function joinQueue(client: Client, name: string): Promise<ShareConsumer> {
+  await setUpQueue(client, { name })
+  await awaitLeaders(client, name)
+  const member = ShareConsumer.joinAsWorker(client, { group: name, topics: [name] })
+  await member.started()
+  return member
 }
 
 export async function groupSettings(client: Client, name: string, options: AdminOptions = {}): Promise<GroupSettings> {

@@ -1,7 +1,7 @@
 /** The entry point for records: search, live view, decoding by schema, and masked fields. */
 export { Schemas, type SchemasTime } from '../formats/schemas.ts'
 export { liveLines } from './live-view.ts'
-export { type MaskRules, Masks } from './masks.ts'
+export { fieldsIn, type MaskRules, Masks } from './masks.ts'
 export { NewestRecords } from './newest-records.ts'
 export { withReadTimeout } from './read-timeout.ts'
 export { type FilteredRecord, pathOf, RecordFilter } from './record-filter.ts'

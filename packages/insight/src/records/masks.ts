@@ -18,6 +18,12 @@ export interface MaskRules {
   readonly shown: readonly string[]
 }
 
+/** In a properties file a `#` after a value is part of it. As part of a name it would leave the last field unmasked. */
+export function fieldsIn(settings: { text(name: string): string | null }, name: string): string[] {
+  const text = (settings.text(name) ?? '').replace(/(?<=[^,\s])\s+#.*$/s, '')
+  return text.trim() === '' ? [] : text.split(',').map((field) => field.trim())
+}
+
 const MASK_TEXT = '•••'
 export const MASK = `"${MASK_TEXT}"`
 

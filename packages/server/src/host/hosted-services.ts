@@ -10,6 +10,7 @@ import { servicePrincipal } from '@ottla/broker/service-principal'
 import type { ForwardedCaller, OwnIdentity, Traffic } from '@ottla/service/host'
 import { type ServiceEntry, settingsOf } from '../services.ts'
 import { BrokerAccess, type ServingAddresses } from './broker-access.ts'
+import { callService, type Dispatch } from './service-calls.ts'
 import { ServiceThread } from './service-thread.ts'
 
 const THIS_MACHINE = ['127.0.0.1', '::1']
@@ -20,19 +21,21 @@ export interface ServingBrokers extends ServingAddresses {
   readonly signPrincipal?: Broker['signPrincipal']
 }
 
+type Host = ServingBrokers & { readonly dispatch: Dispatch }
+
 export class HostedServices implements AsyncDisposable {
   readonly #stack = new AsyncDisposableStack()
   readonly #options: StartOptions
-  readonly #brokers: ServingBrokers
+  readonly #brokers: Host
   readonly #access: BrokerAccess
   readonly #threads = new Map<string, ServiceThread>()
 
   /** Rejects with ConfigError. */
-  static async open(options: StartOptions, brokers: ServingBrokers): Promise<HostedServices> {
+  static async open(options: StartOptions, brokers: Host): Promise<HostedServices> {
     return new HostedServices(options, brokers, await BrokerAccess.open(options, brokers))
   }
 
-  private constructor(options: StartOptions, brokers: ServingBrokers, access: BrokerAccess) {
+  private constructor(options: StartOptions, brokers: Host, access: BrokerAccess) {
     this.#options = options
     this.#brokers = brokers
     this.#access = this.#stack.use(access)
@@ -52,6 +55,7 @@ export class HostedServices implements AsyncDisposable {
       logger: this.#options.ports?.logger ?? new NodeLogger({ clock: systemClock, level: 'error', format: 'human' }),
       traffic: this.#brokers.traffic,
       callerOf: (request) => this.#callerOf(request),
+      call: (call) => callService(this.#brokers.dispatch, call),
     })
     this.#threads.set(service.name, this.#stack.use(thread))
     return thread

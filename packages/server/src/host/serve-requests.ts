@@ -1,8 +1,9 @@
 /** The in-thread counterpart of service-thread.ts: passes its messages to the service, and the service's log entries and queries back. */
 import { type Deferred, deferred, freeBuffer } from '@ottla/base'
+import type { HttpReply } from '@ottla/base/http'
 import type { LogFields, Logger, LogLevel } from '@ottla/base/logging'
 import type { BackgroundThreadHost } from '@ottla/base/threads'
-import type { Traffic } from '@ottla/service/host'
+import type { ServiceCall, Traffic } from '@ottla/service/host'
 import type { RuntimePorts, ServiceRuntime } from '@ottla/service/runtime'
 import type { FromThread, ToThread } from './thread-messages.ts'
 
@@ -38,6 +39,29 @@ function forwardingLogger(send: (message: FromThread) => void, own: LogFields = 
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), child }
 }
 
+/** The thread's requests to other services, until the host has replied. */
+class PendingCalls {
+  readonly #post: (message: FromThread) => void
+  readonly #replies = new Map<number, Deferred<HttpReply>>()
+  #lastId = 0
+
+  constructor(post: (message: FromThread) => void) {
+    this.#post = post
+  }
+
+  send(call: ServiceCall): Promise<HttpReply> {
+    const [id, reply] = [++this.#lastId, deferred<HttpReply>()]
+    this.#replies.set(id, reply)
+    this.#post({ kind: 'call', id, call })
+    return reply.promise
+  }
+
+  resolve(id: number, reply: HttpReply): void {
+    this.#replies.get(id)?.resolve(reply)
+    this.#replies.delete(id)
+  }
+}
+
 /** Requests wait while the service opens. Resolves once it is open, and rejects as `openRuntime` does. */
 export async function serveRequests(
   host: BackgroundThreadHost,
@@ -52,7 +76,8 @@ export async function serveRequests(
     send({ kind: 'count-traffic' })
     return counting.promise
   }
-  const runtime = openRuntime({ logger: forwardingLogger(send), traffic })
+  const calls = new PendingCalls(send)
+  const runtime = openRuntime({ logger: forwardingLogger(send), traffic, call: (call) => calls.send(call) })
   /** The request stays open until the host is done with it. Only then are the handler's resources freed. */
   const failed = (id: number, error: unknown): void => {
     send({ kind: 'failed', id, message: error instanceof Error ? error.message : String(error) })
@@ -98,6 +123,7 @@ export async function serveRequests(
       return
     }
     const { id } = message
+    if (message.kind === 'called') return calls.resolve(id, message.reply)
     if (message.kind === 'done') return done(id)
     const replying = message.kind === 'request' ? begin(message) : message.kind === 'next' ? next(id) : metrics(id)
     replying.catch((error) => failed(id, error))

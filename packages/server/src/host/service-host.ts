@@ -3,8 +3,9 @@
  * and routes each by its path. This file is loaded at every startup; all other code is loaded on the first request, so an unused service
  * costs no thread and no module.
  */
+import { getOrInsert } from '@ottla/base'
 import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
-import { type HttpServices, NO_CONSOLE, type StartOptions } from '@ottla/broker/options'
+import { configFor, type HttpServices, NO_CONSOLE, type StartOptions } from '@ottla/broker/options'
 import type { ServiceEntry } from '../services.ts'
 import type { HostedServices, ServingBrokers } from './hosted-services.ts'
 
@@ -31,6 +32,9 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   readonly #services: readonly ServiceEntry[]
   #brokers: ServingBrokers | null = null
   #hosted: Promise<HostedServices> | null = null
+  #webApps: Promise<typeof import('@ottla/service/host')> | null = null
+  /** By the name of the service. */
+  readonly #origins = new Map<string, readonly string[]>()
 
   constructor(options: StartOptions, services: readonly ServiceEntry[]) {
     this.#options = options
@@ -52,14 +56,29 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
     if (page !== undefined) return page
     const found = route(this.#services, request.url)
     if (found === null) return text(404, NO_CONSOLE)
+    const { service, url } = found
+    const respond = (): Promise<HttpAnswer> => this.#dispatch(service, { request: { ...request, url }, listener })
+    if (service.access?.isForWebApps !== true) return await respond()
+    this.#webApps ??= import('@ottla/service/host')
+    const { answerWebApp, originsIn } = await this.#webApps
+    const origins = getOrInsert(this.#origins, service.name, () =>
+      originsIn(configFor(this.#options).config.text(`${service.name}.allowed.origins`) ?? ''),
+    )
+    return await answerWebApp(request, { origins, respond })
+  }
+
+  async #dispatch(
+    service: ServiceEntry,
+    { request, listener }: { readonly request: HttpRequest; readonly listener: string | undefined },
+  ): Promise<HttpAnswer> {
     if (this.#brokers === null) return NOT_SERVING
     try {
       const hosted = await this.#open(this.#brokers)
       if (this.#brokers === null) return NOT_SERVING
-      return await hosted.threadOf(found.service).answer({ ...request, url: found.url }, listener)
+      return await hosted.threadOf(service).answer(request, listener)
     } catch (error) {
       if (!request.gone.aborted)
-        this.#options.ports?.logger?.error(`The ${found.service.name} failed to handle a request`, {
+        this.#options.ports?.logger?.error(`The ${service.name} failed to handle a request`, {
           event: 'service.dispatch-failed',
           error,
         })
@@ -73,7 +92,9 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
 
   #open(brokers: ServingBrokers): Promise<HostedServices> {
     this.#hosted ??= import('./hosted-services.ts')
-      .then(({ HostedServices }) => HostedServices.open(this.#options, brokers))
+      .then(({ HostedServices }) =>
+        HostedServices.open(this.#options, { ...brokers, dispatch: this.answer.bind(this) }),
+      )
       .catch((error) => {
         // The next request retries.
         this.#hosted = null

@@ -4,7 +4,7 @@
  * its requests fail, and the next request starts a new thread.
  */
 import { type Deferred, deferred, freeBuffer } from '@ottla/base'
-import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
+import type { HttpAnswer, HttpReply, HttpRequest } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import { family, type MetricDefinition } from '@ottla/base/metrics'
 import type { BackgroundThread, BackgroundThreads } from '@ottla/base/threads'
@@ -16,6 +16,7 @@ import {
   HttpError,
   isTokenGiven,
   rulesAt,
+  type ServiceCall,
   type ServiceConfig,
   type ServiceRequest,
   type Traffic,
@@ -46,9 +47,10 @@ export interface ServiceThreadOptions {
   readonly threads: BackgroundThreads
   readonly timers: Timers
   readonly logger: Logger
-  /** These two are absent if the service runs standalone. */
+  /** These three are absent if the service runs standalone. */
   readonly traffic?: () => Promise<Traffic>
   readonly callerOf?: (request: HttpRequest) => ForwardedCaller | null
+  readonly call?: (call: ServiceCall) => Promise<HttpReply>
 }
 
 export class ServiceThread implements AsyncDisposable {
@@ -245,6 +247,7 @@ export class ServiceThread implements AsyncDisposable {
   #receive(message: FromThread): void {
     if (message.kind === 'log') return this.#logger[message.level](message.message, message.fields)
     if (message.kind === 'count-traffic') return void this.#sendTraffic()
+    if (message.kind === 'call') return void this.#sendReply(message)
     // Even if the caller has disconnected: the thread has held the body until now.
     this.#budget.release(message.id)
     this.#resolve(message)
@@ -253,6 +256,13 @@ export class ServiceThread implements AsyncDisposable {
   async #sendTraffic(): Promise<void> {
     const traffic = (await this.#options.traffic?.()) ?? null
     this.#thread?.post({ kind: 'traffic', traffic } satisfies ToThread)
+  }
+
+  async #sendReply({ id, call }: FromThread & { kind: 'call' }): Promise<void> {
+    const thread = this.#thread
+    const reply = await this.#options.call!(call)
+    // A new thread uses the same ids for other calls.
+    if (this.#thread === thread) thread?.post({ kind: 'called', id, reply } satisfies ToThread)
   }
 
   /** Terminates the thread, and fails its requests with this message. */

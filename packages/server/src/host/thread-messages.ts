@@ -3,9 +3,9 @@
  * produces no faster than the caller reads.
  */
 
-import type { HttpAnswer } from '@ottla/base/http'
+import type { HttpAnswer, HttpReply } from '@ottla/base/http'
 import type { LogFields, LogLevel } from '@ottla/base/logging'
-import type { ServiceRequest, Traffic } from '@ottla/service/host'
+import type { ServiceCall, ServiceRequest, Traffic } from '@ottla/service/host'
 
 /** Each message gets one Reply with its id. */
 export type Question =
@@ -26,12 +26,15 @@ export type ToThread =
   /** The caller has disconnected, or has received the whole response. */
   | { readonly kind: 'done'; readonly id: number }
   | { readonly kind: 'traffic'; readonly traffic: Traffic | null }
+  | { readonly kind: 'called'; readonly id: number; readonly reply: HttpReply }
 
 export type FromThread =
   | Reply
   | { readonly kind: 'log'; readonly level: LogLevel; readonly message: string; readonly fields: LogFields }
   /** The response is `traffic`. */
   | { readonly kind: 'count-traffic' }
+  /** The response is `called`. The thread assigns these ids. */
+  | { readonly kind: 'call'; readonly id: number; readonly call: ServiceCall }
 
 /** A null body means that the response is streamed. */
 export type PlainAnswer = Omit<HttpAnswer, 'body'> & { readonly body: string | Uint8Array | null }

@@ -8,9 +8,9 @@ import { type Deferred, deferred } from '@ottla/base'
 import type { HeldRecord } from './held-record.ts'
 
 /** Kafka's acknowledge types. `unprocessed` is Ottla's own: a release that does not increase the delivery count. */
-const TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4, unprocessed: 100 } as const
+export const ACKNOWLEDGE_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4, unprocessed: 100 } as const
 
-export type AcknowledgeType = keyof typeof TYPES
+export type AcknowledgeType = keyof typeof ACKNOWLEDGE_TYPES
 
 export interface AcknowledgedPlace {
   readonly topicId: string
@@ -106,8 +106,10 @@ export function batchesOf(acknowledgements: readonly Acknowledgement[]) {
   const batches: { firstOffset: number; lastOffset: number; acknowledgeTypes: number[] }[] = []
   for (const { held, type } of acknowledgements.toSorted((a, b) => a.held.offset - b.held.offset)) {
     const last = batches.at(-1)
-    if (last?.lastOffset === held.offset - 1 && last.acknowledgeTypes[0] === TYPES[type]) last.lastOffset = held.offset
-    else batches.push({ firstOffset: held.offset, lastOffset: held.offset, acknowledgeTypes: [TYPES[type]] })
+    if (last?.lastOffset === held.offset - 1 && last.acknowledgeTypes[0] === ACKNOWLEDGE_TYPES[type])
+      last.lastOffset = held.offset
+    else
+      batches.push({ firstOffset: held.offset, lastOffset: held.offset, acknowledgeTypes: [ACKNOWLEDGE_TYPES[type]] })
   }
   return batches
 }

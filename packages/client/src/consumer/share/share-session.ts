@@ -321,7 +321,7 @@ interface AcquiredOffset {
  * Reads the records that a ShareFetch response has acquired out of its batches, which may have other records too.
  * Throws DecompressionError.
  */
-function* acquiredOffsets(
+export function* acquiredOffsets(
   place: SharedPartition,
   { records, acquiredRecords }: FetchedPartition,
 ): Generator<AcquiredOffset> {

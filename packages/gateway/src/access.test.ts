@@ -1,0 +1,153 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Client } from '@ottla/client'
+import { formats } from '@ottla/client'
+import { type Acl, createAcls, deleteAcls } from '@ottla/client/admin'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
+import { Queue } from '@ottla/client/queue'
+import { gatewayFixture } from './testing/gateway-fixture.ts'
+
+const URL = '/topics/t/records'
+const WORK = [
+  'topic t read',
+  'group t read',
+  'topic t describeConfigs',
+  'topic dlq.t describeConfigs',
+  'group t describeConfigs',
+]
+
+/** The ACLs of each user, and the operations that they allow. */
+const TABLE: Readonly<Record<string, readonly [acls: readonly string[], allowed: string]>> = {
+  stranger: [[], ''],
+  describer: [['topic t describe'], ''],
+  writer: [['topic t write'], 'write'],
+  reader: [['topic t read'], 'read follow'],
+  neighbor: [['topic u all'], ''],
+  denied: [['topic t all', 'topic t read deny'], 'write'],
+  remote: [['topic t all allow 192.0.2.7'], ''],
+  worker: [WORK, 'read follow work'],
+  groupless: [WORK.filter((acl) => acl !== 'group t read'), 'read follow'],
+  topicless: [[...WORK.filter((acl) => acl !== 'topic t read'), 'topic t describe'], ''],
+}
+
+function aclOf(user: string, text: string): Acl {
+  const [resourceType, resourceName, operation, permission = 'allow', host = '*'] = text.split(' ')
+  return {
+    resourceType,
+    resourceName,
+    patternType: 'literal',
+    principal: `User:${user}`,
+    host,
+    operation,
+    permission,
+  } as Acl
+}
+
+async function allowedOf(operations: Readonly<Record<string, () => Promise<boolean>>>): Promise<string> {
+  const allowed = await Array.fromAsync(Object.entries(operations), async ([name, run]) =>
+    (await run()) ? [name] : [],
+  )
+  return allowed.flat().join(' ')
+}
+
+function overKafka(client: Client): Promise<string> {
+  const allows = (run: () => Promise<unknown>) => () =>
+    run().then(
+      () => true,
+      (error) => (/_AUTHORIZATION_FAILED$/.test(error.error) ? false : Promise.reject(error)),
+    )
+  const producer = new Producer(client)
+  const read = allows(async () => {
+    await using consumer = await AssignedConsumer.open(client, {
+      assignments: [{ topic: 't', partition: 0, from: 0, until: 1 }],
+    })
+    await consumer.forEach(() => {})
+  })
+  const work = allows(async () => {
+    const closing = new AbortController()
+    const host = { parts: async () => ({ client, producer }), closing: closing.signal }
+    const working = new Queue(host, 't', { value: formats.bytes }).work(() => closing.abort(), {
+      signal: closing.signal,
+    })
+    await working.catch((error) => (closing.signal.aborted ? undefined : Promise.reject(error)))
+  })
+  return allowedOf({ write: allows(() => producer.send('t', { value: 'v' })), read, follow: read, work })
+}
+
+test('ACLs deny over HTTP exactly what they deny over Kafka’s protocol', async () => {
+  await using fixture = await gatewayFixture({ users: Object.keys(TABLE) })
+  const { gateway, admin } = fixture
+  await createAcls(
+    admin,
+    Object.entries(TABLE).flatMap(([user, [acls]]) => acls.map((text) => aclOf(user, text))),
+  )
+  await gateway.ask('/queues/t/take', { method: 'POST', user: 'admin' })
+  await gateway.postLines(URL, Array(10).fill({ value: 'v' }), { user: 'admin' })
+  // The records are in the cache of another user.
+  await (await gateway.follow(`${URL}?from=beginning`, { user: 'admin' })).take(11)
+  for (const [user, [, expected]] of Object.entries(TABLE)) {
+    const allows = async (reply: Promise<{ status: number; text: string }>): Promise<boolean> => {
+      const { status, text } = await reply
+      assert.ok(status === 200 || status === 403, `${user}: ${text}`)
+      return status === 200
+    }
+    const overHttp = await allowedOf({
+      write: () => allows(gateway.postLines(URL, [{ value: 'v' }, { value: 'w' }], { user })),
+      read: () => allows(gateway.ask(URL, { user })),
+      follow: () =>
+        gateway.follow(URL, { user }).then(
+          () => true,
+          ({ actual }) => allows(Promise.resolve({ status: actual, text: `${actual}` })),
+        ),
+      work: () => allows(gateway.ask('/queues/t/take', { method: 'POST', user })),
+    })
+    assert.deepEqual(
+      { user, overHttp, overKafka: await overKafka(await fixture.clientOf(user)) },
+      { user, overHttp: expected, overKafka: expected },
+    )
+  }
+})
+
+test('a revoked ACL ends its follower, and no other', async () => {
+  await using fixture = await gatewayFixture({ users: ['ada'] })
+  const { gateway, admin } = fixture
+  await fixture.create({ name: 't' })
+  await createAcls(admin, [aclOf('ada', 'topic t read')])
+  const [revoked, other] = [await gateway.follow(URL, { user: 'ada' }), await gateway.follow(URL, { user: 'admin' })]
+  const events = revoked.take(2)
+  await deleteAcls(admin, [{ principal: 'User:ada' }])
+  const [, last] = await events
+  assert.deepEqual([last!.type, last!.data.code], ['failure', 'TOPIC_AUTHORIZATION_FAILED'])
+  await gateway.ask(URL, { body: 'v', user: 'admin' })
+  assert.equal((await other.take(2))[1]!.data.value, 'v')
+})
+
+test('a caller that is denied gets nothing from the cache of its own user', async () => {
+  await using fixture = await gatewayFixture({ users: ['ada'] })
+  const { gateway, admin } = fixture
+  await fixture.create({ name: 't' })
+  await createAcls(admin, [aclOf('ada', 'topic t read')])
+  await gateway.ask(URL, { body: 'v', user: 'admin' })
+  await (await gateway.follow(`${URL}?from=beginning`, { user: 'ada' })).take(2)
+  await createAcls(admin, [aclOf('ada', 'topic t read deny 127.0.0.1')])
+  assert.equal((await gateway.ask(URL, { user: 'ada' })).status, 403)
+})
+
+test('the restrictions of the console also close the gateway, until it has its own settings', async () => {
+  const statusesWith = async (settings: Record<string, string>): Promise<number[]> => {
+    await using fixture = await gatewayFixture({ settings })
+    await fixture.create({ name: 't' })
+    const headers = { authorization: 'Bearer own' }
+    return [
+      (await fixture.gateway.ask(URL, { headers })).status,
+      (await fixture.gateway.ask(URL, { body: 'v', headers })).status,
+    ]
+  }
+  assert.deepEqual(await statusesWith({ 'console.token': 'secret' }), [403, 403])
+  assert.deepEqual(
+    await statusesWith({ 'console.token': 'secret', token: 'own', 'console.read.only': 'true' }),
+    [200, 403],
+  )
+  assert.deepEqual(await statusesWith({ 'console.read.only': 'true', 'read.only': 'false' }), [200, 200])
+})

@@ -1,0 +1,167 @@
+/**
+ * Converts between JSON and the bytes of records, with the schemas that one caller may read. Every record that leaves the gateway passes
+ * through `jsonOf`, which applies the console's masks.
+ */
+import { systemRandom } from '@ottla/base'
+import type { HttpClient } from '@ottla/base/http'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import type { AsyncFormat } from '@ottla/client'
+import type { ConsumerRecord } from '@ottla/client/consumer'
+import { SchemaRegistryError } from '@ottla/client/errors'
+import { RegistryConnection, SchemaRegistry } from '@ottla/client/registry'
+import { jsonBytes } from '@ottla/insight/record-json'
+import { type Masks, RecordReader, Schemas } from '@ottla/insight/records'
+import type { Content, ReasonCode } from '@ottla/insight/views'
+import { HttpError } from '@ottla/service'
+import { RecentResults } from './recent-results.ts'
+
+export interface RegistryAccess {
+  readonly urls: readonly string[]
+  /** Sends a request with the credentials for the registry. */
+  readonly request: HttpClient
+}
+
+export type Part = 'key' | 'value'
+
+/** Rejects if the text is not JSON, or does not match the schema. */
+export type Encode = (json: string) => Promise<Buffer>
+
+interface Format {
+  readonly format: AsyncFormat<unknown>
+  /** Represents an integer beyond 2^53 for the format. */
+  readonly integerOf: (digits: string) => unknown
+}
+
+const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => unknown }
+
+/** A new version of a schema is used after at most this time. */
+const LATEST_AGE_MS_MAX = 5_000
+const REGISTRY_TIMEOUT_MS = 5_000
+/** With these reasons, a later attempt may decode the record. */
+const TEMPORARY: readonly (ReasonCode | undefined)[] = ['registry-slow', 'registry-away', 'registry-refuses']
+const STATUS: Readonly<Record<SchemaRegistryError['code'], number>> = {
+  away: 503,
+  failing: 503,
+  refused: 403,
+  unknown: 404,
+  incompatible: 502,
+  invalid: 502,
+}
+
+export class CallerSchemas {
+  readonly #registry: { readonly connection: RegistryConnection; readonly formats: SchemaRegistry } | null
+  readonly #isMasked: boolean
+  readonly #reader: RecordReader
+  readonly #latest = new RecentResults<Encode>(systemClock, LATEST_AGE_MS_MAX)
+  /** By schema id. Compiling a schema is expensive, and a schema never changes. */
+  readonly #formats = new RecentResults<Format>(systemClock, Number.POSITIVE_INFINITY)
+
+  constructor(access: RegistryAccess | null, masks: Masks | null) {
+    this.#registry = access && {
+      connection: new RegistryConnection({ urls: access.urls, login: null }, access.request),
+      formats: new SchemaRegistry({
+        url: access.urls,
+        timeoutMs: REGISTRY_TIMEOUT_MS,
+        ports: { clock: systemClock, timers: systemTimers, random: systemRandom, request: access.request },
+      }),
+    }
+    this.#isMasked = masks !== null
+    this.#reader = new RecordReader(new Schemas(this.#registry?.connection ?? null), masks)
+  }
+
+  /** Returns one line of JSON. With `decode`, rejects with HttpError while the registry is unavailable. */
+  jsonOf(record: ConsumerRecord, { decode }: { readonly decode: boolean }): string | Promise<string> {
+    if (decode || this.#isMasked) return this.#displayed(record, decode)
+    const { topic, partition, offset, timestampMs: timestamp } = record
+    const headers = record.headers.map(({ key, value }) => ({ key, value: jsonBytes(value) }))
+    const [key, value] = [jsonBytes(record.key), jsonBytes(record.value)]
+    return JSON.stringify({ topic, partition, offset, timestamp, key, value, headers })
+  }
+
+  /** Uses the latest schema of the topic's subject. Rejects with HttpError. */
+  encoderOf(topic: string, part: Part): Promise<Encode> {
+    const subject = `${topic}-${part}`
+    return this.#latest.get(subject, async () => {
+      const { format, integerOf } = await this.#latestFormat(subject).catch((error) => {
+        throw registryFailure(error, subject)
+      })
+      return async (json) => {
+        try {
+          return Buffer.from(await format.encode(parseExactly(json, integerOf), { topic, part, headers: [] }))
+        } catch (error) {
+          throw registryFailure(error, subject)
+        }
+      }
+    })
+  }
+
+  async #latestFormat(subject: string): Promise<Format> {
+    if (this.#registry === null)
+      throw new HttpError(400, 'There is no schema registry: set gateway.schema.registry.url')
+    const { connection, formats } = this.#registry
+    const latest = await connection.ask({ path: `/subjects/${encodeURIComponent(subject)}/versions/latest` })
+    const [id, type] = [Number(latest['id']), latest['schemaType']]
+    return await this.#formats.get(String(id), async () => {
+      if (type === 'JSON') return { format: formats.json(id), integerOf: rawJSON }
+      return { format: type === 'PROTOBUF' ? formats.protobuf(id) : formats.avro(id), integerOf: BigInt }
+    })
+  }
+
+  async #displayed(record: ConsumerRecord, decode: boolean): Promise<string> {
+    const row = await this.#reader.rowOf(record, { isWhole: true })
+    const undecoded = [row.key, row.value].find(({ reasonCode }) => reasonCode !== undefined)
+    if (decode && TEMPORARY.includes(undecoded?.reasonCode))
+      throw new HttpError(
+        503,
+        `Cannot decode offset ${record.offset} of partition ${record.partition}: ${undecoded!.reason}`,
+      )
+    const jsonOf = (content: Content, bytes: Buffer | null, isDecoded: boolean): string => {
+      // Line breaks in valid JSON are whitespace.
+      if (isDecoded && isStructured(content)) return content.text.replace(/[\r\n]/g, ' ')
+      // The stored bytes may contain more than the text that the masks have examined.
+      const isText =
+        bytes !== null && (this.#isMasked || (content.schemaId !== undefined && content.reason === undefined))
+      return JSON.stringify(isText ? content.text : jsonBytes(bytes))
+    }
+    const headers = row.headers.map(
+      ({ name, value }, i) =>
+        `{"key":${JSON.stringify(name)},"value":${jsonOf(value, record.headers[i]!.value, false)}}`,
+    )
+    const { topic, partition, offset, timestampMs: timestamp } = record
+    const isMasked = [row.key, row.value, ...row.headers.map(({ value }) => value)].some(({ masked }) => masked)
+    const members = [
+      JSON.stringify({ topic, partition, offset, timestamp }).slice(1, -1),
+      `"key":${jsonOf(row.key, record.key, decode)}`,
+      `"value":${jsonOf(row.value, record.value, decode)}`,
+      `"headers":[${headers.join(',')}]`,
+      ...(isMasked ? ['"masked":true'] : []),
+      ...(decode && undecoded !== undefined ? [`"undecoded":${JSON.stringify(undecoded.reason)}`] : []),
+    ]
+    return `{${members.join(',')}}`
+  }
+}
+
+/** The reader classifies a large value by its first and last character, so this verifies that it can be embedded. */
+function isStructured({ as, text }: Content): boolean {
+  if (as === 'text' || as === 'hex' || !/^\s*[{[]/.test(text)) return false
+  try {
+    JSON.parse(text)
+    return true
+  } catch {
+    return false
+  }
+}
+
+function parseExactly(json: string, integerOf: Format['integerOf']): unknown {
+  if (!/\d{16}/.test(json)) return JSON.parse(json)
+  return JSON.parse(json, (_name, value: unknown, { source = '' }: { source?: string } = {}) =>
+    typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? integerOf(source) : value,
+  )
+}
+
+function registryFailure(error: unknown, subject: string): unknown {
+  if (!(error instanceof SchemaRegistryError)) return error
+  return new HttpError(STATUS[error.code], `Cannot use the schema of the subject "${subject}": ${error.message}`, {
+    cause: error,
+  })
+}

@@ -1,0 +1,165 @@
+/**
+ * Acquires and acknowledges jobs with Kafka's share protocol (KIP-932), for one caller. Each job has a share session of its own. The final
+ * epoch is valid on any connection and in any state of a session, so one request from any gateway acknowledges the job and ends the session.
+ */
+import type { Client, Lane } from '@ottla/client'
+import { ACKNOWLEDGE_TYPES, type AcknowledgeType, acquiredOffsets, type ConsumerRecord } from '@ottla/client/consumer'
+import { errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
+import { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
+import { ShareAcknowledge } from '@ottla/protocol/apis/79-share-acknowledge.ts'
+import type { Receipt } from './receipt.ts'
+import { type SessionLane, SessionLanes } from './session-lanes.ts'
+
+const FINAL_EPOCH = -1
+/** `shareAcquireMode`: never more than `maxRecords`. It needs version 2, as renewals do. */
+const RECORD_LIMIT = 1
+const REQUEST = { versionMin: 2, timeoutMs: 10_000 }
+const FETCH_BYTES_MAX = 1024 * 1024
+/** A connection serves one request at a time, and an acknowledgement waits for an fsync. Concurrent ones share it. */
+const ACKNOWLEDGE_LANES = 16
+
+export interface Job {
+  readonly receipt: Receipt
+  readonly record: ConsumerRecord
+  readonly attempt: number
+  readonly lockMs: number
+  /** How to return the job if no worker has seen it. Only Ottla can do that without counting an attempt. */
+  readonly undo: AcknowledgeType
+}
+
+/** A share session with one leader. */
+export interface Session extends Pick<Receipt, 'nodeId' | 'memberId' | 'topicId'> {
+  /** The name of both the topic and the group. */
+  readonly queue: string
+  readonly partitions: readonly number[]
+}
+
+interface Acknowledged {
+  readonly partition: number
+  readonly offset: number
+  readonly type: AcknowledgeType
+}
+
+export class JobLocks {
+  readonly #client: Client
+  readonly #lanes: SessionLanes
+  readonly #acknowledgeLanes: readonly Lane[]
+  #turn = 0
+
+  constructor(client: Client) {
+    this.#client = client
+    this.#lanes = new SessionLanes(client)
+    this.#acknowledgeLanes = Array.from({ length: ACKNOWLEDGE_LANES }, () => client.connections.newLane('reader'))
+  }
+
+  /**
+   * Returns null if the leader has no job. The session then holds nothing, and its member id can be used again. A fetch that waits blocks
+   * its connection, so it brings its own lanes.
+   */
+  async acquire(
+    session: Session,
+    waiting: { readonly waitMs: number; readonly lanes: SessionLanes } | null,
+  ): Promise<Job | null> {
+    const { queue, nodeId, memberId, topicId } = session
+    for (;;) {
+      const lane = (waiting?.lanes ?? this.#lanes).current()
+      const response = await this.#open(session, { lane, recordsMax: 1, waitMs: waiting?.waitMs ?? 0 })
+      const rows = response.responses.flatMap(({ partitions }) => partitions)
+      const acquired = rows.flatMap((row) => {
+        const place = { topic: queue, topicId, partition: row.partitionIndex }
+        return Array.from(acquiredOffsets(place, row), (one) => ({ ...one, partition: place.partition }))
+      })
+      if (acquired.length === 0) return noJob(rows, queue)
+      const undo: AcknowledgeType = response.deliveryCountLimit > 0 ? 'unprocessed' : 'release'
+      const job = acquired.find(({ record }) => typeof record !== 'string')
+      // Compaction and transactions leave offsets without a record.
+      const others = acquired
+        .filter((one) => one !== job)
+        .map((one) => ({ ...one, type: typeof one.record === 'string' ? one.record : undo }))
+      if (others.length > 0) await this.#send(session, { lane: lane.lane, epoch: 1, acknowledged: others })
+      if (job === undefined) continue
+      const { partition, offset, deliveryCount: attempt } = job
+      const receipt = { nodeId, topicId, partition, offset, memberId }
+      return { receipt, record: job.record as ConsumerRecord, attempt, lockMs: response.acquisitionLockTimeoutMs, undo }
+    }
+  }
+
+  /** Resolves when the broker has stored the acknowledgement. */
+  async acknowledge(
+    queue: string,
+    { receipt, type }: { readonly receipt: Receipt; readonly type: AcknowledgeType },
+  ): Promise<void> {
+    const session = { ...receipt, queue, partitions: [receipt.partition] }
+    const acknowledged = [{ ...receipt, type }]
+    if (!this.#client.connections.brokers.has(receipt.nodeId)) await this.#client.metadata.refresh()
+    // The locks of a broker end with it.
+    if (!this.#client.connections.brokers.has(receipt.nodeId)) throw new ProtocolError('SHARE_SESSION_NOT_FOUND')
+    if (type !== 'renew') {
+      const lane = this.#acknowledgeLanes[this.#turn++ % ACKNOWLEDGE_LANES]!
+      return await this.#send(session, { lane, epoch: FINAL_EPOCH, acknowledged })
+    }
+    // A new session of the same member keeps the job. Its epoch is known, and its connection stays open for the renewed lock.
+    const lane = this.#lanes.current()
+    await this.#open(session, { lane, recordsMax: 0, waitMs: 0 })
+    await this.#send(session, { lane: lane.lane, epoch: 1, acknowledged })
+  }
+
+  async #open(
+    { queue, nodeId, memberId, topicId, partitions }: Session,
+    { lane, recordsMax, waitMs }: { lane: SessionLane; recordsMax: number; waitMs: number },
+  ): Promise<ResponseOf<typeof ShareFetch>> {
+    const request = {
+      ...{ groupId: queue, memberId, shareSessionEpoch: 0 },
+      ...{ maxWaitMs: waitMs, minBytes: 1, maxBytes: FETCH_BYTES_MAX },
+      ...{ maxRecords: recordsMax, batchSize: 1, shareAcquireMode: RECORD_LIMIT, wantsDeliveryCountLimit: true },
+      topics: [
+        { topicId, partitions: partitions.map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] })) },
+      ],
+      forgottenTopicsData: [],
+    }
+    const connection = await this.#client.connections.to(nodeId, lane.lane)
+    const response = await connection.request(ShareFetch, request, { ...REQUEST, waitMs })
+    throwIfFailed(response.errorCode, queue)
+    lane.holdFor(response.acquisitionLockTimeoutMs)
+    return response
+  }
+
+  async #send(
+    { queue, nodeId, memberId, topicId }: Session,
+    { lane, epoch, acknowledged }: { lane: Lane; epoch: number; acknowledged: readonly Acknowledged[] },
+  ): Promise<void> {
+    const partitions = Array.from(
+      Map.groupBy(acknowledged, ({ partition }) => partition),
+      ([partitionIndex, all]) => ({
+        partitionIndex,
+        acknowledgementBatches: all.map(({ offset, type }) => ({
+          firstOffset: offset,
+          lastOffset: offset,
+          acknowledgeTypes: [ACKNOWLEDGE_TYPES[type]],
+        })),
+      }),
+    )
+    const isRenewAck = acknowledged.some(({ type }) => type === 'renew')
+    const request = {
+      groupId: queue,
+      memberId,
+      shareSessionEpoch: epoch,
+      isRenewAck,
+      topics: [{ topicId, partitions }],
+    }
+    const connection = await this.#client.connections.to(nodeId, lane)
+    const { errorCode, responses } = await connection.request(ShareAcknowledge, request, REQUEST)
+    throwIfFailed(errorCode, queue)
+    for (const row of responses.flatMap((topic) => topic.partitions)) throwIfFailed(row.errorCode, queue)
+  }
+}
+
+function noJob(rows: readonly { readonly errorCode: number }[], queue: string): null {
+  for (const { errorCode } of rows) throwIfFailed(errorCode, queue)
+  return null
+}
+
+function throwIfFailed(errorCode: number, queue: string): void {
+  const error = errorName(errorCode)
+  if (error !== 'NONE') throw new ProtocolError(error, `A request for the queue "${queue}" failed: ${error}`)
+}

@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Producer } from '@ottla/client/producer'
+import { type Gateway, gatewayFixture } from '../testing/gateway-fixture.ts'
+
+interface Job {
+  readonly receipt: string
+  readonly attempt: number
+  readonly record: { readonly value: string }
+}
+
+const WAIT = 'waitMs=20000'
+
+async function take(gateway: Gateway, query = ''): Promise<Job[]> {
+  const { status, json } = await gateway.ask(`/queues/q/take?${query}`, { method: 'POST' })
+  assert.equal(status, 200, json.message)
+  return json.jobs
+}
+
+function acknowledge(gateway: Gateway, type: string, jobs: readonly Job[]) {
+  return gateway.ask(`/queues/q/${type}`, { body: JSON.stringify({ receipts: jobs.map(({ receipt }) => receipt) }) })
+}
+
+const shown = (jobs: readonly Job[]): string[] => jobs.map(({ record, attempt }) => `${record.value} x${attempt}`)
+
+test('another gateway accepts, releases, rejects and renews the jobs that one has delivered', async () => {
+  await using fixture = await gatewayFixture()
+  const [first, second] = [fixture.gateway, await fixture.openGateway()]
+  await first.postLines(
+    '/topics/q/records',
+    [...'abcd'].map((value) => ({ value })),
+  )
+  const jobs = await take(first, `limit=3&${WAIT}`)
+  assert.deepEqual(shown(jobs), ['a x1', 'b x1', 'c x1'])
+  assert.equal((await acknowledge(second, 'renew', jobs)).status, 200)
+  for (const [i, type] of ['accept', 'release', 'reject'].entries())
+    assert.deepEqual((await acknowledge(second, type, [jobs[i]!])).json, { acknowledged: [jobs[i]!.receipt] })
+  const rest = await take(second, 'limit=10')
+  assert.deepEqual(shown(rest), ['b x2', 'd x1'])
+  const stale = await acknowledge(first, 'accept', [jobs[1]!, ...rest])
+  assert.deepEqual([stale.status, stale.json.failed.length, stale.json.acknowledged.length], [409, 1, 2])
+  assert.equal((await acknowledge(first, 'renew', [jobs[0]!])).status, 409)
+  assert.deepEqual(await take(first), [])
+  const [, dead] = await (await first.follow('/topics/dlq.q/records?from=beginning')).take(2)
+  assert.equal(dead!.data.value, 'c')
+  assert.equal((await first.ask('/queues/q/accept', { body: '{"receipts":["x"]}' })).status, 400)
+})
+
+test('waiting workers get each committed job once, and one that has disconnected uses up no attempt', async () => {
+  await using fixture = await gatewayFixture()
+  const { gateway, admin } = fixture
+  assert.deepEqual(await take(gateway), [])
+  const leaving = new AbortController()
+  const left = gateway.ask(`/queues/q/take?${WAIT}`, { method: 'POST', signal: leaving.signal })
+  const waiting = Promise.all(Array.from({ length: 5 }, () => take(gateway, WAIT)))
+  await using producer = new Producer(admin, { transactionalId: 'a' })
+  const abort = producer.transaction(async (transaction) => {
+    await transaction.send('q', { value: 'aborted' })
+    throw new Error('planted')
+  })
+  await assert.rejects(abort, /planted/)
+  leaving.abort()
+  for (const value of 'abcde') await producer.transaction((transaction) => transaction.send('q', { value }))
+  assert.deepEqual(
+    shown((await waiting).flat()).toSorted(),
+    [...'abcde'].map((value) => `${value} x1`),
+  )
+  await left
+})

@@ -1,0 +1,130 @@
+/** The routes of job queues. A receipt is the only state of a worker, so any broker can respond to any of its requests. */
+import type { Timer } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import { HttpError, httpErrorOf } from '@ottla/service'
+import { PerClient } from '../per-client.ts'
+import { type Call, invalid, jsonResponse } from '../route.ts'
+import { type Acknowledgement, JOBS_MAX } from '../routes.ts'
+import { type Job, JobLocks } from './job-locks.ts'
+import { JobSource } from './job-source.ts'
+import { parseReceipt, receiptText } from './receipt.ts'
+
+/** After this time without a request, the gateway leaves the queue's group. It exceeds the longest wait. */
+const IDLE_MS_MAX = 90_000
+/** Each queue has a group member and its connections. */
+export const QUEUES_MAX = 100
+
+/** With these errors, the receipt's member does not hold the job. */
+const LOCK_LOST: readonly ErrorName[] = [
+  'SHARE_SESSION_NOT_FOUND',
+  'INVALID_RECORD_STATE',
+  'NOT_LEADER_OR_FOLLOWER',
+  'FENCED_LEADER_EPOCH',
+  'UNKNOWN_TOPIC_OR_PARTITION',
+  'UNKNOWN_TOPIC_ID',
+]
+
+interface OpenQueue {
+  readonly source: Promise<JobSource>
+  idle: Timer | null
+}
+
+interface Worker {
+  readonly locks: JobLocks
+  readonly queues: Map<string, OpenQueue>
+}
+
+export class JobRoutes {
+  readonly #workers = new PerClient<Worker>()
+
+  async take({ client, name, query, schemas, signal }: Call): Promise<Response> {
+    const [limit, waitMs, decode] = [query.integer('limit') ?? 1, query.integer('waitMs') ?? 0, query.flag('decode')]
+    const worker = this.#workerOf(client)
+    const source = await sourceOf(worker, { client, name })
+    const jobs = await source.take({ limit, waitMs, signal }).catch((error) => {
+      // The next request creates the queue again.
+      if (error instanceof ProtocolError && error.error === 'UNKNOWN_TOPIC_OR_PARTITION') close(worker, name)
+      throw error
+    })
+    const jsonOf = async ({ receipt, attempt, lockMs, record }: Job): Promise<string> => {
+      const head = JSON.stringify({ receipt: receiptText(receipt), attempt, lockMs })
+      return `${head.slice(0, -1)},"record":${await schemas.jsonOf(record, { decode })}}`
+    }
+    try {
+      const texts = await Array.fromAsync(jobs, jsonOf)
+      signal.throwIfAborted()
+      return jsonResponse(`{"jobs":[${texts.join(',')}]}`)
+    } catch (error) {
+      // No worker has seen these jobs. If returning one fails, its lock expires.
+      await Promise.allSettled(jobs.map(({ receipt, undo }) => worker.locks.acknowledge(name, { receipt, type: undo })))
+      throw error
+    }
+  }
+
+  async acknowledge({ client, name, request }: Call, type: Acknowledgement): Promise<Response> {
+    const texts = await receiptsIn(request)
+    const receipts = texts.map(parseReceipt)
+    const { locks } = this.#workerOf(client)
+    const errors = await Promise.all(
+      receipts.map((receipt) => locks.acknowledge(name, { receipt, type }).then(() => null, failureOf)),
+    )
+    const acknowledged = texts.filter((_, i) => errors[i] === null)
+    const failed = errors.flatMap((error, i) =>
+      error === null ? [] : [{ receipt: texts[i], message: error.message, code: error.code ?? undefined }],
+    )
+    const first = errors.find((error) => error !== null)
+    if (first === undefined) return jsonResponse(JSON.stringify({ acknowledged }))
+    const message = `Cannot ${type} ${failed.length} of ${texts.length} jobs: ${first.message}`
+    return jsonResponse(JSON.stringify({ message, code: first.code ?? undefined, acknowledged, failed }), first.status)
+  }
+
+  #workerOf(client: Client): Worker {
+    return this.#workers.of(client, () => ({ locks: new JobLocks(client), queues: new Map() }))
+  }
+}
+
+function sourceOf(worker: Worker, { client, name }: Pick<Call, 'client' | 'name'>): Promise<JobSource> {
+  const { queues, locks } = worker
+  if (!queues.has(name)) {
+    if (queues.size >= QUEUES_MAX)
+      throw new HttpError(429, `This caller has reached its limit of ${QUEUES_MAX} active queues`)
+    const source = JobSource.open(client, { queue: name, locks })
+    queues.set(name, { source, idle: null })
+    source.catch(() => close(worker, name))
+  }
+  const queue = queues.get(name)!
+  queue.idle?.cancel()
+  queue.idle = client.ports.timers.after(IDLE_MS_MAX, () => close(worker, name))
+  return queue.source
+}
+
+/** Jobs that were taken stay locked, because their sessions do not belong to the group member. */
+function close({ queues }: Worker, name: string): void {
+  const queue = queues.get(name)
+  queues.delete(name)
+  queue?.idle?.cancel()
+  queue?.source.then((source) => source[Symbol.asyncDispose]()).catch(() => {})
+}
+
+/** A duplicate is acknowledged once. */
+async function receiptsIn(request: Request): Promise<unknown[]> {
+  const body = (await request.json().catch(() => null)) as { readonly receipts?: unknown } | null
+  const receipts = body?.receipts
+  if (Array.isArray(receipts) && receipts.length > 0 && receipts.length <= JOBS_MAX) return [...new Set(receipts)]
+  throw invalid(`The body must be {"receipts": ["…"]}, with 1 to ${JOBS_MAX} receipts`)
+}
+
+function failureOf(error: unknown): HttpError {
+  if (error instanceof ProtocolError && LOCK_LOST.includes(error.error)) {
+    const message =
+      'The job is not locked for this receipt: its lock has expired or was lost, or it was already acknowledged'
+    return new HttpError(409, message, { code: error.error })
+  }
+  const { status, message, code } = httpErrorOf(error)
+  return new HttpError(
+    status,
+    status < 500 ? message : `The outcome is unknown: ${message}`,
+    code === null ? {} : { code },
+  )
+}

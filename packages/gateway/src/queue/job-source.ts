@@ -1,0 +1,180 @@
+/**
+ * Finds jobs of one queue for the requests of one caller. It acquires a job only for a request that is waiting for it, so the gateway never
+ * holds jobs that other workers could run. While the queue is empty, one request at a time polls the leaders, and the others wait in line.
+ */
+import { getOrInsert, randomUuid, Semaphore } from '@ottla/base'
+import { type Client, isRetriable } from '@ottla/client'
+import type { ShareConsumer } from '@ottla/client/consumer'
+import { joinQueue } from '@ottla/client/queue'
+import { ProtocolError } from '@ottla/protocol'
+import type { Job, JobLocks, Session } from './job-locks.ts'
+import { SessionLanes } from './session-lanes.ts'
+
+/** How long a fetch waits at one leader. A job at another leader is delayed by at most this time. */
+const POLL_MS = 250
+/** A response ends with the job that reaches this size. */
+const RESPONSE_BYTES_MAX = 4 * 1024 * 1024
+/** Bounds the sessions that hold no job. More would not help, because their fetches share one connection. */
+const CONCURRENT_FETCHES_MAX = 4
+
+export interface TakeOptions {
+  readonly limit: number
+  readonly waitMs: number
+  readonly signal: AbortSignal
+}
+
+/** The jobs that one request has acquired, and the last error of a leader. */
+interface Taking extends TakeOptions {
+  readonly jobs: Job[]
+  bytes: number
+  error: unknown
+}
+
+type Leader = Omit<Session, 'memberId'>
+
+export class JobSource implements AsyncDisposable {
+  readonly #client: Client
+  readonly #queue: string
+  readonly #locks: JobLocks
+  /** Takes no records. Its heartbeats make the coordinator initialize the group's partitions, including new ones. */
+  readonly #member: ShareConsumer
+  readonly #pollLanes: SessionLanes
+  readonly #fetches = new Semaphore({ permitsMax: CONCURRENT_FETCHES_MAX })
+  /** The requests that wait for a job, oldest first. The first one polls. */
+  readonly #line = new Set<AbortController>()
+  /** By leader: members whose session holds nothing. Reusing them keeps empty polls from accumulating sessions. */
+  readonly #idleMembers = new Map<number, string[]>()
+  #turn = 0
+
+  /** Creates the queue if necessary. Rejects with ProtocolError, for example if an ACL is missing. */
+  static async open(client: Client, { queue, locks }: { queue: string; locks: JobLocks }): Promise<JobSource> {
+    return new JobSource(client, { queue, locks, member: await joinQueue(client, queue) })
+  }
+
+  private constructor(
+    client: Client,
+    { queue, locks, member }: { queue: string; locks: JobLocks; member: ShareConsumer },
+  ) {
+    this.#client = client
+    this.#queue = queue
+    this.#locks = locks
+    this.#member = member
+    this.#pollLanes = new SessionLanes(client)
+  }
+
+  /** Rejects only if it has no job, and a leader failed in the last attempt. The caller must return jobs that it cannot deliver. */
+  async take(options: TakeOptions): Promise<Job[]> {
+    const deadlineMs = this.#nowMs + options.waitMs
+    const taking: Taking = { ...options, jobs: [], bytes: 0, error: null }
+    await this.#sweep(taking)
+    if (this.#isWaiting(taking, deadlineMs)) await this.#wait(taking, deadlineMs)
+    if (taking.jobs.length === 0 && taking.error !== null) throw taking.error
+    return taking.jobs
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#member.leave()
+  }
+
+  get #nowMs(): number {
+    return this.#client.ports.clock.monotonicMs()
+  }
+
+  #isWaiting({ jobs, signal, error }: Taking, deadlineMs: number): boolean {
+    return jobs.length === 0 && !signal.aborted && this.#nowMs < deadlineMs && (error === null || isRetriable(error))
+  }
+
+  async #wait(taking: Taking, deadlineMs: number): Promise<void> {
+    const { timers } = this.#client.ports
+    const myTurn = new AbortController()
+    this.#line.add(myTurn)
+    try {
+      const signal = AbortSignal.any([taking.signal, myTurn.signal])
+      if (this.#line.size > 1) await timers.sleep(deadlineMs - this.#nowMs, { signal }).catch(() => {})
+      while (this.#isWaiting(taking, deadlineMs)) {
+        const waitMs = Math.ceil(Math.min(POLL_MS, deadlineMs - this.#nowMs))
+        const [leader] = taking.error === null ? await this.#leaders(taking) : []
+        if (leader === undefined) await timers.sleep(waitMs)
+        else await this.#acquire(leader, { taking, waiting: { waitMs, lanes: this.#pollLanes } })
+        await this.#sweep(taking)
+      }
+    } finally {
+      this.#line.delete(myTurn)
+      this.#line.values().next().value?.abort()
+    }
+  }
+
+  /** Takes what the leaders have now. */
+  async #sweep(taking: Taking): Promise<void> {
+    taking.error = null
+    const wantsMore = (): boolean =>
+      taking.jobs.length < taking.limit && taking.bytes < RESPONSE_BYTES_MAX && !taking.signal.aborted
+    await this.#fetches.acquire()
+    try {
+      for (const leader of await this.#leaders(taking)) {
+        while (wantsMore() && (await this.#acquire(leader, { taking, waiting: null })));
+      }
+    } finally {
+      this.#fetches.release()
+    }
+  }
+
+  /** Returns whether it got a job. Never rejects, because the request may already hold jobs of other leaders. */
+  async #acquire(
+    leader: Leader,
+    { taking, waiting }: { taking: Taking; waiting: Parameters<JobLocks['acquire']>[1] },
+  ): Promise<boolean> {
+    const idle = getOrInsert(this.#idleMembers, leader.nodeId, () => [])
+    const memberId = idle.pop() ?? randomUuid(this.#client.ports.random)
+    // A broker starts each new session at its first partition, and that partition would starve the others.
+    const partitions = rotated(
+      leader.partitions,
+      Math.floor(this.#client.ports.random.float() * leader.partitions.length),
+    )
+    try {
+      const job = await this.#locks.acquire({ ...leader, memberId, partitions }, waiting)
+      if (job === null) idle.push(memberId)
+      else {
+        taking.jobs.push(job)
+        taking.bytes += (job.record.key?.length ?? 0) + (job.record.value?.length ?? 0)
+      }
+      return job !== null
+    } catch (error) {
+      // After a lost response the session may hold a job, until its connection closes.
+      if (error instanceof ProtocolError) idle.push(memberId)
+      this.#failed(taking, error)
+      return false
+    }
+  }
+
+  /** Each call starts at another leader. */
+  async #leaders(taking: Taking): Promise<Leader[]> {
+    const queue = this.#queue
+    try {
+      const { topicId, partitions } = await this.#client.metadata.find(queue, { timeoutMs: 0, autoCreate: false })
+      const byLeader = Map.groupBy(partitions, ({ leaderId }) => leaderId)
+      if (byLeader.delete(-1)) this.#failed(taking, new ProtocolError('LEADER_NOT_AVAILABLE'))
+      const leaders = Array.from(byLeader, ([nodeId, led]) => ({
+        queue,
+        topicId,
+        nodeId,
+        partitions: led.map(({ partition }) => partition),
+      }))
+      return rotated(leaders, this.#turn++)
+    } catch (error) {
+      this.#failed(taking, error)
+      return []
+    }
+  }
+
+  #failed(taking: Taking, error: unknown): void {
+    taking.error = error
+    // If the refresh fails, the next attempt fails too, and starts another.
+    this.#client.metadata.refresh().catch(() => {})
+  }
+}
+
+function rotated<T>(items: readonly T[], turn: number): T[] {
+  const first = turn % Math.max(1, items.length)
+  return [...items.slice(first), ...items.slice(0, first)]
+}

@@ -1,0 +1,32 @@
+/** A receipt names one delivery of a job. It has all that any gateway needs to acknowledge the job at the broker that holds its lock. */
+import { invalid } from '../route.ts'
+
+export interface Receipt {
+  /** The leader that has locked the job. */
+  readonly nodeId: number
+  readonly topicId: string
+  readonly partition: number
+  readonly offset: number
+  /** A random member id that holds only this job. */
+  readonly memberId: string
+}
+
+const FORM = /^(\d{1,9})\.([\w-]{22})\.(\d{1,9})\.(\d{1,15})\.([\w-]{22})$/
+
+export function receiptText({ nodeId, topicId, partition, offset, memberId }: Receipt): string {
+  return [nodeId, topicId, partition, offset, memberId].join('.')
+}
+
+/** Throws HttpError. */
+export function parseReceipt(text: unknown): Receipt {
+  const match = typeof text === 'string' ? FORM.exec(text) : null
+  if (match === null) throw invalid('Invalid receipt: pass the receipt of a job unchanged. Nothing was acknowledged')
+  const [, nodeId, topicId, partition, offset, memberId] = match
+  return {
+    nodeId: Number(nodeId),
+    topicId: topicId!,
+    partition: Number(partition),
+    offset: Number(offset),
+    memberId: memberId!,
+  }
+}

@@ -1,0 +1,83 @@
+/** Recently fetched records, as JSON, for all readers of a partition. One limit applies to all topics, so readers that stall retain nothing. */
+import { firstIndex } from '@ottla/base'
+import type { Clock } from '@ottla/base/time'
+
+/** In characters, which take one or two bytes. */
+export const CACHE_LENGTH_MAX = 32 * 1024 * 1024
+/** Records that were deleted or compacted meanwhile are served for at most this time. */
+const AGE_MS_MAX = 30_000
+const CHUNK_OVERHEAD = 256
+export const RECORD_OVERHEAD = 64
+
+/** All committed records of a range of offsets. */
+export interface Chunk {
+  readonly from: number
+  /** Exclusive. */
+  readonly until: number
+  readonly records: readonly { readonly offset: number; readonly json: string }[]
+  /** The range is below the log start offset. */
+  readonly isDeleted?: boolean
+}
+
+/** The cached chunks of one partition. They are sorted by offset, and do not overlap. Only ChunkCache changes the list. */
+export type PartitionChunks = Chunk[]
+
+export class ChunkCache {
+  readonly #clock: Pick<Clock, 'monotonicMs'>
+  /** Oldest first. */
+  readonly #entries = new Map<
+    Chunk,
+    { readonly list: PartitionChunks; readonly length: number; readonly addedMs: number }
+  >()
+  #length = 0
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock
+  }
+
+  get length(): number {
+    return this.#length
+  }
+
+  find(list: PartitionChunks, offset: number): Chunk | null {
+    const chunk = list[indexAfter(list, offset)]
+    return chunk !== undefined && chunk.from <= offset ? chunk : null
+  }
+
+  /** Adds the part of the chunk before the first offset that is already cached. */
+  add(list: PartitionChunks, given: Chunk): void {
+    const index = indexAfter(list, given.from)
+    const until = Math.min(given.until, list[index]?.from ?? given.until)
+    if (until <= given.from) return
+    const chunk = { ...given, until, records: given.records.filter(({ offset }) => offset < until) }
+    const length = chunk.records.reduce((sum, { json }) => sum + json.length + RECORD_OVERHEAD, CHUNK_OVERHEAD)
+    list.splice(index, 0, chunk)
+    this.evict(length)
+    this.#entries.set(chunk, { list, length, addedMs: this.#clock.monotonicMs() })
+    this.#length += length
+  }
+
+  /** Drops expired chunks, and the oldest ones until this length is free. */
+  evict(freeLength = 0): void {
+    const oldestMs = this.#clock.monotonicMs() - AGE_MS_MAX
+    for (const [chunk, { list, addedMs }] of this.#entries) {
+      if (addedMs > oldestMs && this.#length + freeLength <= CACHE_LENGTH_MAX) return
+      list.splice(indexAfter(list, chunk.from), 1)
+      this.#forget(chunk)
+    }
+  }
+
+  clear(list: PartitionChunks): void {
+    for (const chunk of list.splice(0)) this.#forget(chunk)
+  }
+
+  #forget(chunk: Chunk): void {
+    this.#length -= this.#entries.get(chunk)!.length
+    this.#entries.delete(chunk)
+  }
+}
+
+/** The index of the first chunk that ends after the offset. */
+function indexAfter(list: PartitionChunks, offset: number): number {
+  return firstIndex((index) => list[index]!.until > offset, { to: list.length })
+}

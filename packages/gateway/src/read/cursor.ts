@@ -1,0 +1,25 @@
+/**
+ * A reader's position in a topic, as text: the topic id, and the next offset of each partition, separated by dots. A partition that is not
+ * read has an empty offset. The cursor is the only state of a reader, so any broker can continue from it.
+ */
+import { invalid } from '../route.ts'
+
+export interface Cursor {
+  /** Distinguishes a recreated topic, whose offsets mean other records. */
+  readonly topicId: string
+  /** By partition. */
+  readonly offsets: readonly (number | null)[]
+}
+
+export function cursorText({ topicId, offsets }: Cursor): string {
+  return `${topicId}.${offsets.join('.')}`
+}
+
+/** Throws HttpError. */
+export function parseCursor(text: string): Cursor {
+  const [topicId = '', ...parts] = text.split('.')
+  const offsets = parts.map((part) => (part === '' ? null : /^\d+$/.test(part) ? Number(part) : Number.NaN))
+  const areValid = offsets.length > 0 && offsets.every((offset) => offset === null || Number.isSafeInteger(offset))
+  if (/^[\w-]{22}$/.test(topicId) && areValid) return { topicId, offsets }
+  throw invalid('Invalid cursor: pass the id of an event, or the header Ottla-Cursor of a response, unchanged')
+}

@@ -1,0 +1,117 @@
+/** The requests of readers to the brokers. Each function sends them with the client of one caller, and keeps no state. */
+import type { Client, Lane, TopicMetadata } from '@ottla/client'
+import { describeTopics } from '@ottla/client/admin'
+import { type ConsumerRecord, PartitionPosition } from '@ottla/client/consumer'
+import { errorName, ProtocolError, type ResponseOf, ZERO_UUID } from '@ottla/protocol'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { orThrow } from '@ottla/service'
+import { type Chunk, RECORD_OVERHEAD } from './chunk-cache.ts'
+
+export const REQUEST_TIMEOUT_MS = 5_000
+/** Includes the time for which a quota delays the request. */
+const FETCH_TIMEOUT_MS = 30_000
+const FETCH_BYTES_MAX = 1024 * 1024
+const PARTITION_BYTES_MAX = 256 * 1024
+const READ_COMMITTED = 1
+/** The last version of Fetch that identifies topics by name. */
+const BY_NAME = { versionMax: 12 }
+const NO_SUCH_PARTITION = 0x7fff_ffff
+
+export interface Place {
+  readonly partition: number
+  readonly offset: number
+}
+
+export type FetchedPartition = ResponseOf<typeof Fetch>['responses'][number]['partitions'][number]
+
+/** Returns metadata that is not older than this call. A refresh is rate-limited, so it runs only if the cached metadata differs. */
+export async function currentTopic(client: Client, name: string): Promise<TopicMetadata> {
+  const find = () => client.metadata.find(name, { timeoutMs: 0, autoCreate: false })
+  const described = (await describeTopics(client, [name], { timeoutMs: REQUEST_TIMEOUT_MS }))[0]!
+  orThrow(described)
+  const known = await find()
+  if (known.topicId === described.topicId && known.partitions.length >= described.partitions.length) return known
+  await client.metadata.refresh()
+  return await find()
+}
+
+/**
+ * Rejects unless the caller may read the topic. Brokers authorize a fetch before they look up its partition, so a fetch of a partition that
+ * cannot exist transfers no records, and any broker can respond.
+ */
+export async function authorizeRead(client: Client, topic: string): Promise<void> {
+  const partitions = [{ partition: NO_SUCH_PARTITION, fetchOffset: 0, partitionMaxBytes: 0 }]
+  const request = { maxWaitMs: 0, minBytes: 0, topics: [{ topic, partitions }], forgottenTopicsData: [] }
+  const connection = await client.connections.any()
+  const { errorCode, responses } = await connection.request(Fetch, request, { ...BY_NAME, timeoutMs: FETCH_TIMEOUT_MS })
+  const error = errorName(responses[0]?.partitions[0]?.errorCode ?? errorCode)
+  if (error !== 'UNKNOWN_TOPIC_OR_PARTITION')
+    throw new ProtocolError(error, `Cannot read the topic "${topic}": ${error}`)
+}
+
+export interface FetchCall {
+  readonly topic: TopicMetadata
+  readonly leaderId: number
+  readonly places: readonly Place[]
+  readonly lane: Lane
+  readonly waitMs: number
+}
+
+/** Fetches committed records, without a fetch session. */
+export async function fetchFrom(
+  client: Client,
+  { topic, leaderId, places, lane, waitMs }: FetchCall,
+): Promise<readonly FetchedPartition[]> {
+  const partitions = places.map(({ partition, offset }) => ({
+    partition,
+    fetchOffset: offset,
+    currentLeaderEpoch: topic.partitions[partition]!.leaderEpoch,
+    partitionMaxBytes: PARTITION_BYTES_MAX,
+  }))
+  const request = {
+    maxWaitMs: waitMs,
+    minBytes: 1,
+    maxBytes: FETCH_BYTES_MAX,
+    isolationLevel: READ_COMMITTED,
+    topics: [{ topic: topic.name, topicId: topic.topicId, partitions }],
+    forgottenTopicsData: [],
+  }
+  const connection = await client.connections.to(leaderId, lane)
+  const options = { timeoutMs: FETCH_TIMEOUT_MS, waitMs, ...(topic.topicId === ZERO_UUID && BY_NAME) }
+  const { errorCode, responses } = await connection.request(Fetch, request, options)
+  if (errorCode !== 0) throw new ProtocolError(errorName(errorCode))
+  return responses[0]?.partitions ?? []
+}
+
+export interface ChunkOptions extends Place {
+  readonly topic: string
+  readonly jsonOf: (record: ConsumerRecord) => string | Promise<string>
+  /** The chunk ends with the record that uses up this budget, which is reduced. A compressed batch can expand a thousandfold. */
+  readonly budget: { length: number }
+}
+
+/** Rejects only if the first record is corrupt or cannot be decoded, so that readers get all records before such a record. */
+export async function chunkOf(
+  fetched: FetchedPartition,
+  { topic, partition, offset: from, jsonOf, budget }: ChunkOptions,
+): Promise<Chunk> {
+  const position = new PartitionPosition({ topic, partition, offset: from, untilOffset: Number.POSITIVE_INFINITY })
+  const records: { offset: number; json: string }[] = []
+  const partial = (): Chunk => ({ from, until: records.at(-1)!.offset + 1, records })
+  try {
+    for (const batch of [...position.take(fetched)].flat()) {
+      const single = batch.singly()
+      for (let record = single.next(); record !== null; record = single.next()) {
+        const pending = jsonOf(record)
+        const json = typeof pending === 'string' ? pending : await pending
+        records.push({ offset: record.offset, json })
+        budget.length -= json.length + RECORD_OVERHEAD
+        if (budget.length <= 0) return partial()
+      }
+    }
+  } catch (error) {
+    if (records.length === 0) throw error
+    return partial()
+  }
+  return { from, until: position.offset, records }
+}

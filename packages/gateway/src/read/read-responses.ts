@@ -1,0 +1,79 @@
+/** The three forms of a response with records: a stream of JSON lines, a page of them, and server-sent events. */
+import { errorAnswer, failureEvent, HttpError, RETRY_FIELD } from '@ottla/service'
+import { jsonResponse } from '../route.ts'
+import type { Gap } from './start-position.ts'
+import type { TopicReader } from './topic-reader.ts'
+
+/** A part ends with the record that reaches this length. The host requests the next part when the caller has read this one. */
+const PART_LENGTH_MAX = 64 * 1024
+const PAGE_LENGTH_MAX = 4 * 1024 * 1024
+/** Proxies close connections that are idle, typically after a minute. */
+const HEARTBEAT_MS = 15_000
+/** A read that gets nothing for this long fails. Only a follower waits indefinitely. */
+const STALL_MS_MAX = 30_000
+
+/** The response to a read of JSON lines that starts at missing records. `cursor` is the position after them. */
+export function gapResponse(gap: Gap, cursor: string): Response {
+  const what =
+    gap.reason === 'recreated'
+      ? 'The topic was deleted and created again'
+      : `Partition ${gap.partition} has no offset ${gap.from}, because its records were ${gap.reason}; it continues at ${gap.to}`
+  const message = `${what}. Pass the cursor of this response to continue`
+  return jsonResponse(JSON.stringify({ message, code: 'OFFSET_OUT_OF_RANGE', cursor }), 410)
+}
+
+/** If it throws after the first part, the host closes the connection, so the caller sees that the response is incomplete. */
+export async function* lineParts(reader: TopicReader): AsyncGenerator<string> {
+  while (!reader.isFinished) yield await nextLines(reader, { left: Number.POSITIVE_INFINITY })
+}
+
+export async function linePage(reader: TopicReader, limit: number): Promise<string> {
+  const count = { left: limit }
+  let page = ''
+  while (!reader.isFinished && count.left > 0 && page.length < PAGE_LENGTH_MAX) page += await nextLines(reader, count)
+  return page
+}
+
+async function nextLines(reader: TopicReader, count: { left: number }): Promise<string> {
+  const { clock } = reader.client.ports
+  let [text, cursor, movedMs] = ['', reader.cursor, clock.monotonicMs()]
+  while (text === '' && !reader.isFinished) {
+    await reader.read((item) => {
+      // A retry with the same cursor gets status 410 at its start, before any record.
+      if (typeof item !== 'string') throw new HttpError(503, 'Records were deleted during the read: try again')
+      text += `${item}\n`
+      return --count.left > 0 && text.length < PART_LENGTH_MAX
+    })
+    if (reader.cursor !== cursor) [cursor, movedMs] = [reader.cursor, clock.monotonicMs()]
+    else if (clock.monotonicMs() - movedMs > STALL_MS_MAX)
+      throw new HttpError(503, 'A partition is unavailable: try again')
+  }
+  return text
+}
+
+/**
+ * The id of each event is the cursor after it, so a client that reconnects after any event continues exactly there. The first event gives
+ * it a cursor before any record has arrived. A failure ends the stream, and the status of the next request decides whether the client stops.
+ */
+export async function* eventParts(reader: TopicReader, gaps: readonly Gap[]): AsyncGenerator<string> {
+  const { clock } = reader.client.ports
+  const gapEvent = (gap: Gap): string => `event: gap\ndata: ${JSON.stringify(gap)}\n`
+  const position = `event: position\ndata: ${JSON.stringify({ cursor: reader.cursor })}\nid: ${reader.cursor}\n\n`
+  // These gaps have no id, so they are reported again if the connection breaks before the position.
+  yield `${RETRY_FIELD}${gaps.map((gap) => `${gapEvent(gap)}\n`).join('')}${position}`
+  for (let sentMs = clock.monotonicMs(); ; sentMs = clock.monotonicMs()) {
+    let text = ''
+    try {
+      while (text === '' && clock.monotonicMs() - sentMs < HEARTBEAT_MS) {
+        await reader.read((item) => {
+          text += `${typeof item === 'string' ? `data: ${item}\n` : gapEvent(item)}id: ${reader.cursor}\n\n`
+          return text.length < PART_LENGTH_MAX
+        })
+      }
+    } catch (error) {
+      return yield failureEvent(String(errorAnswer(error).body))
+    }
+    // An id without data dispatches no event.
+    yield text === '' ? `id: ${reader.cursor}\n\n` : text
+  }
+}

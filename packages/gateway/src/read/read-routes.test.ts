@@ -1,0 +1,147 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createPartitions, deleteRecords, deleteTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { gatewayFixture } from '../testing/gateway-fixture.ts'
+
+const URL = '/topics/t/records'
+const numbered = (count: number, partitions = 1) =>
+  Array.from({ length: count }, (_, i) => ({ value: `${i}`, partition: i % partitions, timestamp: 1000 * i }))
+const valuesOf = (records: readonly { value: string }[]): string =>
+  records
+    .map(({ value }) => value)
+    .toSorted()
+    .join('')
+
+test('reads from an offset or a time, and continues from the cursor of each page', async () => {
+  await using fixture = await gatewayFixture()
+  const { gateway } = fixture
+  await fixture.create({ name: 't', partitions: 3, configs: { 'retention.ms': '-1' } })
+  await gateway.postLines(URL, numbered(10, 3))
+  const read = async (query: string): Promise<string> => valuesOf((await gateway.ask(`${URL}?${query}`)).lines)
+  assert.equal(await read(''), '0123456789')
+  assert.equal(await read('partition=1&from=1'), '47')
+  assert.equal(await read('from=1970-01-01T00:00:08Z'), '89')
+  assert.equal(await read('from=end'), '')
+  let cursor = ''
+  const pages: { value: string }[][] = []
+  for (let i = 0; i < 4; i++) {
+    const { lines, headers } = await gateway.ask(`${URL}?limit=4${cursor}`)
+    pages.push(lines)
+    cursor = `&cursor=${headers['ottla-cursor']}`
+  }
+  assert.deepEqual([pages.map(({ length }) => length), valuesOf(pages.flat())], [[4, 4, 2, 0], '0123456789'])
+  assert.equal(`&cursor=${(await gateway.ask(URL)).headers['ottla-cursor']}`, cursor)
+  const statuses = ['from=1', 'from=soon', 'partition=0&from=5', 'cursor=x', 'limit=0', 'partition=3']
+  assert.deepEqual(
+    await Array.fromAsync(statuses, async (query) => (await gateway.ask(`${URL}?${query}`)).status),
+    [400, 400, 400, 400, 400, 404],
+  )
+  assert.equal((await gateway.ask('/topics/missing/records')).status, 404)
+})
+
+test('a follower that reconnects to another gateway after each event gets each record once', async () => {
+  await using fixture = await gatewayFixture()
+  const gateways = [fixture.gateway, await fixture.openGateway()]
+  await fixture.create({ name: 't', partitions: 3, configs: { 'retention.ms': '-1' } })
+  let { id } = await (await fixture.gateway.follow(URL)).next()
+  await fixture.gateway.postLines(URL, numbered(10, 3))
+  const records = []
+  for (let i = 0; i < 10; i++) {
+    const follower = await gateways[i % 2]!.follow(URL, { headers: { 'last-event-id': id! } })
+    const [, event] = await follower.take(2)
+    follower.close()
+    records.push(event!.data)
+    id = event!.id
+  }
+  assert.equal(valuesOf(records), '0123456789')
+})
+
+test('a follower gets the records of committed transactions only, and those of new partitions', async () => {
+  await using fixture = await gatewayFixture()
+  const { gateway, admin } = fixture
+  await fixture.create({ name: 't' })
+  const follower = await gateway.follow(URL)
+  const events = follower.take(4)
+  await using producer = new Producer(admin, { transactionalId: 'a' })
+  const aborted = producer.transaction(async (transaction) => {
+    await transaction.send('t', { value: 'aborted' })
+    await gateway.ask(URL, { body: 'plain' })
+    assert.equal((await gateway.ask(URL)).text, '')
+    throw new Error('planted')
+  })
+  await assert.rejects(aborted, /planted/)
+  await producer.transaction((transaction) => transaction.send('t', { value: 'committed' }))
+  await createPartitions(admin, [{ name: 't', total: 2 }])
+  await gateway.ask(`${URL}?partition=1`, { body: 'added' })
+  assert.deepEqual(
+    (await events).slice(1).map(({ data }) => data.value),
+    ['plain', 'committed', 'added'],
+  )
+})
+
+test('reports deleted records and a recreated topic', async () => {
+  await using fixture = await gatewayFixture()
+  const { gateway, admin } = fixture
+  await fixture.create({ name: 't', configs: { 'retention.ms': '-1' } })
+  const stalled = await gateway.follow(URL)
+  const { id } = await stalled.next()
+  await gateway.postLines(URL, numbered(3))
+  await deleteRecords(admin, [{ topic: 't', partition: 0, beforeOffset: 2 }])
+  const resumed = await gateway.follow(`${URL}?cursor=${id}`)
+  const gap = { reason: 'deleted', partition: 0, from: 0, to: 2 }
+  assert.deepEqual((await resumed.next()).data, gap)
+  const [missed, record] = await stalled.take(2)
+  assert.deepEqual([missed!.data, record!.data.value], [gap, '2'])
+  const gone = await gateway.ask(`${URL}?from=0`)
+  assert.equal(gone.status, 410)
+  assert.equal(valuesOf((await gateway.ask(`${URL}?cursor=${gone.json.cursor}`)).lines), '2')
+
+  await deleteTopics(admin, ['t'])
+  assert.equal((await stalled.next()).type, 'failure')
+  const again = { headers: { 'last-event-id': record!.id!, accept: 'text/event-stream' } }
+  assert.equal((await gateway.ask(URL, again)).status, 503)
+  await fixture.create({ name: 't' })
+  await gateway.ask(URL, { body: 'new' })
+  const [recreated, , first] = await (await gateway.follow(URL, again)).take(3)
+  assert.deepEqual([recreated!.data, first!.data.value], [{ reason: 'recreated' }, 'new'])
+})
+
+test('followers share their fetches, and a stalled one delays no other', async () => {
+  await using fixture = await gatewayFixture()
+  const { gateway } = fixture
+  await fixture.create({ name: 't' })
+  const [stalled, ...followers] = await Array.fromAsync({ length: 100 }, () => gateway.follow(URL))
+  await Promise.all(followers.map(({ next }) => next()))
+  for (const body of 'abcde') {
+    const events = Promise.all(followers.map(({ next }) => next()))
+    await gateway.ask(URL, { body })
+    assert.ok((await events).every(({ data }) => data.value === body))
+  }
+  assert.ok(gateway.metric('fetches_total') < 30, `${gateway.metric('fetches_total')} fetches`)
+  assert.equal(valuesOf((await stalled!.take(6)).slice(1).map(({ data }) => data)), 'abcde')
+  assert.equal(gateway.metric('followers'), 100)
+  for (const follower of [stalled!, ...followers]) follower.close()
+  assert.deepEqual([gateway.metric('followers'), gateway.metric('cache_bytes')], [0, 0])
+})
+
+test('no route returns a field that the console masks', async () => {
+  await using fixture = await gatewayFixture({ settings: { 'console.masked.fields': 'password' } })
+  const { gateway } = fixture
+  const hidden = Buffer.from('\xffsecret', 'latin1').toString('base64')
+  const lines = [
+    { value: { user: 'ada', password: 'secret' }, headers: { password: 'secret' } },
+    { value: { base64: hidden } },
+  ]
+  await gateway.postLines(URL, lines)
+  const texts = [
+    (await gateway.ask(URL)).text,
+    (await gateway.ask(`${URL}?decode=true&limit=5`)).text,
+    JSON.stringify(await (await gateway.follow(`${URL}?from=beginning`)).take(3)),
+    (await gateway.ask('/queues/t/take?limit=2&waitMs=20000', { method: 'POST' })).text,
+  ]
+  for (const text of texts) {
+    assert.match(text, /ada.*"masked":true/s)
+    assert.ok(!text.includes('secret') && !text.includes(hidden), text)
+  }
+})

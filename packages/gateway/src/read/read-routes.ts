@@ -1,0 +1,130 @@
+/**
+ * GET of records. Readers share a feed if they read the same topic as the same user. Quotas belong to users, so each user's fetches are
+ * charged to that user, and a throttled user delays no other.
+ */
+import { type Counter, getOrInsert } from '@ottla/base'
+import { systemClock } from '@ottla/base/time'
+import type { Lane } from '@ottla/client'
+import { ProtocolError } from '@ottla/protocol'
+import { EVENT_STREAM, HttpError, type ServiceContext, streamResponse, wantsEvents } from '@ottla/service'
+import { PerClient } from '../per-client.ts'
+import { RecentResults } from '../recent-results.ts'
+import { type Call, invalid, JSON_LINES } from '../route.ts'
+import { CURSOR_HEADER } from '../routes.ts'
+import { ChunkCache } from './chunk-cache.ts'
+import { type Cursor, cursorText, parseCursor } from './cursor.ts'
+import { authorizeRead, currentTopic } from './fetches.ts'
+import { eventParts, gapResponse, linePage, lineParts } from './read-responses.ts'
+import { offsetsAt, resumeAfter, type Selection, startAfter, startFrom } from './start-position.ts'
+import { TopicFeed } from './topic-feed.ts'
+import { TopicReader } from './topic-reader.ts'
+
+/** Below the listener's limit for HTTP connections, so that followers cannot lock out other requests. */
+export const FOLLOWERS_MAX = 1_500
+/** The cursor has an offset for each partition, and must fit into a header. */
+export const PARTITIONS_MAX = 1_000
+/** The readers of one caller share a check of their authorization for this time. */
+const SHARED_AUTHORIZATION_MS = 250
+
+export class ReadRoutes {
+  readonly #cache = new ChunkCache(systemClock)
+  readonly #feeds = new Map<string, TopicFeed>()
+  readonly #historyLanes = new PerClient<Lane>()
+  readonly #authorizations = new PerClient<RecentResults<void>>()
+  readonly #fetches: Counter
+  #followerCount = 0
+
+  constructor(metrics: ServiceContext['metrics']) {
+    this.#fetches = metrics.counter('fetches_total', 'Fetch requests that the gateway has sent for its readers.')
+    metrics.gauge('followers', 'Open streams of server-sent events.', () => this.#followerCount)
+    metrics.gauge('cache_bytes', 'The approximate size of the records that readers share.', () => this.#cache.length)
+  }
+
+  async read(call: Call): Promise<Response> {
+    const text = call.request.headers.get('last-event-id') || call.query.text('cursor')
+    const cursor = text === null ? null : parseCursor(text)
+    const isFollower = wantsEvents(call.request.headers.get('accept') ?? undefined)
+    return isFollower ? await this.#follow(call, cursor) : await this.#readLines(call, cursor)
+  }
+
+  async #readLines(call: Call, cursor: Cursor | null): Promise<Response> {
+    const [limit, from] = [call.query.integer('limit'), call.query.text('from') ?? 'beginning']
+    const selection = await selectionOf(call)
+    const start = cursor === null ? await startFrom(selection, from) : await startAfter(selection, cursor)
+    if (start.gaps.length > 0) return gapResponse(start.gaps[0]!, cursorText(start))
+    // The start may be above the last stable offset.
+    const ends = (await offsetsAt(selection, 'end')).map((end, i) =>
+      end === null ? null : Math.max(end, start.offsets[i]!),
+    )
+    const reader = this.#open(call, { selection, offsets: start.offsets, ends })
+    if (limit !== null) {
+      const page = await linePage(reader, limit)
+      return new Response(page, { headers: { 'content-type': JSON_LINES, [CURSOR_HEADER]: reader.cursor } })
+    }
+    const response = await streamResponse(lineParts(reader), JSON_LINES)
+    response.headers.set(CURSOR_HEADER, cursorText({ topicId: start.topicId, offsets: ends }))
+    return response
+  }
+
+  async #follow(call: Call, cursor: Cursor | null): Promise<Response> {
+    const { query, signal } = call
+    if (query.text('limit') !== null) throw invalid('The query parameter limit is for JSON lines, not for events')
+    if (this.#followerCount >= FOLLOWERS_MAX)
+      throw new HttpError(503, `The gateway has reached its limit of ${FOLLOWERS_MAX} followers: try another broker`)
+    signal.throwIfAborted()
+    this.#followerCount++
+    signal.addEventListener('abort', () => this.#followerCount--, { once: true })
+    const selection = await selectionOf(call).catch((error) => {
+      // The topic existed before. It may be about to be recreated, or this broker may not know it yet.
+      const isMissing =
+        cursor !== null && error instanceof ProtocolError && error.error === 'UNKNOWN_TOPIC_OR_PARTITION'
+      throw isMissing ? new HttpError(503, error.message, { code: error.error }) : error
+    })
+    const start =
+      cursor === null ? await startFrom(selection, query.text('from') ?? 'end') : await resumeAfter(selection, cursor)
+    const reader = this.#open(call, { selection, offsets: start.offsets, ends: null })
+    return await streamResponse(eventParts(reader, start.gaps), EVENT_STREAM)
+  }
+
+  #open(
+    { client, user, name, query, schemas, signal }: Call,
+    {
+      selection: { topic, partition },
+      offsets,
+      ends,
+    }: Pick<Cursor, 'offsets'> & { selection: Selection; ends: Cursor['offsets'] | null },
+  ): TopicReader {
+    signal.throwIfAborted()
+    const decode = query.flag('decode')
+    const key = JSON.stringify([user, name, topic.topicId, decode])
+    const feed = getOrInsert(this.#feeds, key, () => {
+      const [onFetch, onEnded] = [() => this.#fetches.add(), () => void this.#feeds.delete(key)]
+      return new TopicFeed(topic, { cache: this.#cache, historyLanes: this.#historyLanes, onFetch, onEnded })
+    })
+    this.#cache.evict()
+    const authorizations = this.#authorizations.of(
+      client,
+      () => new RecentResults(client.ports.clock, SHARED_AUTHORIZATION_MS),
+    )
+    return new TopicReader(feed, {
+      ...{ client, topic, offsets, ends, signal },
+      readsNewPartitions: ends === null && partition === null,
+      jsonOf: (record) => schemas.jsonOf(record, { decode }),
+      authorize: () => authorizations.get(name, () => authorizeRead(client, name)),
+    })
+  }
+}
+
+/** Rejects unless the topic exists and the caller may read it. */
+async function selectionOf({ client, name, query }: Call): Promise<Selection> {
+  const partition = query.integer('partition')
+  const [topic] = await Promise.all([currentTopic(client, name), authorizeRead(client, name)])
+  const count = topic.partitions.length
+  if (partition !== null && partition >= count)
+    throw new HttpError(404, `"${name}" has no partition ${partition}: it has ${count}, numbered from 0`)
+  if (partition === null && count > PARTITIONS_MAX)
+    throw invalid(
+      `"${name}" has ${count} partitions, and a request can read at most ${PARTITIONS_MAX}: add partition=N`,
+    )
+  return { client, topic, partition }
+}

@@ -1,0 +1,119 @@
+/** Decides where a read starts, from the query or the cursor. It also finds the records that a cursor can no longer reach. */
+import { parseIsoTime } from '@ottla/base/time'
+import {
+  type Client,
+  type Isolation,
+  isRetriable,
+  listOffsets,
+  type OffsetSpec,
+  type TopicMetadata,
+} from '@ottla/client'
+import { HttpError } from '@ottla/service'
+import { invalid } from '../route.ts'
+import type { Cursor } from './cursor.ts'
+import { REQUEST_TIMEOUT_MS } from './fetches.ts'
+
+/** A deposed leader may report an old end. A cursor is moved back only if it is still beyond the end after this time. */
+const TRUNCATION_CHECK_MS = 3_000
+
+/** Records that a reader cannot get. `deleted`: by retention or on request. `truncated`: after an unclean leader election. */
+export type Gap =
+  | { readonly reason: 'deleted' | 'truncated'; readonly partition: number; readonly from: number; readonly to: number }
+  | { readonly reason: 'recreated' }
+
+export interface Start extends Cursor {
+  readonly gaps: readonly Gap[]
+}
+
+export interface Selection {
+  readonly client: Client
+  readonly topic: TopicMetadata
+  /** Null for all partitions. */
+  readonly partition: number | null
+}
+
+type Offsets = Cursor['offsets']
+
+/** Returns an offset for each selected partition, and null for the others. */
+export async function offsetsAt(
+  { client, topic, partition }: Selection,
+  at: OffsetSpec,
+  isolation: Isolation = 'read_committed',
+): Promise<Offsets> {
+  const selected = partition === null ? topic.partitions.map((one) => one.partition) : [partition]
+  const queries = selected.map((one) => ({ topic: topic.name, partition: one, at }))
+  const found = await listOffsets(client, queries, { isolation, timeoutMs: REQUEST_TIMEOUT_MS })
+  return partition === null ? found.map(({ offset }) => offset) : only(partition, found[0]!.offset)
+}
+
+/** Rejects with HttpError if `from` is invalid. */
+export async function startFrom(selection: Selection, from: string): Promise<Start> {
+  const { topicId, partitions } = selection.topic
+  if (from === 'beginning' || from === 'end') return { topicId, offsets: await offsetsAt(selection, from), gaps: [] }
+  if (/^\d{1,15}$/.test(from)) {
+    if (selection.partition === null && partitions.length > 1)
+      throw invalid(`An offset belongs to one partition, and the topic has ${partitions.length}: add partition=N`)
+    const [partition, offset] = [selection.partition ?? 0, Number(from)]
+    const end = (await offsetsAt(selection, 'end', 'read_uncommitted'))[partition]!
+    if (offset > end) throw invalid(`Invalid from=${from}: partition ${partition} ends at offset ${end}`)
+    return await startAfter(selection, { topicId, offsets: only(partition, offset) })
+  }
+  const timestampMs = parseIsoTime(from)
+  if (timestampMs === null)
+    throw invalid(`Invalid from=${from}: expected beginning, end, an offset, or a time such as 2026-01-31T12:00:00Z`)
+  // The ends are requested first, so that records that arrive between the two requests are not skipped.
+  const ends = await offsetsAt(selection, 'end')
+  const found = await offsetsAt(selection, { timestampMs })
+  return { topicId, offsets: found.map((offset, i) => (offset === -1 ? ends[i]! : offset)), gaps: [] }
+}
+
+/** A partition that the cursor does not have is new, and is read from its beginning. */
+export async function startAfter(selection: Selection, cursor: Cursor): Promise<Start> {
+  const { topicId } = selection.topic
+  if (cursor.topicId !== topicId)
+    return { ...(await startFrom(selection, 'beginning')), gaps: [{ reason: 'recreated' }] }
+  const given = offsetsOf(selection, cursor)
+  const [beginnings, ends] = await Promise.all([offsetsAt(selection, 'beginning'), confirmedEnds(selection, given)])
+  const gaps: Gap[] = []
+  const offsets = given.map((from, partition) => {
+    if (from === null) return null
+    const to = Math.max(beginnings[partition]!, Math.min(from, ends[partition]!))
+    if (to !== from) gaps.push({ reason: to > from ? 'deleted' : 'truncated', partition, from, to })
+    return to
+  })
+  return { topicId, offsets, gaps }
+}
+
+/** A partition without a leader must not keep a follower from the other partitions. The feed reports a gap when it reaches one. */
+export async function resumeAfter(selection: Selection, cursor: Cursor): Promise<Start> {
+  try {
+    return await startAfter(selection, cursor)
+  } catch (error) {
+    if (!isRetriable(error) || cursor.topicId !== selection.topic.topicId) throw error
+    return { topicId: cursor.topicId, offsets: offsetsOf(selection, cursor), gaps: [] }
+  }
+}
+
+function offsetsOf({ topic, partition }: Selection, { offsets }: Cursor): Offsets {
+  if (offsets.length > topic.partitions.length)
+    throw new HttpError(
+      503,
+      `The cursor has ${offsets.length} partitions, but this broker knows only ${topic.partitions.length}`,
+    )
+  if (partition !== null) return only(partition, offsets[partition] ?? 0)
+  if (offsets.includes(null)) throw invalid(`The cursor is for one partition: add partition=${offsets.length - 1}`)
+  return topic.partitions.map((_, index) => offsets[index] ?? 0)
+}
+
+async function confirmedEnds(selection: Selection, offsets: Offsets): Promise<Offsets> {
+  const ends = await offsetsAt(selection, 'end', 'read_uncommitted')
+  if (offsets.every((offset, partition) => offset === null || offset <= ends[partition]!)) return ends
+  const { client } = selection
+  await client.ports.timers.sleep(TRUNCATION_CHECK_MS)
+  await client.metadata.refresh()
+  return await offsetsAt(selection, 'end', 'read_uncommitted')
+}
+
+function only(partition: number, offset: number): Offsets {
+  return [...Array<null>(partition).fill(null), offset]
+}

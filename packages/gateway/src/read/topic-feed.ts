@@ -1,0 +1,270 @@
+/**
+ * Fetches one topic for all readers of one user, and puts the records into the cache. It fetches only while a reader waits, and it does not
+ * authorize readers: each does that itself (topic-reader.ts).
+ *
+ * Each leader has two loops. The tail loop long-polls at the last stable offsets. The history loop fetches all other offsets, so
+ * that a lagging reader does not queue behind a long poll. Neither loop retries: each round wakes the readers, and they request again what
+ * is still missing.
+ */
+import { getOrInsert, Notifier } from '@ottla/base'
+import { type Client, isRetriable, type Lane, listOffsets, type TopicMetadata } from '@ottla/client'
+import type { ConsumerRecord } from '@ottla/client/consumer'
+import { errorName, ProtocolError } from '@ottla/protocol'
+import { HttpError } from '@ottla/service'
+import type { PerClient } from '../per-client.ts'
+import type { Chunk, ChunkCache, PartitionChunks } from './chunk-cache.ts'
+import { chunkOf, currentTopic, type FetchedPartition, fetchFrom, type Place, REQUEST_TIMEOUT_MS } from './fetches.ts'
+
+const FETCH_WAIT_MS = 1_000
+const BACKOFF_MS = 200
+/** How often the feed looks for new partitions, and for a recreated topic. */
+const METADATA_AGE_MS_MAX = 2_000
+/** The limit for the JSON of one response. It is well below the size of the cache. */
+const RESPONSE_LENGTH_MAX = 8 * 1024 * 1024
+/** Each wake-up costs a write for each reader. This pause lets records accumulate, and bounds the writes to 5,000 a second. */
+const PAUSE_MS_PER_READER = 0.2
+
+/** A reader, as its feed sees it. */
+export interface Subscriber {
+  readonly client: Client
+  readonly jsonOf: (record: ConsumerRecord) => string | Promise<string>
+  isAt(place: Place): boolean
+  /** Makes the reader check its authorization before its next record. */
+  doubtAuthorization(): void
+  /** Ends the reader, which unsubscribes. */
+  fail(error: unknown): void
+}
+
+export interface FeedParts {
+  readonly cache: ChunkCache
+  /** A caller's connections for the history loops. They outlive the feed, so that a short read opens no connection. */
+  readonly historyLanes: PerClient<Lane>
+  readonly onFetch: () => void
+  readonly onEnded: () => void
+}
+
+interface PartitionState {
+  readonly chunks: PartitionChunks
+  /** Where the tail loop fetches. Null until a response has reported the last stable offset. */
+  tail: number | null
+  /** The offsets that the history loop has to fetch, in the order of the requests. */
+  readonly requested: Set<number>
+}
+
+type Loop = 'tail' | 'history'
+
+export class TopicFeed {
+  topic: TopicMetadata
+  readonly changes = new Notifier()
+  readonly #parts: FeedParts
+  /** The first one lends its client. */
+  readonly #subscribers = new Set<Subscriber>()
+  readonly #partitions = new Map<number, PartitionState>()
+  /** The running loops, and whether a reader has requested another round. */
+  readonly #loops = new Map<string, { isRequested: boolean }>()
+  #tailLane: { readonly client: Client; readonly lane: Lane } | null = null
+  #metadataMs: number | null = null
+  #turn = 0
+
+  constructor(topic: TopicMetadata, parts: FeedParts) {
+    this.topic = topic
+    this.#parts = parts
+  }
+
+  /** `topic` may have more partitions than the feed has seen. */
+  subscribe(subscriber: Subscriber, topic: TopicMetadata): void {
+    this.#subscribers.add(subscriber)
+    if (topic.partitions.length > this.topic.partitions.length) this.topic = topic
+  }
+
+  unsubscribe(subscriber: Subscriber): void {
+    this.#subscribers.delete(subscriber)
+    if (this.#subscribers.size > 0) return
+    for (const { chunks } of this.#partitions.values()) this.#parts.cache.clear(chunks)
+    this.#closeTailLane()
+    this.#parts.onEnded()
+  }
+
+  chunkAt({ partition, offset }: Place): Chunk | null {
+    return this.#parts.cache.find(this.#stateOf(partition).chunks, offset)
+  }
+
+  /** `changes` is notified when the offset may be cached. */
+  request({ partition, offset }: Place): void {
+    const { tail, requested } = this.#stateOf(partition)
+    const { leaderId } = this.topic.partitions[partition]!
+    if (tail !== null && offset >= tail) this.#run('tail', leaderId)
+    if (offset === tail) return
+    requested.add(offset)
+    this.#run('history', leaderId)
+  }
+
+  #stateOf(partition: number): PartitionState {
+    return getOrInsert(this.#partitions, partition, () => ({ chunks: [], tail: null, requested: new Set() }))
+  }
+
+  #run(loop: Loop, leaderId: number): void {
+    const key = `${loop} ${leaderId}`
+    const running = this.#loops.get(key)
+    if (running !== undefined) running.isRequested = true
+    else void this.#loop(loop, { key, leaderId })
+  }
+
+  /** Never rejects. */
+  async #loop(loop: Loop, { key, leaderId }: { key: string; leaderId: number }): Promise<void> {
+    const state = { isRequested: true }
+    this.#loops.set(key, state)
+    // The reader requests its other partitions first.
+    await Promise.resolve()
+    while (state.isRequested && this.#subscribers.size > 0) {
+      state.isRequested = false
+      const [owner] = this.#subscribers
+      await this.#round(owner!, { loop, leaderId }).catch((error) => this.#recover(owner!, error))
+      const pauseMs = loop === 'tail' ? Math.floor(this.#subscribers.size * PAUSE_MS_PER_READER) : 0
+      if (pauseMs > 0) await owner!.client.ports.timers.sleep(pauseMs)
+    }
+    this.#loops.delete(key)
+  }
+
+  async #round(owner: Subscriber, { loop, leaderId }: { loop: Loop; leaderId: number }): Promise<void> {
+    const { client } = owner
+    if (loop === 'tail') this.#updateIfOld(client)
+    if (leaderId < 0) throw new ProtocolError('LEADER_NOT_AVAILABLE')
+    const places = this.#placesOf(loop, leaderId)
+    if (places.length === 0 || this.#subscribers.size === 0) return this.changes.notifyAll()
+    this.#parts.onFetch()
+    // A broker responds as soon as it has read records that exist, but it may have to load them from an object store.
+    const waits = loop === 'tail' || places.some(({ partition, offset }) => offset < this.#tailOf(partition))
+    const how = { lane: this.#laneOf(loop, client), waitMs: waits ? FETCH_WAIT_MS : 0 }
+    const fetched = await fetchFrom(client, { topic: this.topic, leaderId, places, ...how })
+    const rows = new Map(fetched.map((row) => [row.partitionIndex, row]))
+    const budget = { length: RESPONSE_LENGTH_MAX }
+    let [hasChanged, failure] = [loop === 'tail', null as unknown]
+    for (const place of places) {
+      const row = rows.get(place.partition)
+      if (row === undefined || budget.length <= 0) continue
+      try {
+        hasChanged = (await this.#take(row, { owner, place, budget })) || hasChanged
+      } catch (error) {
+        failure ??= error
+      }
+    }
+    this.#parts.cache.evict()
+    // A reader above the last stable offset gets nothing. Waking it would make it request the same offset in a busy loop.
+    if (hasChanged || places.some(({ partition, offset }) => offset <= this.#tailOf(partition)))
+      this.changes.notifyAll()
+    if (failure !== null) throw failure
+  }
+
+  #tailOf(partition: number): number {
+    return this.#stateOf(partition).tail ?? -1
+  }
+
+  /** The order rotates, because the first partitions may fill the response. */
+  #placesOf(loop: Loop, leaderId: number): Place[] {
+    const places: Place[] = []
+    for (const [partition, { tail, requested, chunks }] of this.#partitions) {
+      if (this.topic.partitions[partition]!.leaderId !== leaderId) continue
+      const offset = loop === 'tail' ? tail : this.#nextRequested(requested, chunks)
+      if (offset !== null) places.push({ partition, offset })
+      if (loop === 'history' && requested.size > 0) this.#run(loop, leaderId)
+    }
+    const first = this.#turn++ % Math.max(1, places.length)
+    return [...places.slice(first), ...places.slice(0, first)]
+  }
+
+  #nextRequested(requested: Set<number>, chunks: PartitionChunks): number | null {
+    for (const offset of requested) {
+      requested.delete(offset)
+      if (this.#parts.cache.find(chunks, offset) === null) return offset
+    }
+    return null
+  }
+
+  /** Returns whether the cache has a new chunk. */
+  async #take(
+    row: FetchedPartition,
+    { owner, place, budget }: { owner: Subscriber; place: Place; budget: { length: number } },
+  ): Promise<boolean> {
+    const error = errorName(row.errorCode)
+    if (error !== 'NONE' && error !== 'OFFSET_OUT_OF_RANGE')
+      throw new ProtocolError(error, `Cannot read "${this.topic.name}-${place.partition}": ${error}`)
+    const chunk =
+      error === 'NONE'
+        ? await chunkOf(row, { ...place, topic: this.topic.name, jsonOf: owner.jsonOf, budget }).catch((cause) =>
+            this.#failWhere((one) => one.isAt(place), cause),
+          )
+        : await this.#deletedAt(owner.client, place)
+    if (chunk === undefined || this.#subscribers.size === 0) return false
+    const state = this.#stateOf(place.partition)
+    this.#parts.cache.add(state.chunks, chunk)
+    const hasRecords = chunk.until > chunk.from
+    // The tail loop continues after its own chunk, and so does a reader that catches up with it.
+    const reached =
+      state.tail === place.offset ? chunk.until : Math.max(row.lastStableOffset, hasRecords ? chunk.until : -1)
+    if (reached >= 0) state.tail = Math.max(state.tail ?? 0, reached)
+    return hasRecords
+  }
+
+  /** If the log was truncated instead, the cached records may no longer exist. So all readers end, and start-position.ts decides. */
+  async #deletedAt(client: Client, { partition, offset }: Place): Promise<Chunk | undefined> {
+    const queries = [{ topic: this.topic.name, partition, at: 'beginning' as const }]
+    const { offset: logStart } = (await listOffsets(client, queries, { timeoutMs: REQUEST_TIMEOUT_MS }))[0]!
+    if (offset < logStart) return { from: offset, until: logStart, records: [], isDeleted: true }
+    this.#failWhere(() => true, new HttpError(503, `Partition ${partition} ends before offset ${offset}: try again`))
+    return undefined
+  }
+
+  async #recover(owner: Subscriber, error: unknown): Promise<void> {
+    const { client } = owner
+    // The connection for the tail is closed when the feed changes to another client.
+    if (isRetriable(error) || !this.#subscribers.has(owner)) {
+      await client.ports.timers.sleep(BACKOFF_MS)
+      await this.#update(client, { refresh: true })
+    } else {
+      for (const one of this.#subscribers) one.doubtAuthorization()
+      this.#failWhere((one) => one.client === client, error)
+    }
+    this.changes.notifyAll()
+  }
+
+  #updateIfOld(client: Client): void {
+    const nowMs = client.ports.clock.monotonicMs()
+    this.#metadataMs ??= nowMs
+    if (nowMs - this.#metadataMs < METADATA_AGE_MS_MAX) return
+    this.#metadataMs = nowMs
+    void this.#update(client, { refresh: false })
+  }
+
+  /** Never rejects. If the brokers are unavailable, a later round tries again. */
+  async #update(client: Client, { refresh }: { readonly refresh: boolean }): Promise<void> {
+    const { name, topicId } = this.topic
+    try {
+      if (refresh) await client.metadata.refresh()
+      const topic = await currentTopic(client, name)
+      if (topic.topicId !== topicId)
+        this.#failWhere(() => true, new HttpError(503, `The topic "${name}" was recreated: try again`))
+      else if (topic.partitions.length >= this.topic.partitions.length) this.topic = topic
+    } catch (error) {
+      if (error instanceof ProtocolError && error.error === 'UNKNOWN_TOPIC_OR_PARTITION')
+        this.#failWhere(() => true, error)
+    }
+  }
+
+  #failWhere(isAffected: (subscriber: Subscriber) => boolean, error: unknown): undefined {
+    for (const one of this.#subscribers) if (isAffected(one)) one.fail(error)
+    this.changes.notifyAll()
+  }
+
+  #laneOf(loop: Loop, client: Client): Lane {
+    if (loop === 'history') return this.#parts.historyLanes.of(client, () => client.connections.newLane('reader'))
+    if (this.#tailLane?.client !== client) this.#closeTailLane()
+    this.#tailLane ??= { client, lane: client.connections.newLane('reader') }
+    return this.#tailLane.lane
+  }
+
+  #closeTailLane(): void {
+    this.#tailLane?.client.connections.closeLane(this.#tailLane.lane)
+    this.#tailLane = null
+  }
+}

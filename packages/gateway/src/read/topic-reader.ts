@@ -1,0 +1,144 @@
+/**
+ * One request's position in a topic. It takes records from the cache of its feed, and holds none itself. The feed fetches with the client of
+ * any of its readers, so each reader verifies with its own client that it may read the topic.
+ */
+import { firstIndex } from '@ottla/base'
+import type { Client, TopicMetadata } from '@ottla/client'
+import { type Cursor, cursorText } from './cursor.ts'
+import type { Place } from './fetches.ts'
+import type { Gap } from './start-position.ts'
+import type { Subscriber, TopicFeed } from './topic-feed.ts'
+
+/** Each reader checks its authorization at this interval. A fetch that is denied ends the readers earlier. */
+export const AUTHORIZATION_AGE_MS_MAX = 2_000
+
+/** Gets the JSON of a record, or a gap, when the reader has moved past it. Returns whether it wants more. */
+export type Take = (item: string | Gap) => boolean
+
+export interface ReaderOptions extends Pick<Subscriber, 'client' | 'jsonOf'> {
+  readonly topic: TopicMetadata
+  readonly offsets: Cursor['offsets']
+  /** The exclusive end of each partition. Null for a follower. */
+  readonly ends: Cursor['offsets'] | null
+  readonly readsNewPartitions: boolean
+  /** Rejects if the caller may not read the topic. */
+  readonly authorize: () => Promise<void>
+  /** Ends the reader. It must not have aborted yet. */
+  readonly signal: AbortSignal
+}
+
+export class TopicReader implements Subscriber {
+  readonly client: Client
+  readonly jsonOf: Subscriber['jsonOf']
+  readonly #feed: TopicFeed
+  readonly #options: ReaderOptions
+  readonly #offsets: (number | null)[]
+  #failure: { readonly error: unknown } | null = null
+  /** The caller was authorized just before the reader was created. */
+  #authorizedMs: number
+  /** The partition at which the next pass starts, so that a busy partition cannot starve the others. */
+  #turn = 0
+
+  constructor(feed: TopicFeed, options: ReaderOptions) {
+    const { client, signal } = options
+    this.client = client
+    this.jsonOf = options.jsonOf
+    this.#feed = feed
+    this.#options = options
+    this.#offsets = [...options.offsets]
+    this.#authorizedMs = client.ports.clock.monotonicMs()
+    feed.subscribe(this, options.topic)
+    signal.addEventListener('abort', () => this.fail(signal.reason), { once: true })
+  }
+
+  get cursor(): string {
+    return cursorText({ topicId: this.#feed.topic.topicId, offsets: this.#offsets })
+  }
+
+  get isFinished(): boolean {
+    return this.#options.ends !== null && this.#unread().length === 0
+  }
+
+  /**
+   * Passes on the cached records. If there are none, it first waits for one round of the feed, so it may pass on nothing. Rejects if the
+   * reader has failed.
+   */
+  async read(take: Take): Promise<void> {
+    await this.#check()
+    if (this.#drain(take) || this.isFinished) return
+    for (const place of this.#unread()) this.#feed.request(place)
+    await this.#feed.changes.wait({ signal: this.#options.signal })
+    await this.#check()
+    this.#drain(take)
+  }
+
+  isAt({ partition, offset }: Place): boolean {
+    return this.#offsets[partition] === offset && offset < this.#endOf(partition)
+  }
+
+  doubtAuthorization(): void {
+    this.#authorizedMs = Number.NEGATIVE_INFINITY
+  }
+
+  fail(error: unknown): void {
+    if (this.#failure !== null) return
+    this.#failure = { error }
+    this.#feed.unsubscribe(this)
+  }
+
+  async #check(): Promise<void> {
+    const nowMs = this.client.ports.clock.monotonicMs()
+    if (this.#failure === null && nowMs - this.#authorizedMs >= AUTHORIZATION_AGE_MS_MAX) {
+      await this.#options.authorize().catch((error) => this.fail(error))
+      this.#authorizedMs = nowMs
+    }
+    if (this.#failure !== null) throw this.#failure.error
+    while (this.#options.readsNewPartitions && this.#offsets.length < this.#feed.topic.partitions.length)
+      this.#offsets.push(0)
+  }
+
+  /** Returns whether the reader has moved. */
+  #drain(take: Take): boolean {
+    // The feed may have ended during the last await.
+    if (this.#failure !== null) throw this.#failure.error
+    let hasMoved = false
+    for (let left = this.#offsets.length; left > 0; left--) {
+      const partition = this.#turn++ % this.#offsets.length
+      const before = this.#offsets[partition]
+      const wantsMore = this.#drainPartition(partition, take)
+      hasMoved ||= this.#offsets[partition] !== before
+      if (!wantsMore) break
+    }
+    return hasMoved
+  }
+
+  /** Returns whether `take` wants more. */
+  #drainPartition(partition: number, take: Take): boolean {
+    const end = this.#endOf(partition)
+    for (let from = this.#offsets[partition] ?? end; from < end; from = this.#offsets[partition]!) {
+      const chunk = this.#feed.chunkAt({ partition, offset: from })
+      if (chunk === null) break
+      const { records } = chunk
+      for (let i = firstIndex((at) => records[at]!.offset >= from, { to: records.length }); i < records.length; i++) {
+        const { offset, json } = records[i]!
+        if (offset >= end) break
+        this.#offsets[partition] = offset + 1
+        if (!take(json)) return false
+      }
+      const to = Math.min(chunk.until, end)
+      this.#offsets[partition] = to
+      if (chunk.isDeleted === true && !take({ reason: 'deleted', partition, from, to })) return false
+    }
+    return true
+  }
+
+  #unread(): Place[] {
+    return this.#offsets.flatMap((offset, partition) =>
+      offset !== null && offset < this.#endOf(partition) ? [{ partition, offset }] : [],
+    )
+  }
+
+  #endOf(partition: number): number {
+    return this.#options.ends?.[partition] ?? Number.POSITIVE_INFINITY
+  }
+}

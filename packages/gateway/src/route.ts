@@ -1,0 +1,100 @@
+/** What a route declares, and what its handler gets. The router, the OpenAPI document and the reference all read the same declarations. */
+import { nearest } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { HttpError } from '@ottla/service'
+import type { CallerSchemas } from './caller-schemas.ts'
+
+export type JsonSchema = Readonly<Record<string, unknown>>
+
+/** The schema of a body, by media type. */
+export type Bodies = Readonly<Record<string, JsonSchema>>
+
+export interface Parameter {
+  readonly description: string
+  readonly schema: JsonSchema
+}
+
+export interface RouteDefinition {
+  readonly method: 'GET' | 'POST'
+  /** `{name}` is the name of a topic or a queue. */
+  readonly path: string
+  readonly operationId: string
+  readonly summary: string
+  readonly query: Readonly<Record<string, Parameter>>
+  readonly request?: Bodies
+  readonly response: Bodies
+  readonly responseHeaders?: Readonly<Record<string, Parameter>>
+}
+
+export interface Call {
+  /** The topic or the queue. */
+  readonly name: string
+  readonly query: Query
+  readonly request: Request
+  readonly client: Client
+  /** Null if the cluster has no authentication. */
+  readonly user: string | null
+  readonly schemas: CallerSchemas
+  /** Aborts when the caller has disconnected, or the response is complete. */
+  readonly signal: AbortSignal
+}
+
+export const JSON_TYPE = 'application/json'
+export const JSON_LINES = 'application/x-ndjson'
+
+/** The guard reads this parameter. */
+const TOKEN = 'access_token'
+
+export function invalid(message: string): HttpError {
+  return new HttpError(400, message)
+}
+
+export function jsonResponse(json: string, status = 200): Response {
+  return new Response(`${json}\n`, { status, headers: { 'content-type': JSON_TYPE } })
+}
+
+/** The query parameters of a request. Each method returns null for an absent parameter, and throws HttpError for an invalid one. */
+export class Query {
+  readonly #given: URLSearchParams
+  readonly #declared: RouteDefinition['query']
+
+  /** Throws HttpError for an unknown parameter, so that a misspelt one is not ignored. */
+  constructor(given: URLSearchParams, declared: RouteDefinition['query']) {
+    this.#given = given
+    this.#declared = declared
+    const known = Object.keys(declared)
+    const unknown = given.keys().find((name) => name !== TOKEN && !known.includes(name))
+    if (unknown === undefined) return
+    const meant = nearest(unknown, known)
+    const advice = meant === null ? `this route has ${known.join(', ') || 'none'}` : `did you mean "${meant}"?`
+    throw invalid(`Unknown query parameter ${JSON.stringify(unknown)}: ${advice}`)
+  }
+
+  all(name: string): string[] {
+    return this.#given.getAll(name)
+  }
+
+  text(name: string): string | null {
+    const [text = null, second] = this.all(name)
+    if (second !== undefined) throw invalid(`The query parameter ${name} may be given only once`)
+    const allowed = this.#declared[name]!.schema['enum'] as readonly string[] | undefined
+    if (text === null || allowed?.includes(text) !== false) return text
+    throw invalid(`Invalid ${name}=${text}: expected one of ${allowed.join(', ')}`)
+  }
+
+  /** The range is the one that the route declares. */
+  integer(name: string): number | null {
+    const text = this.text(name)
+    if (text === null) return null
+    const { minimum = 0, maximum = Number.MAX_SAFE_INTEGER } = this.#declared[name]!.schema as Record<string, number>
+    if (/^\d+$/.test(text) && Number(text) >= minimum && Number(text) <= maximum) return Number(text)
+    throw invalid(`Invalid ${name}=${text}: expected an integer from ${minimum} to ${maximum}`)
+  }
+
+  /** False if the parameter is absent. */
+  flag(name: string): boolean {
+    const text = this.text(name) ?? 'false'
+    if (text === 'true' || text === 'false') return text === 'true'
+    throw invalid(`Invalid ${name}=${text}: expected true or false`)
+  }
+}

@@ -1,0 +1,122 @@
+/** The routes of the gateway, without their handlers. `ref` names a schema of openapi.ts. */
+import { EVENT_STREAM } from '@ottla/service'
+import { JSON_LINES, JSON_TYPE, type JsonSchema, type RouteDefinition } from './route.ts'
+
+export const CURSOR_HEADER = 'ottla-cursor'
+/** The limit for the jobs of one response, and for the receipts of one request. */
+export const JOBS_MAX = 100
+
+export const ref = (name: string): JsonSchema => ({ $ref: `#/components/schemas/${name}` })
+
+const TEXT = { type: 'string' }
+const FLAG = { type: 'boolean' }
+const NATURAL = { type: 'integer', minimum: 0 }
+const DECODE = {
+  description:
+    'Returns keys and values that are JSON objects or arrays, or that have a schema, as JSON instead of text or base64.',
+  schema: FLAG,
+}
+
+export const WRITE_RECORDS: RouteDefinition = {
+  method: 'POST',
+  path: '/topics/{name}/records',
+  operationId: 'writeRecords',
+  summary: `Writes the body as the value of one record or, with the content type ${JSON_LINES}, one record for each line. Responds when all in-sync replicas have them.`,
+  query: {
+    key: { description: 'The key of a single record. Default: no key.', schema: TEXT },
+    header: {
+      description: 'A header for each record, as NAME=VALUE. May be repeated.',
+      schema: { type: 'array', items: TEXT },
+    },
+    partition: {
+      description: 'The partition of each record. Default: chosen by the key, as in the Java client.',
+      schema: NATURAL,
+    },
+    timestamp: {
+      description: 'The timestamp of a single record, in ms since the Unix epoch. Default: now.',
+      schema: NATURAL,
+    },
+    tombstone: { description: 'Writes a single record with a null value. The body must be empty.', schema: FLAG },
+    encode: {
+      description:
+        'The parts that are JSON, and that are encoded with the latest schema of the subject NAME-key or NAME-value.',
+      schema: { type: 'string', enum: ['value', 'key', 'both'] },
+    },
+  },
+  request: { '*/*': { type: 'string', contentMediaType: 'application/octet-stream' }, [JSON_LINES]: ref('NewRecord') },
+  response: { [JSON_TYPE]: { oneOf: [ref('Position'), ref('Positions')] } },
+}
+
+export const READ_RECORDS: RouteDefinition = {
+  method: 'GET',
+  path: '/topics/{name}/records',
+  operationId: 'readRecords',
+  summary: `Reads committed records as JSON lines, up to the current end. With the header Accept: ${EVENT_STREAM}, follows the topic as server-sent events.`,
+  query: {
+    from: {
+      description:
+        'The start: beginning, end, an offset, or an ISO 8601 time. Default: beginning for JSON lines, and end for events.',
+      schema: TEXT,
+    },
+    partition: { description: 'Reads only this partition. Default: all partitions.', schema: NATURAL },
+    cursor: {
+      description:
+        'Continues after an earlier response or event, and overrides `from`. The header Last-Event-ID overrides both.',
+      schema: TEXT,
+    },
+    limit: {
+      description: 'The maximum number of JSON lines. With a limit, the response also ends after 4 MiB.',
+      schema: { type: 'integer', minimum: 1 },
+    },
+    decode: DECODE,
+  },
+  response: { [JSON_LINES]: ref('Record'), [EVENT_STREAM]: TEXT },
+  responseHeaders: {
+    [CURSOR_HEADER]: {
+      description: 'For JSON lines: the position after the last record of the response.',
+      schema: TEXT,
+    },
+  },
+}
+
+export const TAKE_JOBS: RouteDefinition = {
+  method: 'POST',
+  path: '/queues/{name}/take',
+  operationId: 'takeJobs',
+  summary: 'Takes jobs from a queue, and locks them. Creates the queue if it does not exist.',
+  query: {
+    limit: {
+      description: 'The maximum number of jobs. Default: 1.',
+      schema: { type: 'integer', minimum: 1, maximum: JOBS_MAX },
+    },
+    waitMs: { description: 'How long to wait for the first job. Default: 0.', schema: { ...NATURAL, maximum: 60_000 } },
+    decode: DECODE,
+  },
+  response: { [JSON_TYPE]: ref('Jobs') },
+}
+
+const ACKNOWLEDGEMENTS = {
+  accept: 'Finishes jobs.',
+  release: 'Returns jobs to the queue for another attempt. After its last attempt, a job is dead.',
+  reject: 'Moves jobs to the dead-letter topic.',
+  renew: 'Restarts the lock timeout of jobs.',
+} as const
+
+export type Acknowledgement = keyof typeof ACKNOWLEDGEMENTS
+
+export const ACKNOWLEDGE_JOBS: ReadonlyMap<Acknowledgement, RouteDefinition> = new Map(
+  Object.entries(ACKNOWLEDGEMENTS).map(([type, summary]) => [
+    type as Acknowledgement,
+    {
+      method: 'POST',
+      path: `/queues/{name}/${type}`,
+      operationId: `${type}Jobs`,
+      summary,
+      query: {},
+      request: { [JSON_TYPE]: ref('Receipts') },
+      response: { [JSON_TYPE]: ref('Acknowledged') },
+    },
+  ]),
+)
+
+export const ROUTES: readonly RouteDefinition[] = [WRITE_RECORDS, READ_RECORDS, TAKE_JOBS, ...ACKNOWLEDGE_JOBS.values()]

@@ -1,0 +1,99 @@
+/** The gateway as a service: records and job queues over HTTP. README.md has the design. */
+import { httpRequest } from '@ottla/base/http'
+import type { Client } from '@ottla/client'
+import { fieldsIn, Masks } from '@ottla/insight/records'
+import { type Caller, HttpError, type Service, type ServiceContext, type ServiceSettings } from '@ottla/service'
+import { CallerSchemas, type RegistryAccess } from './caller-schemas.ts'
+import { openApiDocument } from './openapi.ts'
+import { PerClient } from './per-client.ts'
+import { JobRoutes } from './queue/job-routes.ts'
+import { ReadRoutes } from './read/read-routes.ts'
+import { type Call, invalid, Query, type RouteDefinition } from './route.ts'
+import { ACKNOWLEDGE_JOBS, READ_RECORDS, ROUTES, TAKE_JOBS, WRITE_RECORDS } from './routes.ts'
+import { WriteRoute } from './write/write-route.ts'
+
+type Handler = (call: Call) => Promise<Response>
+
+const NAME = /^[\w.-]{1,249}$/
+/** `callService` ignores the host. */
+const BUILT_IN_REGISTRY = 'http://listener/registry'
+
+export const service: Service = ({ routes, settings, metrics }) => {
+  const [writes, reads, jobs] = [new WriteRoute(metrics), new ReadRoutes(metrics), new JobRoutes()]
+  const handlers = new Map<RouteDefinition, Handler>([
+    [WRITE_RECORDS, (call) => writes.write(call)],
+    [READ_RECORDS, (call) => reads.read(call)],
+    [TAKE_JOBS, (call) => jobs.take(call)],
+  ])
+  for (const [type, route] of ACKNOWLEDGE_JOBS) handlers.set(route, (call) => jobs.acknowledge(call, type))
+  routes.get('/openapi.json', (c) => c.json(openApiDocument()))
+  addRoutes({ routes, settings }, handlers)
+}
+
+function addRoutes(
+  { routes, settings }: Pick<ServiceContext, 'routes' | 'settings'>,
+  handlers: ReadonlyMap<RouteDefinition, Handler>,
+): void {
+  const checkAccess = accessCheck(settings)
+  const schemasOf = callerSchemas(settings)
+  for (const [route, handle] of handlers) {
+    routes.on(route.method, patternOf(route.path), async ({ req, env }) => {
+      checkAccess(route, env)
+      const name = req.param('name')!
+      if (!NAME.test(name))
+        throw invalid(`Invalid name ${JSON.stringify(name)}: use up to 249 of a-z, A-Z, 0-9, ".", "_" and "-"`)
+      const query = new Query(new URL(req.url).searchParams, route.query)
+      const client = await env.client()
+      const { user, signal } = env
+      return await handle({ name, query, request: req.raw, client, user, signal, schemas: schemasOf(client, env) })
+    })
+  }
+  for (const [path, same] of Map.groupBy(ROUTES, ({ path }) => path)) {
+    const allow = same.map(({ method }) => method)
+    routes.all(patternOf(path), ({ req }) => {
+      throw new HttpError(405, `${req.path} supports only ${allow.join(' and ')}`, { allow })
+    })
+  }
+}
+
+function patternOf(path: string): string {
+  return path.replace('{name}', ':name')
+}
+
+/** An operator who has restricted the console does not expect a second, unrestricted API on the same port. */
+function accessCheck(settings: ServiceSettings): (route: RouteDefinition, caller: Caller) => void {
+  const isOwnReadOnly = settings.text('read.only') !== null
+  const isReadOnly = settings.boolean(isOwnReadOnly ? 'read.only' : 'console.read.only')
+  const isOpened = settings.text('token') !== null || settings.boolean('allow.anonymous')
+  // A proxy on this machine makes remote callers look local, and the console's token is the defense against that.
+  const lacksToken = settings.text('console.token') !== null && !isOpened
+  return ({ method }, { user }) => {
+    if (lacksToken && user === null)
+      throw new HttpError(403, 'The gateway is closed because console.token is set: set gateway.token to open it')
+    if (isReadOnly && method !== 'GET')
+      throw new HttpError(403, 'The gateway is read-only: set gateway.read.only=false to allow this request')
+  }
+}
+
+function callerSchemas(settings: ServiceSettings): (client: Client, caller: Caller) => CallerSchemas {
+  const masks = Masks.of({
+    hidden: fieldsIn(settings, 'console.masked.fields'),
+    shown: fieldsIn(settings, 'console.shown.fields'),
+  })
+  const external = externalRegistry(settings)
+  const known = new PerClient<CallerSchemas>()
+  return (client, { callService: request }) =>
+    known.of(client, () => new CallerSchemas(external ?? (request && { urls: [BUILT_IN_REGISTRY], request }), masks))
+}
+
+/** All callers use an external registry with the credentials of the settings. */
+function externalRegistry(settings: ServiceSettings): RegistryAccess | null {
+  const url = settings.text('schema.registry.url') ?? ''
+  if (url === '') return null
+  const [login, token] = [settings.text('schema.registry.user.info'), settings.text('schema.registry.token')]
+  const authorization = token === null ? login && `Basic ${Buffer.from(login).toString('base64')}` : `Bearer ${token}`
+  return {
+    urls: url.split(',').map((one) => one.trim()),
+    request: (sent) => httpRequest({ ...sent, headers: { ...sent.headers, ...(authorization && { authorization }) } }),
+  }
+}

@@ -1,0 +1,147 @@
+/** A broker in memory with gateways in the same thread. Requests skip the host and the HTTP server. */
+import assert from 'node:assert/strict'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { Broker } from '@ottla/broker'
+import { type Client, openClient } from '@ottla/client'
+import { createTopics, type NewTopic } from '@ottla/client/admin'
+import { type RuntimePorts, ServiceRuntime } from '@ottla/service/runtime'
+import { JSON_LINES } from '../route.ts'
+import { service } from '../service.ts'
+
+type Texts = Readonly<Record<string, string>>
+
+export interface Sent {
+  /** Default: POST with a body, otherwise GET. */
+  readonly method?: string
+  readonly body?: string | Uint8Array
+  readonly headers?: Texts
+  /** Each user's password is its name. */
+  readonly user?: string
+  readonly signal?: AbortSignal
+}
+
+export interface Reply {
+  readonly status: number
+  readonly headers: Texts
+  readonly text: string
+  /** Each line of the body, parsed. */
+  readonly lines: ReturnType<typeof JSON.parse>[]
+  readonly json: ReturnType<typeof JSON.parse>
+}
+
+export interface ServerEvent {
+  readonly type: string
+  readonly id: string | undefined
+  readonly data: ReturnType<typeof JSON.parse>
+}
+
+export interface FixtureOptions {
+  readonly settings?: Texts
+  /** Enables SASL and ACLs, with these users and the super user `admin`. */
+  readonly users?: readonly string[]
+  readonly call?: RuntimePorts['call']
+}
+
+export class Gateway implements AsyncDisposable {
+  readonly #runtime: ServiceRuntime
+  readonly #open = new Set<AbortController>()
+
+  constructor(runtime: ServiceRuntime) {
+    this.#runtime = runtime
+  }
+
+  async ask(url: string, sent: Sent = {}): Promise<Reply> {
+    const { answer, gone } = await this.#send(url, sent)
+    const { status, headers = {}, body } = answer
+    const parts = typeof body === 'string' || body instanceof Uint8Array ? [body] : await Array.fromAsync(body)
+    gone.abort()
+    const text = Buffer.concat(parts.map((part) => Buffer.from(part))).toString()
+    const lines = text.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line)]))
+    return { status, headers, text, lines, json: lines[0] }
+  }
+
+  postLines(url: string, lines: readonly object[], sent: Sent = {}): Promise<Reply> {
+    const body = lines.map((line) => JSON.stringify(line)).join('\n')
+    return this.ask(url, { ...sent, body, headers: { 'content-type': JSON_LINES } })
+  }
+
+  /** The stream is read only while `next` waits. */
+  async follow(url: string, sent: Sent = {}) {
+    const { answer, gone } = await this.#send(url, {
+      ...sent,
+      headers: { accept: 'text/event-stream', ...sent.headers },
+    })
+    assert.equal(answer.status, 200, String(answer.body))
+    const events = eventsOf(answer.body as AsyncIterable<Uint8Array>)
+    const next = async (): Promise<ServerEvent> => (await events.next()).value ?? assert.fail('The stream has ended')
+    const take = (count: number): Promise<ServerEvent[]> => Array.fromAsync({ length: count }, next)
+    return { next, take, close: () => gone.abort() }
+  }
+
+  metric(name: string): number {
+    return Number(new RegExp(`^ottla_gateway_${name} (\\d+)`, 'm').exec(this.#runtime.metrics())![1])
+  }
+
+  async #send(url: string, { method, body, headers, user, signal }: Sent) {
+    const gone = new AbortController()
+    this.#open.add(gone)
+    signal?.addEventListener('abort', () => gone.abort())
+    const request = {
+      method: method ?? (body === undefined ? 'GET' : 'POST'),
+      url,
+      headers: { ...headers, ...(user && { authorization: `Basic ${btoa(`${user}:${user}`)}` }) },
+      isLocal: true,
+      body: new Uint8Array(Buffer.from(body ?? '')),
+    }
+    return { answer: await this.#runtime.answer(request, gone.signal), gone }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const gone of this.#open) gone.abort()
+    await this.#runtime[Symbol.asyncDispose]()
+  }
+}
+
+export async function gatewayFixture({ settings = {}, users, call }: FixtureOptions = {}) {
+  await using stack = new AsyncDisposableStack()
+  const broker = stack.use(await Broker.start({ storage: 'memory', port: 0, settings: users ? securedBy(users) : {} }))
+  const { bootstrap } = broker
+  const later = stack.use(new AsyncDisposableStack())
+  const clientOf = async (user: string): Promise<Client> => {
+    const sasl = { mechanism: 'PLAIN', username: user, password: user } as const
+    return later.use(await openClient({ bootstrap, ...(users && { sasl }) }))
+  }
+  const openGateway = async (): Promise<Gateway> => {
+    const cluster = { bootstrap, mechanisms: users ? (['PLAIN'] as const) : [], tls: null, shortcuts: [] }
+    const config = { name: 'gateway', settings, access: { bodies: 'any' } as const, cluster, listeners: {} }
+    const ports = { logger: new MemoryLogger(), traffic: async () => null, ...(call && { call }) }
+    return later.use(new Gateway(await ServiceRuntime.open(service, config, ports)))
+  }
+  const [admin, gateway] = [await clientOf('admin'), await openGateway()]
+  const create = async (topic: NewTopic): Promise<void> =>
+    assert.equal((await createTopics(admin, [topic]))[0]!.error, null)
+  const opened = stack.move()
+  return { admin, gateway, create, clientOf, openGateway, [Symbol.asyncDispose]: () => opened.disposeAsync() }
+}
+
+function securedBy(users: readonly string[]): Texts {
+  const passwords = ['admin', ...users].map((user) => `user_${user}="${user}"`).join(' ')
+  return {
+    'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
+    'sasl.enabled.mechanisms': 'PLAIN',
+    'listener.name.plaintext.plain.sasl.jaas.config': `a.PlainLoginModule required ${passwords};`,
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'super.users': 'User:admin',
+  }
+}
+
+/** Each part of the gateway has whole events. */
+async function* eventsOf(body: AsyncIterable<Uint8Array>): AsyncGenerator<ServerEvent, undefined> {
+  for await (const part of body) {
+    for (const text of Buffer.from(part).toString().split('\n\n')) {
+      const field = (name: string): string | undefined => new RegExp(`(?:^|\n)${name}: ([^\n]*)`).exec(text)?.[1]
+      const data = field('data')
+      if (data !== undefined) yield { type: field('event') ?? 'message', id: field('id'), data: JSON.parse(data) }
+    }
+  }
+}

@@ -1,0 +1,2 @@
+/** What the generated reference needs. */
+export { ROUTES } from '../routes.ts'

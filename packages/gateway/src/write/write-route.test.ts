@@ -1,0 +1,150 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { JSON_LINES } from '../route.ts'
+import { gatewayFixture } from '../testing/gateway-fixture.ts'
+import { RECORDS_MAX } from './request-records.ts'
+
+const URL = '/topics/t/records'
+const LINES = { 'content-type': JSON_LINES }
+
+test('stores the body of a single record byte for byte, with the key and headers of the query', async () => {
+  await using fixture = await gatewayFixture()
+  const { gateway } = fixture
+  const written = await gateway.ask(`${URL}?key=k%26&header=a=1=2&header=a=&timestamp=5`, { body: Buffer.of(255, 0) })
+  assert.deepEqual([written.status, written.json], [200, { partition: 0, offset: 0 }])
+  await gateway.ask(`${URL}?key=k&tombstone=true`, { method: 'POST' })
+  await gateway.ask(URL, { method: 'POST' })
+  const [first, ...others] = (await gateway.ask(URL)).lines
+  const headers = [
+    { key: 'a', value: '1=2' },
+    { key: 'a', value: '' },
+  ]
+  assert.deepEqual(first, {
+    topic: 't',
+    partition: 0,
+    offset: 0,
+    timestamp: 5,
+    key: 'k&',
+    value: { base64: '/wA=' },
+    headers,
+  })
+  assert.deepEqual(
+    others.map(({ key, value }) => [key, value]),
+    [
+      ['k', null],
+      [null, ''],
+    ],
+  )
+})
+
+test('stores JSON in a line as it was written, and accepts the lines of a read', async () => {
+  await using fixture = await gatewayFixture()
+  const { gateway } = fixture
+  const value = '{"b": 9223372036854775807, "1": [1.0, "\\"value\\":},"], "value": 2}'
+  const body = `{"headers":{"value":"h"}, "Value" : ${value} ,"key":17}\n{"value":{"base64":"/w=="}}\n{"key":"k","value":null}`
+  const { json } = await gateway.ask(URL, { body, headers: LINES })
+  assert.deepEqual(
+    json.records,
+    [0, 1, 2].map((offset) => ({ partition: 0, offset })),
+  )
+  const read = await gateway.ask(URL)
+  assert.deepEqual(
+    read.lines.map(({ key, value }) => [key, value]),
+    [
+      ['17', value],
+      [null, { base64: '/w==' }],
+      ['k', null],
+    ],
+  )
+  await gateway.ask('/topics/u/records', { body: read.text, headers: LINES })
+  assert.equal((await gateway.ask('/topics/u/records')).text, read.text.replaceAll('"topic":"t"', '"topic":"u"'))
+  assert.ok((await gateway.ask(`${URL}?decode=true`)).text.includes(`"value":${value},`))
+})
+
+test('accepts lines in UTF-16, with a byte order mark, CRLF and empty lines', async () => {
+  await using fixture = await gatewayFixture()
+  const text = '\ufeff{"value":"ü"}\r\n\r\n{"value":"b"}\r\n'
+  for (const body of [Buffer.from(text), Buffer.from(text, 'utf16le')])
+    await fixture.gateway.ask(URL, { body, headers: LINES })
+  assert.deepEqual(
+    (await fixture.gateway.ask(URL)).lines.map(({ value }) => value),
+    ['ü', 'b', 'ü', 'b'],
+  )
+})
+
+test('writes nothing if any part of the request is invalid', async () => {
+  await using fixture = await gatewayFixture()
+  const { gateway, create } = fixture
+  await create({ name: 't', configs: { 'cleanup.policy': 'compact', 'max.message.bytes': '1000' } })
+  const good = '{"key":"k","value":"v"}\n'
+  const cases: [line: string | Buffer, status: number, message: RegExp][] = [
+    ['{"key":"k","value":', 400, /^Line 2: it is not a JSON object/],
+    ['{"name":"Ada"}', 400, /^Line 2: "name" is not one of .* into "value"/],
+    ['{"key":"k","value":{"base64":"%"}}', 400, /^Line 2: value is not base64/],
+    [Buffer.from('{"key":"k","value":"\xfc"}', 'latin1'), 400, /^Line 2: it is not UTF-8/],
+    ['{"key":"k","value":"v","partition":1}', 400, /^Line 2: "t" has no partition 1/],
+    ['{"key":"k","value":"v","timestamp":-2}', 400, /^Line 2: its timestamp is negative/],
+    ['{"key":"k","value":"v","transaction":"aborted"}', 400, /^Line 2: its transaction is aborted/],
+    ['{"value":"v"}', 400, /^Line 2: it needs a key/],
+    [`{"key":"k","value":"${'v'.repeat(1000)}"}`, 413, /^Line 2: it exceeds the max.message.bytes/],
+    [good.repeat(RECORDS_MAX), 413, /too many records/],
+  ]
+  for (const [line, status, message] of cases) {
+    const reply = await gateway.ask(URL, {
+      body: Buffer.concat([Buffer.from(good), Buffer.from(line)]),
+      headers: LINES,
+    })
+    assert.match(reply.json.message, message)
+    assert.equal(reply.status, status)
+  }
+  assert.match((await gateway.ask(`${URL}?kye=k`, { body: 'v' })).json.message, /Unknown query parameter "kye"/)
+  assert.equal((await gateway.ask(`${URL}?key=k&tombstone=true`, { body: 'v' })).status, 400)
+  assert.equal((await gateway.ask(`${URL}?key=k`, { body: 'v', headers: { 'content-encoding': 'gzip' } })).status, 415)
+  const large = await gateway.ask(`${URL}?key=k`, { body: 'v'.repeat(2000) })
+  assert.deepEqual([large.status, large.json.outcome], [413, 'rejected'])
+  assert.equal((await gateway.ask(URL)).text, '')
+})
+
+test('reports the outcome of each record if the broker rejects some', async () => {
+  await using fixture = await gatewayFixture()
+  await fixture.create({ name: 't', partitions: 2, configs: { 'message.timestamp.before.max.ms': '3600000' } })
+  const lines = [
+    { value: 'new', partition: 0 },
+    { value: 'old', partition: 1, timestamp: 1 },
+  ]
+  const { status, json } = await fixture.gateway.postLines(URL, lines)
+  assert.equal(status, 400)
+  assert.match(json.message, /^1 of 2 records were not acknowledged/)
+  assert.deepEqual(json.records[0], { partition: 0, offset: 0 })
+  assert.deepEqual([json.records[1].outcome, json.records[1].code], ['rejected', 'INVALID_TIMESTAMP'])
+})
+
+const SCHEMAS = {
+  AVRO: '{"type":"record","name":"R","fields":[{"name":"id","type":"long"}]}',
+  PROTOBUF: 'syntax = "proto3"; message R { int64 id = 1; }',
+  JSON: '{"type":"object","properties":{"id":{"type":"integer"}}}',
+}
+
+for (const [schemaType, schema] of Object.entries(SCHEMAS)) {
+  test(`encodes and decodes with the topic's ${schemaType} schema, without losing digits`, async () => {
+    await using fixture = await gatewayFixture({
+      call: async ({ url }) =>
+        ['/registry/subjects/t-value/versions/latest', '/registry/schemas/ids/7'].includes(url)
+          ? { status: 200, body: JSON.stringify({ id: 7, schemaType, schema }) }
+          : { status: 404, body: '{"error_code":40401,"message":"Subject not found"}' },
+    })
+    const { gateway } = fixture
+    const value = '{"id":9223372036854775807}'
+    const written = await gateway.ask(`${URL}?encode=value`, { body: value })
+    assert.equal(written.status, 200, written.text)
+    const lines = [{ value: { id: 1 } }, { value: null }, { value: { id: true } }]
+    assert.match(
+      (await gateway.postLines(`${URL}?encode=value`, lines)).json.message,
+      /^Line 3: cannot encode the value/,
+    )
+    assert.equal((await gateway.ask(`${URL}?encode=both&key=1`, { body: value })).status, 404)
+    const { text, lines: read } = await gateway.ask(`${URL}?decode=true`)
+    assert.equal(read.length, 1)
+    assert.match(text, /"value":\{"id":"?9223372036854775807"?\}/)
+  })
+}

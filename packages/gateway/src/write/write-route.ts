@@ -1,0 +1,165 @@
+/**
+ * POST of records: validates all of them, sends them with the caller's idempotent producer, and reports the outcome of each. A request is
+ * not a transaction, so a failure after the validation can leave some of its records stored.
+ */
+import type { Counter } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { describeConfigs } from '@ottla/client/admin'
+import { DeliveryTimeoutError, OverloadError, RecordTooLargeError } from '@ottla/client/errors'
+import { Producer, sizeOf } from '@ottla/client/producer'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import { HttpError, httpErrorOf, type ServiceContext } from '@ottla/service'
+import { PerClient } from '../per-client.ts'
+import { RecentResults } from '../recent-results.ts'
+import { type Call, jsonResponse } from '../route.ts'
+import { hasJsonLines, RECORDS_MAX, type RequestRecord, recordError, recordsOf } from './request-records.ts'
+
+/** The topic's limit decides whether a record is too large. This one is above the host's limit for a body. */
+const RECORD_BYTES_MAX = 32 * 1024 * 1024
+/** Shorter than the timeouts of common proxies, so that the caller learns the outcome of each record. */
+const DELIVERY_TIMEOUT_MS = 25_000
+const NEW_TOPIC_TIMEOUT_MS = 3_000
+const RULES_AGE_MS_MAX = 5_000
+
+/** A broker returns these errors before it appends the batch. */
+const REJECTIONS: readonly ErrorName[] = [
+  'TOPIC_AUTHORIZATION_FAILED',
+  'CLUSTER_AUTHORIZATION_FAILED',
+  'MESSAGE_TOO_LARGE',
+  'RECORD_LIST_TOO_LARGE',
+  'INVALID_RECORD',
+  'INVALID_TIMESTAMP',
+  'INVALID_TOPIC_EXCEPTION',
+  'POLICY_VIOLATION',
+]
+
+/** What a topic requires of its records. */
+interface TopicRules {
+  readonly bytesMax: number
+  readonly needsKeys: boolean
+}
+
+interface Writer {
+  readonly producer: Producer
+  readonly rules: RecentResults<TopicRules | null>
+}
+
+interface Failure {
+  readonly status: number
+  readonly message: string
+  readonly code?: string
+  readonly outcome: 'rejected' | 'unknown'
+}
+
+type Outcome = { readonly partition: number; readonly offset: number } | Failure
+
+export class WriteRoute {
+  readonly #writers = new PerClient<Writer>()
+  readonly #written: Counter
+
+  constructor(metrics: ServiceContext['metrics']) {
+    this.#written = metrics.counter('records_written_total', 'Records that were written through the gateway.')
+  }
+
+  async write(call: Call): Promise<Response> {
+    const { client, name, request } = call
+    const records = await recordsOf(call)
+    const writer = this.#writers.of(client, () => newWriter(client))
+    if (records.length > 0) await validate(records, { call, writer })
+    if (!writer.producer.hasCapacity)
+      throw new HttpError(
+        503,
+        'Too many records of this caller are waiting for the brokers. Nothing was written: try again',
+      )
+    const retriesBefore = retryCount(client)
+    const outcomes = await Promise.all(
+      records.map(({ record }) =>
+        writer.producer.send(name, record).then(
+          ({ partition, offset }): Outcome => ({ partition, offset }),
+          (error: unknown) => failureOf(error, { wasRetried: retryCount(client) > retriesBefore }),
+        ),
+      ),
+    )
+    const failures = outcomes.filter((outcome) => 'outcome' in outcome)
+    this.#written.add(outcomes.length - failures.length)
+    const failure = failures.find(({ outcome }) => outcome === 'unknown') ?? failures[0]
+    const body = hasJsonLines(request) ? reportOf(outcomes, { failure, failedCount: failures.length }) : outcomes[0]
+    return jsonResponse(JSON.stringify(body, failure && withoutStatus), failure?.status)
+  }
+}
+
+/** The producer ends when the client is closed. */
+function newWriter(client: Client): Writer {
+  const options = {
+    recordBytesMax: RECORD_BYTES_MAX,
+    deliveryTimeoutMs: DELIVERY_TIMEOUT_MS,
+    waitingSendsMax: 2 * RECORDS_MAX,
+  }
+  return { producer: new Producer(client, options), rules: new RecentResults(client.ports.clock, RULES_AGE_MS_MAX) }
+}
+
+/** Finds the records that a broker would reject, before any record is sent. */
+async function validate(
+  records: readonly RequestRecord[],
+  { call, writer }: { call: Call; writer: Writer },
+): Promise<void> {
+  const { client, name, signal } = call
+  const find = () => client.metadata.find(name, { timeoutMs: NEW_TOPIC_TIMEOUT_MS, autoCreate: true, signal })
+  let count = (await find()).partitions.length
+  if (records.some(({ record }) => (record.partition ?? 0) >= count)) {
+    // The partition may be newer than the cached metadata.
+    await client.metadata.refresh({ signal })
+    count = (await find()).partitions.length
+  }
+  // The broker's verdict on a single record cannot cause a partial write.
+  const rules = records.length === 1 ? null : await writer.rules.get(name, () => rulesOf(client, name))
+  for (const one of records) {
+    const { partition = 0, key = null, timestampMs = 0 } = one.record
+    if (partition >= count)
+      throw recordError(one, `"${name}" has no partition ${partition}; it has ${count}, numbered from 0`)
+    if (timestampMs < -1) throw recordError(one, 'its timestamp is negative')
+    if (rules?.needsKeys === true && key === null)
+      throw recordError(one, `it needs a key, because "${name}" is compacted`)
+    if (rules !== null && sizeOf(one.record) > rules.bytesMax)
+      throw recordError(one, `it exceeds the max.message.bytes of "${name}", which is ${rules.bytesMax}`, 413)
+  }
+}
+
+/** Null if the broker does not report the settings. Writing does not require the ACL DescribeConfigs. */
+async function rulesOf(client: Client, name: string): Promise<TopicRules | null> {
+  const { error, entries } = (await describeConfigs(client, [{ type: 'topic', name }]))[0]!
+  if (error !== null) return null
+  const setting = (wanted: string): string => entries.find((entry) => entry.name === wanted)?.value ?? ''
+  return {
+    bytesMax: Number(setting('max.message.bytes')) || RECORD_BYTES_MAX,
+    needsKeys: setting('cleanup.policy').includes('compact'),
+  }
+}
+
+function retryCount(client: Client): number {
+  return client.metrics().eventCounts['send-retried']
+}
+
+/** After a retry, even a rejection proves nothing: an earlier attempt may have stored the record, and lost its response. */
+function failureOf(error: unknown, { wasRetried }: { readonly wasRetried: boolean }): Failure {
+  const { status, message, code } = httpErrorOf(error)
+  const isUnsent = [RangeError, OverloadError, RecordTooLargeError].some((kind) => error instanceof kind)
+  const isRejected = error instanceof ProtocolError && REJECTIONS.includes(error.error) && !wasRetried
+  if (isUnsent || isRejected) return { status, message, ...(code !== null && { code }), outcome: 'rejected' }
+  // A status below 500 would suggest that nothing was written.
+  const ownStatus = error instanceof DeliveryTimeoutError ? status : 503
+  return { status: ownStatus, message, ...(code !== null && { code }), outcome: 'unknown' }
+}
+
+function reportOf(
+  records: readonly Outcome[],
+  { failure, failedCount }: { failure: Failure | undefined; failedCount: number },
+): object {
+  if (failure === undefined) return { records }
+  const message = `${failedCount} of ${records.length} records were not acknowledged: ${failure.message}`
+  return { message, code: failure.code, records }
+}
+
+function withoutStatus(name: string, value: unknown): unknown {
+  return name === 'status' ? undefined : value
+}

@@ -1,0 +1,205 @@
+/**
+ * Records as JSON lines, the form that `ottla produce --json`, `ottla consume --json` and the HTTP gateway share. Errors have the number of
+ * the line.
+ */
+import { isUtf8 } from 'node:buffer'
+import { parseIsoTime } from '@ottla/base/time'
+import type { ProducerRecord } from '@ottla/client/producer'
+
+/** A line of the input is malformed. */
+export class InputError extends Error {
+  constructor(lineNumber: number, reason: string) {
+    super(`Line ${lineNumber}: ${reason}`)
+    this.name = 'InputError'
+  }
+}
+
+/** JSON needs text, so bytes that are not UTF-8 are written in base64. */
+export function jsonBytes(bytes: Buffer | null): string | null | { base64: string } {
+  if (bytes === null) return null
+  return isUtf8(bytes) ? bytes.toString('utf8') : { base64: bytes.toString('base64') }
+}
+
+/** The fields that `consume --json` writes. `topic` and `offset` only indicate where a record came from. */
+const RECORD_FIELDS = ['key', 'value', 'headers', 'partition', 'timestamp', 'topic', 'offset', 'transaction']
+const TRANSACTION_STATES = ['aborted', 'open'] as const
+const HEADER_FIELDS = ['key', 'value']
+
+/** A record whose transaction is not committed. */
+export interface LeftOut {
+  readonly transaction: (typeof TRANSACTION_STATES)[number]
+  /** Topic, partition and offset, if the line has them. */
+  readonly place: readonly [topic: unknown, partition: unknown, offset: unknown]
+}
+
+export interface JsonOptions {
+  /** Added to each record. */
+  readonly headers: readonly { readonly key: string; readonly value: string }[]
+  /** Overrides the partition of each line. */
+  readonly partition: number | null
+  /**
+   * Whether this key or value is JSON that is stored as it was written, digit for digit. By default, only a string, null and
+   * `{"base64": "…"}` are accepted.
+   */
+  readonly isJson?: (part: 'key' | 'value', parsed: unknown) => boolean
+  /** Called for each line that is skipped because its transaction is not committed. */
+  readonly onLeftOut: (record: LeftOut) => void
+}
+
+/** Reads `{"key": …, "value": …, "headers": …, "partition": 1, "timestamp": …}`, as `consume --json` writes it. */
+export function jsonLines(options: JsonOptions): (line: Buffer, lineNumber: number) => ProducerRecord | null {
+  const { isJson } = options
+  const advice = isJson === undefined ? 'to store other JSON, omit --json' : 'put other JSON into "value"'
+  return (line, lineNumber) => {
+    if (isBlank(line)) return null
+    const fields = knownFields(parseObject(line, lineNumber), { known: RECORD_FIELDS, advice, lineNumber })
+    const transaction = transactionOf(fields['transaction'], lineNumber)
+    if (transaction !== null) {
+      options.onLeftOut({ transaction, place: [fields['topic'], fields['partition'], fields['offset']] })
+      return null
+    }
+    if (fields['value'] === undefined)
+      throw new InputError(lineNumber, 'it has no "value"; for a tombstone, use "value": null')
+    const partition = partitionOf(options.partition ?? fields['partition'], lineNumber)
+    const timestampMs = timestampOf(fields['timestamp'], lineNumber)
+    const headers = [...options.headers, ...headersOf(fields['headers'], lineNumber)]
+    const partOf = (part: 'key' | 'value'): string | Buffer | null =>
+      fields[part] != null && isJson?.(part, fields[part])
+        ? memberText(line.toString(), part)
+        : bytesOf(fields[part], part, lineNumber)
+    return {
+      key: partOf('key'),
+      value: partOf('value'),
+      ...(headers.length === 0 ? {} : { headers }),
+      ...(partition === null ? {} : { partition }),
+      ...(timestampMs === null ? {} : { timestampMs }),
+    }
+  }
+}
+
+type JsonObject = Readonly<Record<string, unknown>>
+
+function isBlank(line: Buffer): boolean {
+  return line.length === 0 || (line[0]! <= 32 && line.every((byte) => byte <= 32))
+}
+
+function parseObject(line: Buffer, lineNumber: number): JsonObject {
+  if (!isUtf8(line))
+    throw new InputError(lineNumber, 'it is not UTF-8; specify its encoding, for example --encoding windows-1252')
+  let parsed: unknown
+  try {
+    parsed = JSON.parse(line.toString('utf8'))
+  } catch (error) {
+    const cause = error instanceof Error ? error.message : error
+    throw new InputError(lineNumber, `it is not a JSON object (${cause}); each line must contain a whole object`)
+  }
+  if (!isObject(parsed))
+    throw new InputError(lineNumber, 'it is not a JSON object; each line must contain a whole object')
+  return parsed
+}
+
+/** Field names are case-insensitive, because C# and Go applications write `Key` and `Value`. */
+function knownFields(
+  parsed: JsonObject,
+  { known, advice, lineNumber }: { known: readonly string[]; advice: string; lineNumber: number },
+): JsonObject {
+  const names = Object.keys(parsed)
+  if (names.every((name) => known.includes(name))) return parsed
+  const fields: Record<string, unknown> = {}
+  for (const name of names) {
+    const field = name.toLowerCase()
+    if (!known.includes(field)) {
+      const given = JSON.stringify(name)
+      throw new InputError(lineNumber, `${given} is not one of ${known.join(', ')}; ${advice}`)
+    }
+    if (field in fields) throw new InputError(lineNumber, `it has "${field}" twice`)
+    fields[field] = parsed[name]
+  }
+  return fields
+}
+
+/** Returns the text of a member of a valid JSON object. Like JSON.parse, it takes the last member of that name. */
+function memberText(json: string, name: string): string {
+  let [depth, start, found] = [0, -1, '']
+  let isName = true
+  for (let at = 0; at < json.length; at++) {
+    const sign = json[at]
+    if (sign === '"') {
+      const quote = at
+      for (at++; json[at] !== '"'; at++) if (json[at] === '\\') at++
+      if (isName && (JSON.parse(json.slice(quote, at + 1)) as string).toLowerCase() === name)
+        start = json.indexOf(':', at) + 1
+      isName = false
+    } else if (sign === '{' || sign === '[') depth++
+    else if (sign === '}' || sign === ']') depth--
+    if (depth === 0 || (depth === 1 && sign === ',')) {
+      if (start >= 0) found = json.slice(start, at).trim()
+      ;[start, isName] = [-1, true]
+    }
+  }
+  return found
+}
+
+/** Whether the parsed key or value is `{"base64": "…"}`. */
+export function isBase64(value: unknown): value is { readonly base64: string } {
+  return isObject(value) && typeof value['base64'] === 'string' && Object.keys(value).length === 1
+}
+
+const BASE64 = /^[\w+/-]*={0,2}$/
+
+function bytesOf(value: unknown, what: string, lineNumber: number): string | Buffer | null {
+  if (value === undefined || value === null) return null
+  if (typeof value === 'string') {
+    if (value.isWellFormed()) return value
+    throw new InputError(lineNumber, `${what} contains an unpaired surrogate (\\ud800 to \\udfff)`)
+  }
+  if (isBase64(value)) {
+    if (BASE64.test(value.base64)) return Buffer.from(value.base64, 'base64')
+    throw new InputError(lineNumber, `${what} is not base64`)
+  }
+  throw new InputError(lineNumber, `${what} is not a string, null or {"base64": "…"}; put other JSON into a string`)
+}
+
+/** Accepts a list of {key, value}, which keeps order and duplicates, or an object, which is shorter to write. */
+function headersOf(value: unknown, lineNumber: number): { key: string; value: string | Buffer | null }[] {
+  if (value === undefined || value === null) return []
+  const pairs = Array.isArray(value)
+    ? value.map((item) => pairOf(item, lineNumber))
+    : isObject(value)
+      ? Object.entries(value)
+      : null
+  if (pairs === null) throw new InputError(lineNumber, 'headers are not an object or a list of {"key", "value"}')
+  return pairs.map(([key, bytes]) => ({ key, value: bytesOf(bytes, `header ${key}`, lineNumber) }))
+}
+
+function pairOf(item: unknown, lineNumber: number): [string, unknown] {
+  const { key, value } = isObject(item)
+    ? knownFields(item, { known: HEADER_FIELDS, advice: 'a header has no other fields', lineNumber })
+    : {}
+  if (typeof key === 'string') return [key, value]
+  throw new InputError(lineNumber, 'a header is not {"key": "…", "value": …}')
+}
+
+function partitionOf(value: unknown, lineNumber: number): number | null {
+  if (value === undefined || value === null) return null
+  if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value
+  throw new InputError(lineNumber, 'partition is not a whole number of at least 0')
+}
+
+function transactionOf(value: unknown, lineNumber: number): LeftOut['transaction'] | null {
+  if (value === undefined || value === null) return null
+  const state = TRANSACTION_STATES.find((one) => one === value)
+  if (state !== undefined) return state
+  throw new InputError(lineNumber, `transaction is not one of ${TRANSACTION_STATES.join(', ')}`)
+}
+
+function timestampOf(value: unknown, lineNumber: number): number | null {
+  if (value === undefined || value === null) return null
+  const timeMs = typeof value === 'string' ? parseIsoTime(value) : value
+  if (typeof timeMs === 'number' && Number.isSafeInteger(timeMs)) return timeMs
+  throw new InputError(lineNumber, 'timestamp is not a whole number of milliseconds or an ISO time')
+}
+
+function isObject(value: unknown): value is JsonObject {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}

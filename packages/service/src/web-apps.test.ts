@@ -1,0 +1,49 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { errorAnswer } from './answers.ts'
+import { guard, isTokenGiven, rulesAt } from './guard.ts'
+import { HttpError } from './http-error.ts'
+import { answerWebApp, originsIn } from './web-apps.ts'
+
+const SHOP = 'https://shop.example.com'
+
+function answerTo(method: string, headers: Record<string, string>, status: number) {
+  const respond = async () =>
+    status === 500 ? Promise.reject(new Error('planted')) : errorAnswer(new HttpError(status, 'No'))
+  return answerWebApp({ method, headers }, { origins: [SHOP], respond })
+}
+
+test('an EventSource gets a temporary error as a stream that ends, and a permanent one as a status', async () => {
+  const headers = { accept: 'text/event-stream', origin: SHOP }
+  for (const status of [429, 500, 502, 503, 504]) {
+    const answer = await answerTo('GET', headers, status)
+    assert.deepEqual([answer.status, answer.headers!['access-control-allow-origin']], [200, SHOP])
+    assert.match(answer.body as string, /^retry: 1000\nevent: failure\ndata: \{"message":".*"\}\n\n$/)
+  }
+  assert.equal((await answerTo('GET', headers, 403)).status, 403)
+  assert.equal((await answerTo('POST', headers, 503)).status, 503)
+  assert.equal((await answerTo('GET', {}, 503)).status, 503)
+})
+
+test('only an allowed origin passes a preflight request', async () => {
+  assert.equal((await answerTo('OPTIONS', { origin: SHOP }, 401)).status, 204)
+  const { status, headers } = await answerTo('OPTIONS', { origin: `${SHOP}.evil.example` }, 403)
+  assert.deepEqual([status, headers!['access-control-allow-origin']], [403, undefined])
+  assert.deepEqual(originsIn(` ${SHOP}/, *, null, file:///a`), [SHOP])
+})
+
+test('the settings open a service to other origins and machines, and its token may be in the URL', () => {
+  const cluster = { bootstrap: '', mechanisms: [], tls: null, shortcuts: [] }
+  const rulesOf = (settings: Record<string, string>, isForWebApps = true) =>
+    rulesAt({ name: 'sample', settings, access: { isForWebApps }, cluster }, undefined)
+  const headers = { host: 'kafka1:9092', origin: SHOP, 'sec-fetch-site': 'cross-site' }
+  const request = { method: 'POST', url: '/?access_token=secret', headers, isLocal: false, body: new Uint8Array() }
+  const origins = { 'allowed.origins': SHOP }
+  assert.throws(() => guard(request, rulesOf({ 'allow.anonymous': 'true' })), /sample\.allowed\.origins/)
+  assert.throws(() => guard(request, rulesOf(origins)), /remote access/)
+  assert.equal(guard(request, rulesOf({ ...origins, 'allow.anonymous': 'true' })), null)
+  assert.equal(guard(request, rulesOf({ ...origins, token: 'secret' })), null)
+  assert.throws(() => guard(request, rulesOf({ ...origins, token: 'other' })), { status: 401 })
+  assert.throws(() => guard(request, rulesOf({ ...origins, token: 'secret' }, false)), { status: 401 })
+  assert.ok(isTokenGiven(request, rulesOf({ token: 'other' })))
+})

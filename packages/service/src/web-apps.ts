@@ -1,0 +1,66 @@
+/**
+ * Adapts the responses of a service to web applications, if its policy has `isForWebApps`: CORS for the origins that the operator has
+ * allowed, and errors in a form after which an EventSource reconnects. The host applies it to every response, including its own errors.
+ */
+import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
+import { errorAnswer, withHeaders } from './answers.ts'
+import { HttpError } from './http-error.ts'
+
+export const EVENT_STREAM = 'text/event-stream'
+/** Sets the delay after which an EventSource reconnects, in ms. */
+export const RETRY_FIELD = 'retry: 1000\n'
+
+const PREFLIGHT = {
+  'access-control-allow-methods': 'GET, POST',
+  'access-control-allow-headers': 'authorization, content-type, last-event-id',
+  'access-control-max-age': '600',
+}
+
+/** Parses the setting `allowed.origins`. */
+export function originsIn(setting: string | undefined): string[] {
+  return (setting ?? '').split(',').flatMap((one) => {
+    const origin = URL.parse(one.trim())?.origin ?? 'null'
+    // Any site can send the origin `null`.
+    return origin === 'null' ? [] : [origin]
+  })
+}
+
+export function wantsEvents(accept: string | undefined): boolean {
+  return accept?.toLowerCase().includes(EVENT_STREAM) === true
+}
+
+/** The last event of a stream. `json` is the body of an error response. */
+export function failureEvent(json: string): string {
+  return `event: failure\ndata: ${json.trim()}\n\n`
+}
+
+/** Never rejects. `respond` is not called for a preflight request, which has no credentials. */
+export async function answerWebApp(
+  { method, headers }: Pick<HttpRequest, 'method' | 'headers'>,
+  { origins, respond }: { readonly origins: readonly string[]; readonly respond: () => Promise<HttpAnswer> },
+): Promise<HttpAnswer> {
+  const { origin = '', accept } = headers
+  const cors = origins.includes(origin) ? corsHeaders(origin) : null
+  if (cors !== null && method === 'OPTIONS')
+    return withHeaders({ status: 204, contentType: 'text/plain', headers: { ...cors, ...PREFLIGHT }, body: '' })
+  const given = await respond().catch(() => errorAnswer(new HttpError(500, 'Internal server error')))
+  const answer = method === 'GET' && wantsEvents(accept) ? reconnecting(given) : given
+  return cors === null ? answer : { ...answer, headers: { ...answer.headers, ...cors } }
+}
+
+function corsHeaders(origin: string): Record<string, string> {
+  return {
+    'access-control-allow-origin': origin,
+    'access-control-allow-credentials': 'true',
+    'access-control-expose-headers': 'ottla-cursor, retry-after',
+    vary: 'origin',
+  }
+}
+
+/** An EventSource stops permanently after any status except 200, but reconnects when a stream ends. */
+function reconnecting(answer: HttpAnswer): HttpAnswer {
+  const { status, body } = answer
+  if (status !== 429 && status < 500) return answer
+  const json = body instanceof Uint8Array ? Buffer.from(body).toString() : String(body)
+  return withHeaders({ status: 200, contentType: EVENT_STREAM, body: RETRY_FIELD + failureEvent(json) })
+}

@@ -1,0 +1,126 @@
+/**
+ * Measures the HTTP gateway of one broker process: single and batched POSTs beside the native client, and 1,000 followers. The load comes
+ * from this process, so nothing else may run. Linux only, because it reads the broker's CPU time and memory from /proc.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { Agent, type IncomingMessage, request } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { openClient } from '@ottla/client'
+import { Producer } from '@ottla/client/producer'
+import { BrokerProcess } from '../support/broker-process.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+
+const SECONDS = Number(process.argv[2] ?? 10)
+const VALUE = 'v'.repeat(100)
+const BATCH = 500
+const FOLLOWERS = 1_000
+const FOLLOWED_PER_SECOND = 50
+const CLOCK_TICKS_PER_SECOND = 100
+
+using directory = new TempDirectory('gateway-load')
+await using broker = await BrokerProcess.start({ dataDir: directory.path })
+await using client = await openClient({ bootstrap: broker.bootstrap })
+await using producer = new Producer(client)
+const agent = new Agent({ keepAlive: true })
+
+async function send(
+  topic: string,
+  { headers, body }: { headers: Record<string, string>; body?: string },
+): Promise<IncomingMessage> {
+  const method = body === undefined ? 'GET' : 'POST'
+  const sent = request(`http://${broker.bootstrap}/topics/${topic}/records`, { agent, method, headers }).end(body)
+  const [response] = (await once(sent, 'response')) as [IncomingMessage]
+  assert.equal(response.statusCode, 200)
+  return response
+}
+
+async function post(body: string, type: string): Promise<void> {
+  await once((await send('load', { headers: { 'content-type': type }, body })).resume(), 'end')
+}
+
+function usage(): { cpuSeconds: number; residentMiB: number } {
+  const [user, system] = readFileSync(`/proc/${broker.pid}/stat`, 'utf8').split(') ')[1]!.split(' ').slice(11, 13)
+  const residentKiB = /VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${broker.pid}/status`, 'utf8'))![1]
+  return {
+    cpuSeconds: (Number(user) + Number(system)) / CLOCK_TICKS_PER_SECOND,
+    residentMiB: Math.round(Number(residentKiB) / 1024),
+  }
+}
+
+function p99Of(latenciesMs: readonly number[]): string {
+  return `p99 ${Float64Array.from(latenciesMs).sort()[Math.floor(latenciesMs.length * 0.99)]!.toFixed(1)} ms`
+}
+
+async function measureWrites(
+  name: string,
+  { records, callers, write }: { records: number; callers: number; write: () => Promise<unknown> },
+): Promise<void> {
+  const run = async (seconds: number): Promise<number[]> => {
+    const [latenciesMs, endMs] = [[] as number[], performance.now() + 1000 * seconds]
+    const loop = async (): Promise<void> => {
+      for (let startMs = performance.now(); startMs < endMs; startMs = performance.now()) {
+        await write()
+        latenciesMs.push(performance.now() - startMs)
+      }
+    }
+    await Promise.all(Array.from({ length: callers }, loop))
+    return latenciesMs
+  }
+  await run(SECONDS / 2)
+  const latenciesMs = await run(SECONDS)
+  console.log(
+    `${name}, ${callers} callers: ${Math.round((latenciesMs.length * records) / SECONDS)} records/s, ${p99Of(latenciesMs)}`,
+  )
+}
+
+async function measureFollowers(): Promise<void> {
+  await producer.send('followed', { value: VALUE })
+  const before = usage()
+  const latenciesMs: number[] = []
+  const follow = async (): Promise<IncomingMessage> => {
+    let rest = ''
+    const response = await send('followed', { headers: { accept: 'text/event-stream' } })
+    return response.setEncoding('utf8').on('data', (text: string) => {
+      const events = (rest + text).split('\n\n')
+      rest = events.pop()!
+      for (const event of events) {
+        const timestamp = /"timestamp":(\d+)/.exec(event)?.[1]
+        if (timestamp !== undefined) latenciesMs.push(Date.now() - Number(timestamp))
+      }
+    })
+  }
+  const followers = await Array.fromAsync({ length: FOLLOWERS }, follow)
+  const phase = async (name: string, act: () => Promise<unknown>): Promise<void> => {
+    const [start, startMs] = [usage(), performance.now()]
+    await act()
+    const end = usage()
+    const percent = Math.round((100_000 * (end.cpuSeconds - start.cpuSeconds)) / (performance.now() - startMs))
+    console.log(
+      `${FOLLOWERS} followers, ${name}: ${percent} % of a core, ${end.residentMiB} MiB (${before.residentMiB} MiB without them)`,
+    )
+  }
+  await phase('idle', () => sleep(1000 * SECONDS))
+  const count = Math.ceil(FOLLOWED_PER_SECOND * SECONDS)
+  const produce = (_: unknown, i: number) =>
+    sleep((1000 * i) / FOLLOWED_PER_SECOND).then(() => producer.send('followed', { value: VALUE }))
+  await phase(`${FOLLOWED_PER_SECOND} records/s`, () => Promise.all(Array.from({ length: count }, produce)))
+  for (let tries = 0; tries < 50 && latenciesMs.length < count * FOLLOWERS; tries++) await sleep(100)
+  assert.equal(latenciesMs.length, count * FOLLOWERS)
+  console.log(`${latenciesMs.length} events, ${p99Of(latenciesMs)} from the send to the follower`)
+  for (const follower of followers) follower.destroy()
+}
+
+const records = Array(BATCH).fill({ value: VALUE })
+const lines = `${JSON.stringify({ value: VALUE })}\n`.repeat(BATCH)
+const [single, batched] = [
+  { records: 1, callers: 32 },
+  { records: BATCH, callers: 4 },
+]
+await measureWrites('native, single', { ...single, write: () => producer.send('load', { value: VALUE }) })
+await measureWrites('HTTP, single', { ...single, write: () => post(VALUE, 'text/plain') })
+await measureWrites(`native, batches of ${BATCH}`, { ...batched, write: () => producer.sendBatch('load', records) })
+await measureWrites(`HTTP, batches of ${BATCH}`, { ...batched, write: () => post(lines, 'application/x-ndjson') })
+await measureFollowers()
+agent.destroy()

@@ -1,0 +1,35 @@
+/** The HTTP gateway of a broker process: the manual's curl commands, and the guard beside the console. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { BrokerProcess } from '../support/broker-process.ts'
+import { manualBlocks } from '../support/manual-blocks.ts'
+import { succeed } from '../support/processes.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+
+const SHOP = 'https://shop.example.com'
+
+test('the curl commands of the manual print what their comments show', async () => {
+  using directory = new TempDirectory('gateway')
+  await using broker = await BrokerProcess.start({ dataDir: directory.of('data') })
+  const blocks = manualBlocks().filter(({ place, language }) => place.includes('develop/http.md') && language === 'sh')
+  assert.equal(blocks.length, 4)
+  for (const { code } of blocks) {
+    const script = code.replaceAll('127.0.0.1:9092', broker.bootstrap).replaceAll('curl ', "curl -s --noproxy '*' ")
+    const expected = Array.from(code.matchAll(/^# (.*)$/gm), ([, line]) =>
+      line!.replace(/[^\w…]/g, '\\$&').replaceAll('…', '.*'),
+    )
+    const { output: printed } = await succeed('bash', ['-ec', script], { cwd: directory.path })
+    assert.match(printed.toString().trim(), new RegExp(`^${expected.join('\n')}$`))
+  }
+  const statusOf = async (path: string, init: RequestInit = {}): Promise<number> =>
+    (await fetch(`http://${broker.bootstrap}${path}`, init)).status
+  assert.match(await (await fetch(`http://${broker.bootstrap}/topics/orders`)).text(), /^<!doctype html>/)
+  const form = { method: 'POST', body: new URLSearchParams({ a: 'b' }) }
+  assert.equal(await statusOf('/topics/orders/records', { ...form, headers: { origin: SHOP } }), 403)
+  assert.equal(await statusOf('/topics/orders/records', { ...form, headers: { 'x-forwarded-for': '192.0.2.7' } }), 403)
+  assert.equal(
+    await statusOf('/topics/orders/records', { method: 'POST', body: Buffer.alloc(16 * 1024 * 1024 + 1) }),
+    413,
+  )
+  assert.equal(await statusOf('/topics/orders/records', form), 200)
+})
