@@ -34,6 +34,8 @@ export interface FetchOptions {
   readonly marksAborted?: boolean
   /** Deliver control batches, too. Default: false. @internal */
   readonly showsControl?: boolean
+  /** Wakes a waiting reader after each response, because positions also advance without records. Default: false. @internal */
+  readonly reportsProgress?: boolean
   /** Receives an error that is fatal to one partition, which is then removed. By default, such an error stops all partitions. @internal */
   readonly onPartitionError?: (position: PartitionPosition, error: Error) => void
 }
@@ -44,6 +46,7 @@ export const FETCH_DEFAULTS: FetcherSettings = {
   isolation: 'read_uncommitted',
   marksAborted: false,
   showsControl: false,
+  reportsProgress: false,
   rack: '',
   onOutOfRange: 'error',
   fetchWaitMs: 500,

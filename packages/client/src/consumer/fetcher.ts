@@ -310,7 +310,7 @@ export class Fetcher {
 
   #afterAnswer(): void {
     const isFinished = this.#positions.every((position) => position.isFinished)
-    if (this.#buffer.isReady || isFinished) this.#changes.notifyAll()
+    if (this.#buffer.isReady || isFinished || this.#settings.reportsProgress) this.#changes.notifyAll()
     this.#fetch()
   }
 

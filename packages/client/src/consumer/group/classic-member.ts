@@ -1,0 +1,260 @@
+/**
+ * One member of a classic group. It joins, syncs and sends heartbeats, and rejoins if the group rebalances or has removed it (KIP-394,
+ * KIP-345). What the members exchange, and what an assignment means, is up to an `EmbeddedProtocol`: classic-membership.ts is the one of
+ * consumers.
+ *
+ * Heartbeats are sent from one SyncGroup to the next JoinGroup, also while the embedded protocol prepares that join. While the coordinator
+ * holds a JoinGroup, no heartbeats are needed.
+ */
+
+import { errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
+import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
+import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
+import { LeaveGroup } from '@ottla/protocol/apis/13-leave-group.ts'
+import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
+import { backoffMs, isRetriable } from '../../retry.ts'
+import { groupError, type MemberIdentity, type MembershipOptions } from './membership.ts'
+import { WakeableSleep } from './wakeable-sleep.ts'
+
+/** The JoinGroup timeout beyond the rebalance timeout, in ms. It covers the group's initial delay. */
+const REBALANCE_MARGIN_MS = 10_000
+/** The interval between calls of `watch`, in ms. */
+const WATCH_INTERVAL_MS = 1_000
+/** From this version on LeaveGroup has a list of members. */
+const LEAVE_LIST_VERSION_MIN = 3
+
+export type Joined = ResponseOf<typeof JoinGroup>
+
+/** The steps of one generation, in the order in which they are called. An error of a step is fatal to the member. */
+export interface EmbeddedProtocol {
+  /** The group's protocol type. */
+  readonly type: string
+  /** Finishes the work that must not continue during a rebalance. Returns null if there is none. */
+  beforeJoin(): Promise<void> | null
+  /** Returns the protocols for JoinGroup, in order of preference. */
+  protocols(): Promise<{ name: string; metadata: Buffer }[]>
+  /** Returns the assignments of all members if this member is the leader, and otherwise none. */
+  assign(joined: Joined): Promise<{ memberId: string; assignment: Buffer }[]>
+  /** Receives this member's assignment. */
+  adopt(assignment: Buffer): Promise<void>
+  /** Called every second while the group is stable. It may call `rejoin`. */
+  watch(): Promise<void>
+  /** The group has removed this member. Called at any time. */
+  lose(): Promise<void>
+  /** The member cannot continue. Called at any time. */
+  fail(error: Error): void
+}
+
+export interface ClassicMemberOptions extends Omit<MembershipOptions, 'host' | 'subscription' | 'rack'> {
+  readonly heartbeatIntervalMs: number
+}
+
+export class ClassicMember {
+  readonly #options: ClassicMemberOptions
+  readonly #protocol: EmbeddedProtocol
+  readonly #rejoin: WakeableSleep
+  #signal = AbortSignal.abort()
+  #beating = new AbortController()
+  #memberId = ''
+  #generation = -1
+  #needsJoin = true
+  #failures = 0
+
+  constructor(protocol: EmbeddedProtocol, options: ClassicMemberOptions) {
+    this.#options = options
+    this.#protocol = protocol
+    this.#rejoin = new WakeableSleep(options.client.ports.timers)
+  }
+
+  get identity(): MemberIdentity {
+    return { memberId: this.#memberId, epoch: this.#generation, groupInstanceId: this.#options.groupInstanceId }
+  }
+
+  /** Stays in the group until the signal aborts, or until `fail` was called. Never rejects. */
+  async run(signal: AbortSignal): Promise<void> {
+    this.#signal = signal
+    try {
+      while (!signal.aborted) {
+        await this.#round()
+        while (!this.#needsJoin) {
+          await this.#rejoin.sleep(WATCH_INTERVAL_MS, signal)
+          if (!this.#needsJoin) await this.#protocol.watch()
+        }
+      }
+    } catch (error) {
+      if (!signal.aborted) this.#protocol.fail(error instanceof Error ? error : new Error(String(error)))
+    } finally {
+      this.#beating.abort()
+    }
+  }
+
+  /** Requests another join. */
+  rejoin(): void {
+    this.#needsJoin = true
+    this.#rejoin.wake()
+  }
+
+  /** A static member does not leave, so that it can return to the same partitions within its session timeout. */
+  async leave({ signal }: { readonly signal: AbortSignal }): Promise<void> {
+    const memberId = this.#memberId
+    if (memberId === '' || this.#options.groupInstanceId !== null) return
+    this.#memberId = ''
+    this.#generation = -1
+    await this.remove(memberId, { signal })
+  }
+
+  /** Removes a dynamic member, such as the one that this process had before it crashed. An unknown member is not an error. */
+  async remove(memberId: string, { signal }: { readonly signal: AbortSignal }): Promise<void> {
+    const { coordinator } = this.#options
+    await coordinator.ask({
+      api: LeaveGroup,
+      request: (version) => ({
+        groupId: coordinator.key,
+        ...(version < LEAVE_LIST_VERSION_MIN
+          ? { memberId }
+          : { members: [{ memberId, groupInstanceId: null, reason: 'the consumer was disposed' }] }),
+      }),
+      codes: ({ errorCode }) => [errorCode],
+      retryForMs: Number.POSITIVE_INFINITY,
+      signal,
+    })
+  }
+
+  /** Runs one generation, from one join to the next. If it fails partway, it has already requested a rejoin. */
+  async #round(): Promise<void> {
+    const finishing = this.#protocol.beforeJoin()
+    if (finishing !== null) await finishing
+    this.#beating.abort()
+    // Heartbeats may have requested a join meanwhile. This is that join.
+    this.#needsJoin = false
+    const joined = await this.#join(await this.#protocol.protocols())
+    if (joined === null) return
+    const assignment = await this.#sync(joined)
+    if (assignment === null) return
+    this.#failures = 0
+    this.#startBeating()
+    await this.#protocol.adopt(assignment)
+  }
+
+  async #join(protocols: { name: string; metadata: Buffer }[]): Promise<Joined | null> {
+    const { coordinator, sessionTimeoutMs, rebalanceTimeoutMs, groupInstanceId, lane } = this.#options
+    const request = {
+      groupId: coordinator.key,
+      sessionTimeoutMs,
+      rebalanceTimeoutMs,
+      memberId: this.#memberId,
+      groupInstanceId,
+      protocolType: this.#protocol.type,
+      protocols,
+    }
+    const timeoutMs = rebalanceTimeoutMs + REBALANCE_MARGIN_MS
+    const codes = ({ errorCode }: { errorCode: number }): number[] => [errorCode]
+    const answer = await this.#attempt(
+      coordinator.once({ api: JoinGroup, request, codes, lane, timeoutMs, signal: this.#signal }),
+    )
+    if (answer === null) return null
+    this.#memberId = answer.errorCode === 0 ? answer.memberId : this.#memberId
+    const error = errorName(answer.errorCode)
+    if (error === 'MEMBER_ID_REQUIRED') this.#memberId = answer.memberId
+    if (error === 'MEMBER_ID_REQUIRED') this.rejoin()
+    else if (error !== 'NONE') await this.#onError('join', error)
+    else this.#generation = answer.generationId
+    return error === 'NONE' ? answer : null
+  }
+
+  async #sync(joined: Joined): Promise<Buffer | null> {
+    const { coordinator, sessionTimeoutMs, groupInstanceId, lane } = this.#options
+    const request = {
+      groupId: coordinator.key,
+      generationId: joined.generationId,
+      memberId: this.#memberId,
+      groupInstanceId,
+      protocolType: joined.protocolType ?? this.#protocol.type,
+      protocolName: joined.protocolName,
+      assignments: await this.#protocol.assign(joined),
+    }
+    // The same timeout as for heartbeats. If the group's leader is slow, the member rejoins and waits here again, without a rebalance.
+    const timeoutMs = sessionTimeoutMs / 2
+    const codes = ({ errorCode }: { errorCode: number }): number[] => [errorCode]
+    const answer = await this.#attempt(
+      coordinator.once({ api: SyncGroup, request, codes, lane, timeoutMs, signal: this.#signal }),
+    )
+    if (answer === null) return null
+    const error = errorName(answer.errorCode)
+    if (error !== 'NONE') await this.#onError('sync', error)
+    return error === 'NONE' ? answer.assignment : null
+  }
+
+  #startBeating(): void {
+    this.#beating = new AbortController()
+    const signal = AbortSignal.any([this.#beating.signal, this.#signal])
+    this.#beat(signal).catch((error: unknown) => {
+      if (!signal.aborted) this.#protocol.fail(error instanceof Error ? error : new Error(String(error)))
+    })
+  }
+
+  async #beat(signal: AbortSignal): Promise<void> {
+    const {
+      coordinator,
+      client,
+      groupInstanceId,
+      sessionTimeoutMs,
+      heartbeatIntervalMs: intervalMs,
+      lane,
+    } = this.#options
+    const generationId = this.#generation
+    for (let failures = 0; ; ) {
+      const waitMs = failures === 0 ? intervalMs : Math.min(intervalMs, this.#backoffMs(failures))
+      await client.ports.timers.sleep(waitMs, { signal })
+      const request = { groupId: coordinator.key, generationId, memberId: this.#memberId, groupInstanceId }
+      try {
+        const codes = ({ errorCode }: { errorCode: number }): number[] => [errorCode]
+        // If the connection is dead, there must be time for another one before the session ends.
+        const timeoutMs = sessionTimeoutMs / 2
+        const answer = await coordinator.once({ api: Heartbeat, request, codes, lane, timeoutMs, signal })
+        failures = 0
+        const error = errorName(answer.errorCode)
+        if (error === 'REBALANCE_IN_PROGRESS') this.rejoin()
+        else if (error !== 'NONE') return await this.#onError('stay in', error)
+      } catch (error) {
+        if (!isRetriable(error)) throw error
+        failures++
+      }
+    }
+  }
+
+  /** Returns null if the request has failed and the member will rejoin. */
+  async #attempt<T>(answer: Promise<T>): Promise<T | null> {
+    try {
+      return await answer
+    } catch (error) {
+      if (!isRetriable(error)) throw error
+      await this.#options.client.ports.timers.sleep(this.#backoffMs(++this.#failures), { signal: this.#signal })
+      this.rejoin()
+      return null
+    }
+  }
+
+  /** Joins again, with a new member id if the group has forgotten the old one. Throws if the member cannot continue. */
+  async #onError(what: string, error: ReturnType<typeof errorName>): Promise<void> {
+    const { coordinator, client } = this.#options
+    const isThrownOut = error === 'UNKNOWN_MEMBER_ID' || error === 'ILLEGAL_GENERATION'
+    const isPassing = error === 'REBALANCE_IN_PROGRESS' || isRetriable(new ProtocolError(error))
+    if (!isThrownOut && !isPassing) throw groupError(`${what} group "${coordinator.key}"`, error)
+    if (error === 'UNKNOWN_MEMBER_ID') this.#memberId = ''
+    if (isThrownOut) await this.#lose()
+    if (error !== 'REBALANCE_IN_PROGRESS')
+      await client.ports.timers.sleep(this.#backoffMs(++this.#failures), { signal: this.#signal })
+    this.rejoin()
+  }
+
+  async #lose(): Promise<void> {
+    this.#generation = -1
+    await this.#protocol.lose()
+  }
+
+  #backoffMs(failures: number): number {
+    const { client } = this.#options
+    return backoffMs(failures, { backoff: client.backoff, random: client.ports.random })
+  }
+}
