@@ -144,6 +144,13 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['etcd', LIBRDKAFKA],
   },
   {
+    name: 'streams',
+    path: 'chaos/streams/run.ts',
+    usage: '[--kafka] [--seconds 60] [--seed 1]',
+    summary: 'Stream processing while instances and the broker are killed and paused; --kafka needs Java and Maven',
+    needs: [],
+  },
+  {
     name: 'hosts',
     path: 'chaos/hosts/run.ts',
     usage: '[--verbose] [SCENARIO…]',

@@ -40,7 +40,7 @@ export class EntryWriter {
     const needing = isType
       ? fieldsOf(first).filter(isOptional)
       : [first, ...fieldsOf(first).filter((member) => !isField(member) && !PLAIN_MEMBERS.includes(ownName(member)))]
-    const bare = needing.filter((node) => commentOf(node) === '')
+    const bare = needing.filter((node) => commentOf(node) === '' && !isLaterOverload(node, first))
     return {
       text: [`## ${name}`, ...parts].filter((part) => part !== '').join('\n\n'),
       isType,
@@ -181,10 +181,19 @@ export class EntryWriter {
 function fieldsOf(declaration: Declaration): Declaration[] {
   const isError = heritageOf(declaration).includes('extends Error')
   return (declaration.members ?? []).filter((member) => {
+    // Callers do not see the signature that implements overloads.
+    if (member.body !== undefined && isLaterOverload(member, declaration)) return false
     const isHidden = [SyntaxKind.PrivateKeyword, SyntaxKind.ProtectedKeyword].some((kind) => has(member, kind))
     if (isHidden || ownName(member).startsWith('#') || rawComment(member).includes('@internal')) return false
     return !isError || (member.kind !== SyntaxKind.Constructor && ownName(member) !== 'name')
   })
+}
+
+/** The comment of a method's first overload covers the others. */
+function isLaterOverload(member: Declaration, { members = [] }: Declaration): boolean {
+  if (member.kind !== SyntaxKind.MethodDeclaration) return false
+  const first = members.find((one) => one.kind === member.kind && ownName(one) === ownName(member))!
+  return first !== member && first.body === undefined
 }
 
 function isField({ kind }: Declaration): boolean {

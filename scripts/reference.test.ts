@@ -16,6 +16,7 @@ const FILES = {
   'packages/ottla/src/registry.ts': '',
   'packages/testing/src/index.ts': '',
   'packages/nestjs/src/index.ts': '',
+  'packages/streams/src/index.ts': '',
   'packages/client/src/all.ts': `
     export { type Colour, paint, type PaintOptions } from './admin/paint.ts'
     export { type Brush } from './producer/brush.ts'

@@ -112,12 +112,20 @@ const PAGES: readonly Page[] = [
     module: 'ottla/nestjs',
     holds: ['packages/nestjs/'],
   },
+  {
+    file: 'streams.md',
+    title: 'Stream processing',
+    about: 'How to run an application: [streams-operations.md](../../develop/streams-operations.md).',
+    module: 'ottla/streams',
+    holds: ['packages/streams/'],
+  },
 ]
 
 const ENTRY_POINTS = [
   ...['index', 'broker', 'registry'].map((name) => `packages/ottla/src/${name}.ts`),
   'packages/testing/src/index.ts',
   'packages/nestjs/src/index.ts',
+  'packages/streams/src/index.ts',
 ]
 
 interface Reference {

@@ -20,11 +20,11 @@ const PRODUCT: Readonly<Record<string, readonly string[]>> = {
   console: ['base', 'protocol', 'client', 'insight', 'service'],
   gateway: ['base', 'protocol', 'client', 'insight', 'service'],
   sql: ['base', 'schemas', 'client'],
-  cli: ['base', 'sql', 'storage', 'config', 'bucket', 'client', 'insight', 'server'],
   registry: ['base', 'protocol', 'schemas', 'client', 'service'],
   server: ['base', 'protocol', 'metadata', 'config', 'client', 'broker', 'service', 'console', 'gateway', 'registry'],
-  nestjs: ['base', 'protocol', 'client'],
   streams: ['base', 'protocol', 'client'],
+  cli: ['base', 'sql', 'storage', 'config', 'bucket', 'client', 'insight', 'server', 'streams'],
+  nestjs: ['base', 'protocol', 'client'],
   testing: ['base', 'protocol', 'metadata', 'config', 'client', 'broker'],
   ottla: ['protocol', 'schemas', 'config', 'client', 'broker'],
 }

@@ -62,6 +62,10 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/metadata/src/store/etcd/etcd-connection.ts': ['@grpc/grpc-js', 'node:net', 'node:tls'],
   // DuckDB opens these files by their paths.
   'packages/sql/src/files.ts': ['node:fs', 'node:os', 'process'],
+  // The state file is a port of the stream processing runtime, and its progress display writes to the terminal.
+  'packages/streams/src/runtime/state/state-file.ts': ['node:fs', 'node:sqlite'],
+  'packages/streams/src/runtime/run.ts': ['process'],
+  'packages/streams/src/testing/memory-state-file.ts': ['node:sqlite'],
   // These files read the arguments, handle signals and set the exit code.
   'packages/server/src/main.ts': ['process'],
   'packages/server/src/start-arguments.ts': ['process'],

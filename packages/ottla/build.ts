@@ -27,6 +27,7 @@ const PUBLIC = {
   registry: join(SOURCES, 'ottla/src/registry.ts'),
   testing: join(SOURCES, 'testing/src/index.ts'),
   nestjs: join(SOURCES, 'nestjs/src/index.ts'),
+  streams: join(SOURCES, 'streams/src/index.ts'),
 }
 const BROKER = join(SOURCES, 'broker/src/')
 const SERVER = join(SOURCES, 'server/src/')

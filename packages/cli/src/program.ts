@@ -29,6 +29,7 @@ import { addLink } from './program-link.ts'
 import { addQueue } from './program-queue.ts'
 import { addQuota } from './program-quota.ts'
 import { addSql } from './program-sql.ts'
+import { addStreams } from './program-streams.ts'
 import { addTelemetry } from './program-telemetry.ts'
 import { addUser } from './program-user.ts'
 
@@ -76,6 +77,7 @@ export function buildProgram(runner: Runner): Command {
   addSql(program, run)
   addGroup(program, run)
   addQueue(program, run)
+  addStreams(program, run)
   addTransaction(program, run)
   addCluster(program, run)
   addBroker(program, run)

@@ -64,6 +64,7 @@ const FETCH = {
   topicTimeoutMs: true,
   marksAborted: true,
   showsControl: true,
+  reportsProgress: true,
   onPartitionError: true,
 }
 

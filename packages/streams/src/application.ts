@@ -8,6 +8,9 @@ import { checkedFunction, checkedTopic, checkOptions } from './dsl/options.ts'
 import { source } from './dsl/plan-streams.ts'
 import { SourceStream, SourceTable, type TableOptions } from './dsl/streams.ts'
 import { type Duration, positiveMs } from './duration.ts'
+import { Instance } from './runtime/instance.ts'
+import type { RunningStreams, StreamsMetrics, StreamsRunOptions, StreamsStartOptions } from './runtime/options.ts'
+import { runInstance } from './runtime/run.ts'
 import type { SourceOptions } from './task/source-input.ts'
 import type { Topology } from './topology.ts'
 
@@ -61,6 +64,22 @@ export class StreamsApp {
     checkOptions('table()', options, ['time', 'history'])
     if (typeof name !== 'string') throw new TypeError('The arguments of table() are its name and its topic')
     return new SourceTable(this.#source(topic, { time: options.time, keepsTombstones: true }), name, options)
+  }
+
+  /**
+   * Starts an instance, and resolves when it has joined the application's group. Rejects with StreamsError if a topic is missing, if the
+   * state directory is locked, or if the start would lose or misread state.
+   */
+  async start(options: StreamsStartOptions): Promise<RunningStreams> {
+    return await Instance.start(this.compile(), options)
+  }
+
+  /**
+   * Starts an instance, and resolves with its last metrics when it has stopped: at `signal`, or with `until` at the end of its input.
+   * Rejects like `start`, if the instance fails, or with the signal's reason if that cancels the start or a run with `until`.
+   */
+  async run(options: StreamsRunOptions): Promise<StreamsMetrics> {
+    return await runInstance(this.compile(), options)
   }
 
   /** Runs the application in memory, without a broker, on a clock that the test moves. */

@@ -28,5 +28,15 @@ export type { Duration } from './duration.ts'
 export type { StreamRecord } from './operators/operator.ts'
 export type { KeyState, KeyTimers, ProcessContext, ProcessOptions } from './operators/process.ts'
 export type { Windowed } from './operators/windowed.ts'
+export { StreamsError, type StreamsErrorCode } from './runtime/errors.ts'
+export type {
+  RunningStreams,
+  StreamsEvent,
+  StreamsEventData,
+  StreamsMetrics,
+  StreamsRunOptions,
+  StreamsStartOptions,
+  TaskMetrics,
+} from './runtime/options.ts'
 export type { Undecodable } from './task/source-input.ts'
 export type { Queryable, TaskEvent } from './topology.ts'

@@ -9,6 +9,7 @@ import { JOURNAL_BUGS } from './journal-bugs.ts'
 import { LINK_BUGS } from './link-bugs.ts'
 import type { Edit, PlantedBug } from './plant.ts'
 import { QUEUE_BUGS } from './queue-bugs.ts'
+import { STREAMS_BUGS } from './streams-bugs.ts'
 import { TIERED_BUGS } from './tiered-bugs.ts'
 
 const FOLLOWER_ROLE = 'broker/src/partition/follower/follower-role.ts'
@@ -971,6 +972,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     ],
   },
   ...CONSUMER_BUGS,
+  ...STREAMS_BUGS,
   ...DISKLESS_BUGS,
   ...JOURNAL_BUGS,
   ...LINK_BUGS,

@@ -4,6 +4,7 @@ import { CONSUMER_SCENARIO } from '../consumers/consumer-scenario.ts'
 import { COPY_SCENARIO } from '../copy-scenario.ts'
 import { LOG_SCENARIO } from '../log-scenario.ts'
 import { QUEUE_SCENARIO } from '../queues/queue-scenario.ts'
+import { STREAMS_SCENARIO } from '../streams/streams-scenario.ts'
 import { TIERED_SCENARIO } from '../tiered/tiered-scenario.ts'
 import type { Scenario } from './scenario.ts'
 
@@ -14,4 +15,5 @@ export const SCENARIOS: readonly Scenario[] = [
   LOG_SCENARIO,
   COPY_SCENARIO,
   CONSUMER_SCENARIO,
+  STREAMS_SCENARIO,
 ]

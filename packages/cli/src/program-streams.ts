@@ -1,0 +1,16 @@
+/** Owns the command `ottla streams` in the tree of commands. program.ts has the others. */
+import type { Command } from 'commander'
+import { brokerCommand, brokerGroup, type Runner } from './command-options.ts'
+
+export function addStreams(program: Command, run: Runner): void {
+  const streams = brokerGroup(program, 'streams', 'reset applications of ottla/streams')
+  const load = () => import('./commands/streams.ts')
+  brokerCommand(
+    streams,
+    'reset <application>',
+    'delete the state, internal topics and offsets of a stopped application',
+  )
+    .option('--state <name>', 'delete only this state, and keep the offsets')
+    .option('--dry-run', 'show what would be deleted, and delete nothing')
+    .action((id, options) => run(async (context) => (await load()).reset(context, id, options)))
+}

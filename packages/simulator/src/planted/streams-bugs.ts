@@ -1,0 +1,44 @@
+/** Bugs of the stream processing runtime, as edits of the source text (bugs.ts). Pure data. */
+import type { PlantedBug } from './plant.ts'
+
+const RUNTIME = 'streams/src/runtime'
+const focus = 'streams'
+
+export const STREAMS_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'streams-zombie-commits',
+    focus,
+    what: 'A transaction names no member, so an instance that has lost its tasks can still commit',
+    edits: [{ file: `${RUNTIME}/committer.ts`, from: 'memberId, generation, offsets', to: 'offsets' }],
+  },
+  {
+    name: 'streams-task-outlives-generation',
+    focus,
+    what: 'An instance keeps its tasks after a generation in which another instance has run them',
+    edits: [{ file: `${RUNTIME}/instance.ts`, from: 'if (!isContinuous) this.#tasks.closeActive()', to: '' }],
+  },
+  {
+    name: 'streams-state-before-commit',
+    focus,
+    what: 'Changes reach the local copy before Kafka has committed them',
+    edits: [
+      {
+        file: `${RUNTIME}/committer.ts`,
+        from: 'const offsets = commits',
+        to: 'for (const { store, records } of changes) store.committed(records, 0)\n    const offsets = commits',
+      },
+    ],
+  },
+  {
+    name: 'streams-restore-ends-early',
+    focus,
+    what: "A restore ends at the last stable offset, and misses the commits after a zombie's open transaction",
+    edits: [
+      {
+        file: `${RUNTIME}/changelog-replay.ts`,
+        from: "isolation: 'read_uncommitted'",
+        to: "isolation: 'read_committed'",
+      },
+    ],
+  },
+]

@@ -1,0 +1,263 @@
+/**
+ * One active task of an instance: it restores its stores, feeds its inputs to the operators, and collects what the next commit must
+ * contain. A rollback closes it, and opens a new one.
+ */
+import { getOrInsert } from '@ottla/base'
+import { listOffsets } from '@ottla/client'
+import type { ConsumerRecord, fetchOnce, NewOffset } from '@ottla/client/consumer'
+import type { ProducerRecord } from '@ottla/client/producer'
+import { ProtocolError } from '@ottla/protocol'
+import type { InputPosition, InputProgress, Subtopology, Task } from '../topology.ts'
+import { ChangelogReplay, type TaskHost } from './changelog-replay.ts'
+import { StreamsError } from './errors.ts'
+import type { TaskMetrics } from './options.ts'
+import type { PartitionReader } from './partition-readers.ts'
+import { CachedStore, type Change } from './state/cached-store.ts'
+import { resetAdvice } from './state-checks.ts'
+
+/** An input is fed until this many records, or this many bytes, are queued. */
+const QUEUED_RECORDS_MAX = 2_000
+const FED_BYTES_MAX = 1024 * 1024
+/** The estimated memory of an uncommitted record beyond its bytes. */
+const PENDING_OVERHEAD_BYTES = 100
+
+export interface TaskPlace {
+  readonly id: string
+  readonly subtopology: Subtopology
+  readonly partition: number
+}
+
+export interface ActiveTaskOptions extends TaskPlace {
+  /** Fetches the committed offsets as the current member. */
+  readonly fetchOffsets: (call: Omit<Parameters<typeof fetchOnce>[1], 'identity'>) => ReturnType<typeof fetchOnce>
+  /** The end of a bounded run in a source partition. */
+  readonly endOffsetOf: (topic: string, partition: number) => number | undefined
+  readonly wake: () => void
+}
+
+/** The uncommitted work of a task. */
+export interface TaskCommit {
+  readonly outputs: ReadonlyMap<string, readonly ProducerRecord[]>
+  readonly changes: readonly { readonly topic: string; readonly store: CachedStore; readonly records: Change[] }[]
+  /** All inputs of the task, even if none has advanced: the offsets are what fences a zombie's outputs and changes. */
+  readonly offsets: readonly NewOffset[]
+}
+
+interface Input {
+  readonly topic: string
+  readonly reader: PartitionReader
+  /** The position of the last commit, or of the one in progress. */
+  position: InputPosition
+  progress: InputProgress
+}
+
+export class ActiveTask {
+  readonly place: TaskPlace
+  /** By name. Empty until the task runs. */
+  readonly stores = new Map<string, CachedStore>()
+  readonly #host: TaskHost
+  readonly #options: ActiveTaskOptions
+  readonly #closing = new AbortController()
+  readonly #replays: readonly ChangelogReplay[]
+  #inputs: readonly Input[] = []
+  #task: Task | null = null
+  #outputs = new Map<string, ProducerRecord[]>()
+  #outputBytes = 0
+  /** A bounded run closes windows that end in the future, and brokers reject timestamps that are over an hour ahead. */
+  #timestampMsMax = Number.POSITIVE_INFINITY
+
+  constructor(host: TaskHost, options: ActiveTaskOptions) {
+    const { subtopology, partition } = options
+    this.place = options
+    this.#host = host
+    this.#options = options
+    this.#replays = subtopology.stores.map((store) => new ChangelogReplay(host, { store, partition }))
+  }
+
+  get signal(): AbortSignal {
+    return this.#closing.signal
+  }
+
+  get isRunning(): boolean {
+    return this.#task !== null
+  }
+
+  /** The estimated size of the next commit. */
+  get pendingBytes(): number {
+    let bytes = this.#outputBytes
+    for (const store of this.stores.values()) bytes += store.dirtyBytes
+    return bytes
+  }
+
+  /** Valid after `drain`: whether all inputs have ended, and all fetched records are processed. */
+  get isFinished(): boolean {
+    const task = this.#task
+    return task?.isFinished === true && this.#inputs.every(({ topic }) => task.queuedCount(topic) === 0)
+  }
+
+  /** Whether all inputs with an end offset are read up to it. */
+  get hasReadSources(): boolean {
+    return this.#inputs.every(({ reader, progress }) => {
+      return progress.state === 'ended' || reader.position.untilOffset === Number.POSITIVE_INFINITY
+    })
+  }
+
+  /** The positions of the last commit. */
+  get offsets(): NewOffset[] {
+    const { partition } = this.place
+    return this.#inputs.map(({ topic, position, reader }) => {
+      return { topic, partition, ...position, topicId: reader.position.topicId }
+    })
+  }
+
+  get metrics(): TaskMetrics {
+    const { id, partition } = this.place
+    if (this.#task === null) {
+      return { id, status: 'restoring', watermarkMs: null, partitions: this.#replays.map(({ progress }) => progress) }
+    }
+    const { watermarkMs } = this.#task
+    const partitions = this.#inputs.map(({ topic, position: { offset }, reader: { position } }) => {
+      const endOffset = Number.isFinite(position.untilOffset) ? position.untilOffset : position.lastStableOffset
+      return { topic, partition, offset, endOffset }
+    })
+    return { id, status: 'running', watermarkMs: Number.isFinite(watermarkMs) ? watermarkMs : null, partitions }
+  }
+
+  /**
+   * The offsets come first. Their fetch waits for every transaction that can still commit for this task, so the changelogs then end after
+   * all committed changes.
+   */
+  async open(): Promise<void> {
+    const { signal } = this
+    const { context, layout, state } = this.#host
+    const { subtopology, partition, wake } = this.#options
+    const positions = await this.#committedPositions()
+    const copies = await Promise.all(this.#replays.map((replay) => replay.restore(signal)))
+    signal.throwIfAborted()
+    state.save()
+    for (const [index, { name, codec }] of subtopology.stores.entries()) {
+      this.stores.set(name, new CachedStore(copies[index]!, codec))
+    }
+    this.#inputs = Array.from(positions, ([topic, position]) => this.#openInput(topic, position))
+    this.#task = subtopology.createTask({
+      ...{ partition, partitionCounts: layout.partitionCounts, stores: this.stores, positions, signal, wake },
+      send: (topic, record) => this.#send(topic, record),
+      report: (event) => context.report(event),
+    })
+    wake()
+  }
+
+  /** Returns zero if the task has no work. Throws what a handler has thrown. */
+  process(options: { readonly nowMs: number; readonly recordsMax: number }): number {
+    const task = this.#task!
+    if (this.#host.context.settings.until === 'end') this.#timestampMsMax = options.nowMs
+    for (const input of this.#inputs) this.#feed(task, input)
+    return task.process(options)
+  }
+
+  drain(): Promise<void> {
+    return this.#task!.drain()
+  }
+
+  /** Called after `drain`. Returns null if there is nothing to commit. The task must be closed unless the commit succeeds. */
+  takeCommit(): TaskCommit | null {
+    const positions = this.#task!.positions()
+    let hasMoved = false
+    for (const input of this.#inputs) {
+      const position = positions.get(input.topic) ?? input.position
+      hasMoved ||= position.offset !== input.position.offset || position.metadata !== input.position.metadata
+      input.position = position
+    }
+    const changes = this.place.subtopology.stores.flatMap(({ name, changelogTopic: topic }) => {
+      const store = this.stores.get(name)!
+      const records = store.takeChanges()
+      return records.length === 0 ? [] : [{ topic, store, records }]
+    })
+    const outputs = this.#outputs
+    this.#outputs = new Map()
+    this.#outputBytes = 0
+    return hasMoved || changes.length > 0 || outputs.size > 0 ? { outputs, changes, offsets: this.offsets } : null
+  }
+
+  /** Drops the uncommitted work. Idempotent. */
+  close(): void {
+    this.#closing.abort()
+    for (const { reader } of this.#inputs) reader.close()
+    this.#inputs = []
+    this.#task = null
+  }
+
+  async #committedPositions(): Promise<Map<string, InputPosition>> {
+    const { signal } = this
+    const { context, layout } = this.#host
+    const { subtopology, partition, fetchOffsets } = this.#options
+    const partitions = subtopology.inputs
+      .filter((topic) => partition < layout.partitionCounts.get(topic)!)
+      .map((topic) => ({ topic, partition }))
+    const fetch = async (): Promise<Map<string, InputPosition>> => {
+      const committed = await fetchOffsets({ partitions, signal })
+      const positions = new Map(committed.map(({ topic, offset, metadata }) => [topic, { offset, metadata }]))
+      const queries = partitions.flatMap((one) =>
+        positions.has(one.topic) ? [] : { ...one, at: 'beginning' as const },
+      )
+      const starts = await listOffsets(context.client, queries, { signal })
+      for (const { topic, offset } of starts) positions.set(topic, { offset, metadata: '' })
+      return positions
+    }
+    return await context.retry(`fetch the offsets of the task "${this.place.id}"`, fetch, { signal })
+  }
+
+  #openInput(topic: string, position: InputPosition): Input {
+    const { inputs, layout } = this.#host
+    const { partition, endOffsetOf } = this.#options
+    const { offset } = position
+    const untilOffset = Math.max(offset, endOffsetOf(topic, partition) ?? Number.POSITIVE_INFINITY)
+    const reader = inputs.open({ topic, topicId: layout.topics.get(topic)!.topicId, partition, offset, untilOffset })
+    return { topic, reader, position, progress: { nextOffset: offset, state: 'lagging' } }
+  }
+
+  #feed(task: Task, input: Input): void {
+    const { topic, reader } = input
+    // A repartition record packs many events, so the queue is refilled only when it is empty.
+    if (task.queuedCount(topic) > 0) return
+    const records = this.#take(reader)
+    const { nextOffset } = reader
+    const state = nextOffset >= reader.position.untilOffset ? 'ended' : reader.isCaughtUp ? 'caught-up' : 'lagging'
+    if (records.length === 0 && nextOffset === input.progress.nextOffset && state === input.progress.state) return
+    input.progress = { nextOffset, state }
+    task.add(topic, records, input.progress)
+    const { topology, counters } = this.#host.context
+    if (topology.sourceTopics.includes(topic)) counters.processedRecords += records.length
+  }
+
+  #take(reader: PartitionReader): ConsumerRecord[] {
+    let records: ConsumerRecord[] = []
+    try {
+      for (let bytes = 0; records.length < QUEUED_RECORDS_MAX && bytes < FED_BYTES_MAX; ) {
+        const batch = reader.next()
+        if (batch === null) break
+        bytes += batch.sizeBytes
+        if (records.length === 0) records = batch.records()
+        else for (const record of batch.records()) records.push(record)
+      }
+      return records
+    } catch (cause) {
+      if (!(cause instanceof ProtocolError && cause.error === 'OFFSET_OUT_OF_RANGE')) throw cause
+      const { topic, partition, offset } = reader.position
+      const text =
+        `Cannot continue at offset ${offset} of "${topic}-${partition}": records were deleted before they were processed, or the topic ` +
+        `was recreated. Accept the loss with onOutOfRange: 'beginning', or ${resetAdvice(this.#host.context.topology.applicationId)}`
+      throw new StreamsError('input-out-of-range', text, { cause })
+    }
+  }
+
+  #send(topic: string, record: ProducerRecord): void {
+    const isEarly = record.timestampMs !== undefined && record.timestampMs > this.#timestampMsMax
+    getOrInsert(this.#outputs, topic, newList).push(isEarly ? { ...record, timestampMs: this.#timestampMsMax } : record)
+    this.#outputBytes += PENDING_OVERHEAD_BYTES + (record.key?.length ?? 0) + (record.value?.length ?? 0)
+  }
+}
+
+function newList(): ProducerRecord[] {
+  return []
+}

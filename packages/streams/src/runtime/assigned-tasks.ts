@@ -1,0 +1,190 @@
+/** The active and standby tasks of an instance, and the local copies that belong to them. It opens and closes tasks; instance.ts runs them. */
+import { ProtocolError } from '@ottla/protocol'
+import { ActiveTask, type ActiveTaskOptions, type TaskPlace } from './active-task.ts'
+import { ChangelogReplay, type TaskHost } from './changelog-replay.ts'
+import { StreamsError } from './errors.ts'
+import type { TaskAssignment } from './group/assignor.ts'
+import { type MemberReport, type Structure, taskCount, taskId } from './group/group-protocol.ts'
+import type { TaskMetrics } from './options.ts'
+import { savedView } from './state/cached-store.ts'
+import type { StoreCopy } from './state/local-state.ts'
+
+/** A copy without a task is deleted after this time, in ms. Until then, its task can return without a restore. */
+const UNUSED_COPY_MS_MAX = 10 * 60_000
+
+export interface AssignedTasksOptions extends Omit<ActiveTaskOptions, keyof TaskPlace> {
+  readonly fail: (error: unknown) => void
+}
+
+interface Standby {
+  readonly replays: readonly ChangelogReplay[]
+  readonly closing: AbortController
+}
+
+export class AssignedTasks {
+  readonly host: TaskHost
+  readonly #options: AssignedTasksOptions
+  readonly #structure: Structure
+  /** All tasks of the topology, by id. */
+  readonly #places = new Map<string, TaskPlace>()
+  readonly #active = new Map<string, ActiveTask>()
+  readonly #standbys = new Map<string, Standby>()
+  readonly #unusedSinceMs = new WeakMap<StoreCopy, number>()
+  #assignment: TaskAssignment = { active: [], standby: [], warmUp: [] }
+
+  constructor(host: TaskHost, options: AssignedTasksOptions) {
+    this.host = host
+    this.#options = options
+    const { subtopologies } = host.context.topology
+    this.#structure = subtopologies.map(({ id, inputs, outputs, stores }) => ({
+      id,
+      inputs: inputs.map((topic) => [topic, host.layout.partitionCounts.get(topic)!] as const),
+      outputs,
+      stores: stores.map(({ name }) => name),
+    }))
+    for (const [index, subtopology] of subtopologies.entries()) {
+      for (let partition = 0; partition < taskCount(this.#structure[index]!); partition++) {
+        const id = taskId(subtopology.id, partition)
+        this.#places.set(id, { id, subtopology, partition })
+      }
+    }
+  }
+
+  get running(): ActiveTask[] {
+    return [...this.#active.values()].filter(({ isRunning }) => isRunning)
+  }
+
+  /** Whether all tasks of the topology run on this instance, and have finished. */
+  get areFinished(): boolean {
+    return this.running.filter(({ isFinished }) => isFinished).length === this.#places.size
+  }
+
+  get areWarmUpsReady(): boolean {
+    const { warmUp } = this.#assignment
+    return warmUp.length > 0 && warmUp.every((id) => this.#isWarm(id))
+  }
+
+  get cacheBytes(): number {
+    let bytes = 0
+    for (const { stores } of this.#active.values()) for (const store of stores.values()) bytes += store.bytes
+    return bytes
+  }
+
+  get metrics(): TaskMetrics[] {
+    const standbys = Array.from(this.#standbys, ([id, { replays }]): TaskMetrics => {
+      return { id, status: 'standby', watermarkMs: null, partitions: replays.map(({ progress }) => progress) }
+    })
+    return [...Array.from(this.#active.values(), ({ metrics }) => metrics), ...standbys]
+  }
+
+  report(): Pick<MemberReport, 'structure' | 'active' | 'warm' | 'offsets'> {
+    const offsets = Array.from(this.#places.values(), (place) => {
+      return [place.id, this.#copiesOf(place).reduce((sum, { nextOffset }) => sum + nextOffset, 0)] as const
+    })
+    return {
+      structure: this.#structure,
+      active: [...this.#active.keys()],
+      warm: [...this.#places.keys()].filter((id) => this.#isWarm(id)),
+      offsets: offsets.filter(([, offset]) => offset > 0),
+    }
+  }
+
+  /** Opens and closes tasks to match the assignment. */
+  assign(assignment: TaskAssignment): void {
+    this.#assignment = assignment
+    const [active, standby] = [new Set(assignment.active), new Set(assignment.standby)]
+    for (const id of this.#active.keys()) if (!active.has(id)) this.#close(id)
+    for (const id of this.#standbys.keys()) if (!standby.has(id)) this.#close(id)
+    for (const id of active) if (!this.#active.has(id)) this.#openActive(this.#places.get(id)!)
+    for (const id of standby) if (!this.#standbys.has(id)) this.#openStandby(this.#places.get(id)!)
+  }
+
+  /** Drops the uncommitted work and the positions of all active tasks. `assign` or `reopen` opens them again. */
+  closeActive(): void {
+    for (const id of this.#active.keys()) this.#close(id)
+  }
+
+  reopen(): void {
+    this.assign(this.#assignment)
+  }
+
+  close(): void {
+    this.assign({ active: [], standby: [], warmUp: [] })
+  }
+
+  /** Called after a commit. Shrinks each cache in proportion, so that together they take this many bytes. */
+  evict(bytesMax: number): void {
+    const share = bytesMax / this.cacheBytes
+    this.host.state.save()
+    for (const { stores } of this.running) for (const store of stores.values()) store.evict(store.bytes * share)
+  }
+
+  /** Serves a query from committed state. Returns null if the partition's task does not run here. */
+  serve(name: string, { partition, request }: { partition: number; request: string }): string | null {
+    const task = this.running.find(({ place, stores }) => place.partition === partition && stores.has(name))
+    if (task === undefined) return null
+    const definition = task.place.subtopology.stores.find((store) => store.name === name)!
+    const { copy } = task.stores.get(name)!
+    if (copy.unsavedBytes > 0) this.host.state.save()
+    return definition.serve(savedView(copy, definition.codec), request)
+  }
+
+  /** Saves all copies, and deletes those that have had no task for a while. An instance without tasks keeps them for a rollout. */
+  maintainCopies(): void {
+    const { state, context } = this.host
+    const { clock } = context.client.ports
+    for (const { stores } of this.running) for (const { copy } of stores.values()) copy.completeAtMs = clock.wallMs()
+    const ids = [...this.#assignment.active, ...this.#assignment.standby]
+    const used = new Set(ids.flatMap((id) => this.#copiesOf(this.#places.get(id)!)))
+    for (const copy of state.copies) {
+      const sinceMs = ids.length === 0 || used.has(copy) ? undefined : this.#unusedSinceMs.get(copy)
+      if (sinceMs === undefined) this.#unusedSinceMs.set(copy, clock.monotonicMs())
+      else if (clock.monotonicMs() - sinceMs > UNUSED_COPY_MS_MAX) state.delete(copy)
+    }
+    state.save()
+  }
+
+  #copiesOf({ subtopology, partition }: TaskPlace): StoreCopy[] {
+    const { state, layout } = this.host
+    return subtopology.stores.flatMap(({ name: store }) => {
+      return state.find({ store, partition, changelogId: layout.changelogs.get(store)!.id }) ?? []
+    })
+  }
+
+  #isWarm(id: string): boolean {
+    return this.#active.get(id)?.isRunning ?? this.#standbys.get(id)?.replays.every(({ isWarm }) => isWarm) ?? false
+  }
+
+  #openActive(place: TaskPlace): void {
+    const task = new ActiveTask(this.host, { ...this.#options, ...place })
+    this.#active.set(place.id, task)
+    this.#watch(task.open(), { id: place.id, signal: task.signal })
+  }
+
+  #openStandby({ id, subtopology, partition }: TaskPlace): void {
+    const closing = new AbortController()
+    const replays = subtopology.stores.map((store) => new ChangelogReplay(this.host, { store, partition }))
+    this.#standbys.set(id, { replays, closing })
+    this.#watch(Promise.all(replays.map((replay) => replay.follow(closing.signal))), { id, signal: closing.signal })
+  }
+
+  #watch(work: Promise<unknown>, { id, signal }: { id: string; signal: AbortSignal }): void {
+    work.catch((error: unknown) => {
+      if (signal.aborted) return
+      const isTruncated = error instanceof ProtocolError && error.error === 'OFFSET_OUT_OF_RANGE'
+      this.#options.fail(isTruncated ? truncatedChangelog(id, error) : error)
+    })
+  }
+
+  #close(id: string): void {
+    this.#active.get(id)?.close()
+    this.#active.delete(id)
+    this.#standbys.get(id)?.closing.abort()
+    this.#standbys.delete(id)
+  }
+}
+
+function truncatedChangelog(id: string, cause: ProtocolError): StreamsError {
+  const text = `Cannot restore the task "${id}": its changelog was truncated or recreated while it was read. Restart the instance`
+  return new StreamsError('lost-state', text, { cause })
+}

@@ -1,0 +1,67 @@
+/** Decides where a run with `until: 'end'` stops reading its sources, and when it is complete. */
+import { type Isolation, listOffsets } from '@ottla/client'
+import { partitionKey } from '@ottla/client/consumer'
+import type { TaskCommit } from './active-task.ts'
+import type { AssignedTasks } from './assigned-tasks.ts'
+import type { InstanceContext } from './context.ts'
+import type { Layout } from './layout.ts'
+
+export class BoundedRun {
+  readonly #context: InstanceContext
+  readonly #sourceEnds: ReadonlyMap<string, number>
+  /** Null if a commit has written to a repartition topic since its ends were listed. */
+  #repartitionEnds: ReadonlyMap<string, number> | null = null
+
+  /** The run covers the records that are committed now. */
+  static async open(context: InstanceContext, layout: Layout, signal: AbortSignal): Promise<BoundedRun> {
+    const topics = context.topology.sourceTopics
+    return new BoundedRun(context, await listEnds(context, { layout, topics, isolation: 'read_committed', signal }))
+  }
+
+  private constructor(context: InstanceContext, sourceEnds: ReadonlyMap<string, number>) {
+    this.#context = context
+    this.#sourceEnds = sourceEnds
+  }
+
+  /** Returns undefined for a repartition topic. A source partition that was added during the run is not read. */
+  endOffsetOf(topic: string, partition: number): number | undefined {
+    if (!this.#context.topology.sourceTopics.includes(topic)) return undefined
+    return this.#sourceEnds.get(partitionKey({ topic, partition })) ?? 0
+  }
+
+  /** From then on the loop commits whenever it is idle, because the remaining input comes from its own commits. */
+  hasReadSources({ running }: AssignedTasks): boolean {
+    return running.length > 0 && running.every((task) => task.hasReadSources)
+  }
+
+  /** Called before each commit, because a failed one may have written as well. */
+  committing(commits: readonly TaskCommit[]): void {
+    const { repartitionTopics } = this.#context.topology
+    if (commits.some(({ outputs }) => repartitionTopics.some((topic) => outputs.has(topic))))
+      this.#repartitionEnds = null
+  }
+
+  /** Called after a commit. Sub-topologies can form cycles, so finished tasks may still have records in flight between them. */
+  async isComplete(tasks: AssignedTasks, signal: AbortSignal): Promise<boolean> {
+    if (!tasks.areFinished) return false
+    const call = { layout: tasks.host.layout, topics: this.#context.topology.repartitionTopics, signal }
+    this.#repartitionEnds ??= await listEnds(this.#context, { ...call, isolation: 'read_uncommitted' })
+    const ends = this.#repartitionEnds
+    const offsets = tasks.running.flatMap((task) => task.offsets)
+    return tasks.areFinished && offsets.every((one) => one.offset >= (ends.get(partitionKey(one)) ?? 0))
+  }
+}
+
+async function listEnds(
+  context: InstanceContext,
+  call: { layout: Layout; topics: readonly string[]; isolation: Isolation; signal: AbortSignal },
+): Promise<Map<string, number>> {
+  const { layout, topics, isolation, signal } = call
+  const queries = topics.flatMap((topic) => {
+    const length = layout.partitionCounts.get(topic)!
+    return Array.from({ length }, (_, partition) => ({ topic, partition, at: 'end' as const }))
+  })
+  const list = () => listOffsets(context.client, queries, { isolation, signal })
+  const ends = await context.retry('list the end offsets', list, { signal })
+  return new Map(ends.map((end) => [partitionKey(end), end.offset]))
+}

@@ -1,0 +1,79 @@
+/**
+ * The catalog of an application: a compacted topic that lists its internal topics, and the descriptor of each named state. It lets a start
+ * detect lost or incompatible state, and lets a reset delete exactly the application's topics.
+ *
+ * A key is the name of an internal topic, or `COMMITTED`. A value is a `CatalogEntry` as JSON.
+ */
+import { type Client, listOffsets } from '@ottla/client'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
+import type { StateDescriptor } from '../topology.ts'
+import { StreamsError } from './errors.ts'
+
+/** This key exists once the group has committed offsets together with state. No topic has such a name. */
+export const COMMITTED = '(committed)'
+
+export interface StateEntry {
+  readonly type: 'state'
+  readonly name: string
+  readonly descriptor: StateDescriptor
+  /** A random id, which distinguishes recreated changelogs on brokers without topic ids. */
+  readonly id: string
+  /** A mirrored application has other topic ids, so `topicId` applies only to this cluster. */
+  readonly clusterId: string | null
+  readonly topicId: string
+}
+
+export type CatalogEntry = StateEntry | { readonly type: 'repartition' | 'queries' | 'committed' }
+
+export type Catalog = ReadonlyMap<string, CatalogEntry>
+
+type Call = { readonly applicationId: string; readonly signal: AbortSignal }
+
+export function catalogTopic(applicationId: string): string {
+  return `${applicationId}-catalog`
+}
+
+export async function readCatalog(client: Client, { applicationId, signal }: Call): Promise<Catalog> {
+  const topic = catalogTopic(applicationId)
+  const [end] = await listOffsets(client, [{ topic, partition: 0, at: 'end' }], { signal })
+  const assignments = [{ topic, partition: 0, from: 'beginning' as const, until: end!.offset }]
+  const reader = await AssignedConsumer.open(client, { assignments }, { signal })
+  const catalog = new Map<string, CatalogEntry>()
+  try {
+    for await (const { key, value } of reader.records({ signal })) {
+      if (value === null) catalog.delete(String(key))
+      else catalog.set(String(key), parseEntry(value, topic))
+    }
+  } finally {
+    await reader[Symbol.asyncDispose]()
+  }
+  return catalog
+}
+
+/** A null entry removes the key. */
+export async function writeCatalog(
+  client: Client,
+  entries: ReadonlyMap<string, CatalogEntry | null>,
+  { applicationId, signal }: Call,
+): Promise<void> {
+  const producer = new Producer(client, { autoCreateTopics: false })
+  const records = Array.from(entries, ([key, entry]) => ({ partition: 0, key, value: entry && JSON.stringify(entry) }))
+  try {
+    const sent = producer.sendBatch(catalogTopic(applicationId), records)
+    await Promise.all([sent, producer.flush({ signal })])
+  } finally {
+    await producer.discard()
+  }
+}
+
+function parseEntry(value: Buffer, topic: string): CatalogEntry {
+  try {
+    const entry = JSON.parse(value.toString())
+    if (typeof entry.type === 'string') return entry
+  } catch {
+    // The error below covers this case.
+  }
+  const text = `The topic "${topic}" has records that are not catalog entries. Choose another application id`
+  throw new StreamsError('invalid-topic', text)
+}

@@ -1,0 +1,167 @@
+/** Brings the local copy of one store partition up to date: up to the end of its changelog for a restore, and continuously for a standby. */
+import { nextTurn } from '@ottla/base/time'
+import { listOffsets } from '@ottla/client'
+import type { FetchedBatch } from '@ottla/client/consumer'
+import type { StoreDefinition } from '../topology.ts'
+import type { InstanceContext } from './context.ts'
+import { WARM_LAG_MAX } from './group/assignor.ts'
+import type { Layout } from './layout.ts'
+import type { TaskMetrics } from './options.ts'
+import type { PartitionReader, PartitionReaders } from './partition-readers.ts'
+import type { LocalState, StoreCopy } from './state/local-state.ts'
+
+const PROGRESS_INTERVAL_MS = 1_000
+/** A replay yields to the event loop after this many records. */
+const TURN_RECORDS_MAX = 10_000
+
+/** What the tasks of an instance share. */
+export interface TaskHost {
+  readonly context: InstanceContext
+  readonly layout: Layout
+  readonly state: LocalState
+  readonly inputs: PartitionReaders
+  readonly changelogs: PartitionReaders
+}
+
+export class ChangelogReplay {
+  readonly #host: TaskHost
+  readonly #store: StoreDefinition
+  readonly #partition: number
+  #copy: StoreCopy | null = null
+  #endOffset = -1
+  #reportedMs = Number.NEGATIVE_INFINITY
+
+  constructor(host: TaskHost, { store, partition }: { store: StoreDefinition; partition: number }) {
+    this.#host = host
+    this.#store = store
+    this.#partition = partition
+  }
+
+  get isWarm(): boolean {
+    return this.#copy !== null && this.#endOffset - this.#copy.nextOffset <= WARM_LAG_MAX
+  }
+
+  get progress(): TaskMetrics['partitions'][number] {
+    const offset = this.#copy?.nextOffset ?? 0
+    return { topic: this.#store.changelogTopic, partition: this.#partition, offset, endOffset: this.#endOffset }
+  }
+
+  /**
+   * Reads until the position reaches the high watermark, because no record may have the last offset. The last stable offset would not do:
+   * 1. A zombie leaves a transaction open in the changelog.
+   * 2. Its successor commits records after it, and crashes.
+   * 3. A restore up to the last stable offset would miss these records, although their input offsets are committed.
+   */
+  async restore(signal: AbortSignal): Promise<StoreCopy> {
+    const copy = await this.#open(signal)
+    if (copy.nextOffset < this.#endOffset) {
+      await this.#read(copy, { signal, step: () => this.#restoreStep(copy) })
+      this.#report('restored')
+    }
+    copy.completeAtMs = this.#nowMs
+    return copy
+  }
+
+  /** Rejects when the signal aborts. */
+  async follow(signal: AbortSignal): Promise<void> {
+    const copy = await this.#open(signal)
+    const step = (reader: PartitionReader): boolean => {
+      this.#endOffset = Math.max(this.#endOffset, reader.position.highWatermark)
+      if (reader.isCaughtUp) copy.completeAtMs = this.#nowMs
+      return true
+    }
+    await this.#read(copy, { signal, step })
+  }
+
+  get #nowMs(): number {
+    return this.#host.context.client.ports.clock.wallMs()
+  }
+
+  async #open(signal: AbortSignal): Promise<StoreCopy> {
+    const { context, state, layout } = this.#host
+    const [{ name: store, changelogTopic: topic }, partition] = [this.#store, this.#partition]
+    const queries = (['beginning', 'end'] as const).map((at) => ({ topic, partition, at }))
+    const list = () => listOffsets(context.client, queries, { isolation: 'read_uncommitted', signal })
+    const [start, end] = await context.retry(`list the offsets of "${topic}"`, list, { signal })
+    signal.throwIfAborted()
+    this.#endOffset = end!.offset
+    const name = { store, partition, changelogId: layout.changelogs.get(store)!.id }
+    const existing = state.find(name)
+    const reason = existing === undefined ? null : this.#reasonToDiscard(existing, start!.offset)
+    if (reason !== null) {
+      const message = `The local copy of the state "${store}" in partition ${partition} is restored from the beginning, because ${reason}`
+      context.emit({ type: 'copy-discarded', state: store, partition, level: 'info', message })
+    }
+    this.#copy = existing !== undefined && reason === null ? existing : state.create(name, this.#nowMs)
+    this.#copy.nextOffset = Math.max(this.#copy.nextOffset, start!.offset)
+    return this.#copy
+  }
+
+  #reasonToDiscard({ nextOffset, completeAtMs }: StoreCopy, startOffset: number): string | null {
+    if (nextOffset === 0) return null
+    if (nextOffset < startOffset || nextOffset > this.#endOffset)
+      return `its offset ${nextOffset} is not in the changelog`
+    // A single further offset is the marker of the last transaction.
+    const mayLackRecords = this.#endOffset - nextOffset > 1
+    const { tombstoneRetentionMs } = this.#host.layout.changelogs.get(this.#store.name)!
+    const isOutdated = mayLackRecords && this.#nowMs - completeAtMs > tombstoneRetentionMs
+    return isOutdated ? 'it is older than delete.retention.ms, and may have missed tombstones' : null
+  }
+
+  /** Applies batches for as long as `step` returns true. */
+  async #read(
+    copy: StoreCopy,
+    { signal, step }: { signal: AbortSignal; step: (reader: PartitionReader) => boolean },
+  ): Promise<void> {
+    signal.throwIfAborted()
+    const { changelogs, layout, state, context } = this.#host
+    const topic = this.#store.changelogTopic
+    const { topicId } = layout.topics.get(topic)!
+    const reader = changelogs.open({ topic, topicId, partition: this.#partition, offset: copy.nextOffset })
+    // The next task of this partition may open it before this function continues.
+    const close = (): void => reader.close()
+    signal.addEventListener('abort', close)
+    try {
+      for (;;) {
+        let count = 0
+        for (let batch = reader.next(); batch !== null; batch = count < TURN_RECORDS_MAX ? reader.next() : null) {
+          count += applyBatch(copy, batch)
+        }
+        copy.nextOffset = reader.nextOffset
+        context.counters.restoredRecords += count
+        if (count > 0) state.saveIfFull()
+        if (!step(reader)) return
+        await (reader.held === null ? changelogs.changes.wait({ signal }) : nextTurn(context.client.ports.timers))
+        signal.throwIfAborted()
+      }
+    } finally {
+      signal.removeEventListener('abort', close)
+      close()
+    }
+  }
+
+  #restoreStep(copy: StoreCopy): boolean {
+    if (copy.nextOffset >= this.#endOffset) return false
+    const nowMs = this.#host.context.client.ports.clock.monotonicMs()
+    if (nowMs - this.#reportedMs < PROGRESS_INTERVAL_MS) return true
+    this.#reportedMs = nowMs
+    this.#report('restoring')
+    return true
+  }
+
+  #report(type: 'restoring' | 'restored'): void {
+    const { partition, offset, endOffset } = this.progress
+    const state = this.#store.name
+    const verb = type === 'restoring' ? 'Restoring' : 'Restored'
+    const message = `${verb} the state "${state}" in partition ${partition}: offset ${offset} of ${endOffset}`
+    this.#host.context.emit({ type, state, partition, offset, endOffset, level: 'info', message })
+  }
+}
+
+/** Returns the number of records. */
+function applyBatch(copy: StoreCopy, batch: FetchedBatch): number {
+  const records = batch.records()
+  // A compacted topic rejects records without a key.
+  for (const { key, value } of records) copy.apply(key!.toString('latin1'), value)
+  return records.length
+}

@@ -1,0 +1,94 @@
+/**
+ * Commits the work of an instance's tasks in one Kafka transaction: outputs, changelog records and input offsets. The transaction begins
+ * only when the work is complete, so a slow handler cannot make it time out.
+ */
+import { randomUuid } from '@ottla/base'
+import { blameOf, isRetriable } from '@ottla/client'
+import type { MemberIdentity } from '@ottla/client/consumer'
+import { DeliveryTimeoutError, ProducerFencedError } from '@ottla/client/errors'
+import { type BatchResult, Producer } from '@ottla/client/producer'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import type { TaskCommit } from './active-task.ts'
+import type { InstanceContext } from './context.ts'
+import type { LocalState } from './state/local-state.ts'
+
+/** The coordinator has ended the transaction, or has forgotten the producer. */
+const ABORTED: readonly ErrorName[] = [
+  'INVALID_TXN_STATE',
+  'INVALID_PRODUCER_EPOCH',
+  'INVALID_PRODUCER_ID_MAPPING',
+  'PRODUCER_FENCED',
+  'UNKNOWN_PRODUCER_ID',
+  'OUT_OF_ORDER_SEQUENCE_NUMBER',
+]
+
+export class Committer {
+  readonly #context: InstanceContext
+  readonly #state: LocalState
+  #producer: Producer
+
+  /** The transactional id is stored in the state directory, so that a restart aborts the transaction that a crash has left open. */
+  constructor(context: InstanceContext, state: LocalState) {
+    this.#context = context
+    this.#state = state
+    this.#producer = this.#newProducer(state.getField('transactional-id') ?? this.#newId())
+  }
+
+  /** If this rejects, the outcome may be unknown. The local copies are changed only if it resolves. */
+  async commit(commits: readonly TaskCommit[], { memberId, epoch: generation }: MemberIdentity): Promise<void> {
+    const changes = commits.flatMap((commit) => commit.changes)
+    const offsets = commits.flatMap((commit) => commit.offsets)
+    const results = await this.#producer.transaction((transaction) => {
+      const stored = Promise.all(changes.map(({ topic, records }) => transaction.sendBatch(topic, records)))
+      for (const { outputs } of commits)
+        for (const [topic, records] of outputs) void transaction.sendBatch(topic, records)
+      void transaction.sendOffsets({ group: this.#context.topology.applicationId, memberId, generation, offsets })
+      return stored
+    })
+    for (const [index, { store, records }] of changes.entries()) store.committed(records, endOffsetOf(results[index]!))
+  }
+
+  /** Replaces the producer after a failed commit. The new one ends the old transaction. */
+  async recover(error: unknown): Promise<void> {
+    await this.#producer.discard()
+    // Two instances with a copied state directory would otherwise fence each other forever.
+    const transactionalId =
+      error instanceof ProducerFencedError ? this.#newId() : this.#state.getField('transactional-id')!
+    this.#producer = this.#newProducer(transactionalId)
+  }
+
+  /** Fails a commit in progress. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#producer.discard()
+  }
+
+  #newId(): string {
+    const { topology, client } = this.#context
+    const id = `${topology.applicationId}-${randomUuid(client.ports.random)}`
+    this.#state.setField('transactional-id', id)
+    return id
+  }
+
+  #newProducer(transactionalId: string): Producer {
+    const { client, settings } = this.#context
+    const { transactionTimeoutMs } = settings
+    const timeouts = {
+      transactionTimeoutMs,
+      deliveryTimeoutMs: transactionTimeoutMs,
+      requestTimeoutMs: transactionTimeoutMs / 2,
+    }
+    return new Producer(client, { ...settings.producer, ...timeouts, transactionalId, autoCreateTopics: false })
+  }
+}
+
+/** Whether the work may be committed if it is done again. */
+export function isRecoverable(error: unknown): boolean {
+  if (error instanceof ProducerFencedError || error instanceof DeliveryTimeoutError) return true
+  if (error instanceof ProtocolError && ABORTED.includes(error.error)) return true
+  return isRetriable(error) || blameOf(error) === 'transient'
+}
+
+/** The broker may no longer know the offset of a batch that was retried. */
+function endOffsetOf({ ranges }: BatchResult): number {
+  return ranges.reduce((end, { firstOffset, count }) => (firstOffset < 0 ? end : Math.max(end, firstOffset + count)), 0)
+}

@@ -1,0 +1,57 @@
+/** What the parts of one instance share: the client, the settings, events and counters, and the retry policy. */
+import { type Client, isRetriable, retryRequest } from '@ottla/client'
+import type { TaskEvent, Topology } from '../topology.ts'
+import { asError } from './errors.ts'
+import type { Settings, StreamsEvent } from './options.ts'
+
+/** A failing request is reported at most this often, in ms. */
+const RETRY_REPORT_INTERVAL_MS = 30_000
+
+export class InstanceContext {
+  readonly client: Client
+  readonly topology: Topology
+  readonly settings: Settings
+  readonly counters = { processedRecords: 0, restoredRecords: 0, commits: 0, rollbacks: 0, rebalances: 0 }
+  readonly dropped = new Map<string, { readonly type: string; readonly source: string; count: number }>()
+
+  constructor(client: Client, { topology, settings }: { topology: Topology; settings: Settings }) {
+    this.client = client
+    this.topology = topology
+    this.settings = settings
+  }
+
+  emit(event: StreamsEvent): void {
+    const { onEvent } = this.settings
+    if (onEvent !== undefined) onEvent(event)
+    else if (event.level === 'warn') console.warn(`${this.topology.applicationId}: ${event.message}`)
+  }
+
+  report(event: TaskEvent): void {
+    const { type, source } = event
+    if (type === 'mispartitioned') return this.emit({ type, source, level: 'warn', message: event.message })
+    const known = this.dropped.get(`${type} ${source}`)
+    if (known !== undefined) return void known.count++
+    this.dropped.set(`${type} ${source}`, { type, source, count: 1 })
+    const message = `A record was ${type} at "${source}". The metric "dropped" counts further ones`
+    this.emit({ type, source, level: 'warn', message })
+  }
+
+  /** Retries until the signal aborts, because an instance outlasts an outage of the brokers. */
+  retry<T>(what: string, attempt: () => Promise<T>, { signal }: { signal: AbortSignal }): Promise<T> {
+    const { clock } = this.client.ports
+    let reportedMs = clock.monotonicMs()
+    const canRetry = (error: unknown): boolean => {
+      if (!isRetriable(error)) return false
+      if (clock.monotonicMs() - reportedMs < RETRY_REPORT_INTERVAL_MS) return true
+      reportedMs = clock.monotonicMs()
+      this.reportRetry(what, error)
+      return true
+    }
+    return retryRequest(this.client, attempt, { timeoutMs: Number.POSITIVE_INFINITY, canRetry, signal })
+  }
+
+  reportRetry(what: string, cause: unknown): void {
+    const error = asError(cause)
+    this.emit({ type: 'retrying', error, level: 'warn', message: `Cannot ${what}, and will retry: ${error.message}` })
+  }
+}

@@ -1,0 +1,36 @@
+/** The error with which the runtime rejects a start, or ends an instance. */
+
+/**
+ * - `missing-topic`: a source or sink topic does not exist.
+ * - `invalid-topic`: an internal topic has the wrong partition count or cleanup policy.
+ * - `incompatible-state`: the topology would lose or misread stored state.
+ * - `lost-state`: a changelog or the group's offsets were deleted.
+ * - `input-out-of-range`: records of an input were deleted before they were processed.
+ * - `state-directory`: the state directory is locked, damaged or not writable.
+ * - `application-running`: the operation requires that no other instance runs.
+ * - `query-failed`: no instance served a query in time, or the query was invalid.
+ */
+export type StreamsErrorCode =
+  | 'missing-topic'
+  | 'invalid-topic'
+  | 'incompatible-state'
+  | 'lost-state'
+  | 'input-out-of-range'
+  | 'state-directory'
+  | 'application-running'
+  | 'query-failed'
+
+/** A condition that requires an operator. The message says what to change. */
+export class StreamsError extends Error {
+  readonly code: StreamsErrorCode
+
+  constructor(code: StreamsErrorCode, message: string, options?: ErrorOptions) {
+    super(message, options)
+    this.name = 'StreamsError'
+    this.code = code
+  }
+}
+
+export function asError(error: unknown): Error {
+  return error instanceof Error ? error : new Error(String(error))
+}

@@ -1,0 +1,118 @@
+/**
+ * The membership of an instance in its application's classic group. An instance commits and pauses before it joins, so a task can move in
+ * a single rebalance, and no transaction spans two generations.
+ */
+import { randomUuid } from '@ottla/base'
+import { Coordinator } from '@ottla/client'
+import { ClassicMember, type EmbeddedProtocol, type Joined, type MemberIdentity } from '@ottla/client/consumer'
+import type { InstanceContext } from '../context.ts'
+import {
+  assignGroup,
+  decodeAssignment,
+  decodeReport,
+  encodeAssignment,
+  encodeReport,
+  type MemberAssignment,
+  type MemberReport,
+  PROTOCOL_NAME,
+} from './group-protocol.ts'
+
+/** All tasks pause until each instance has noticed a rebalance, so heartbeats are frequent. */
+const HEARTBEAT_INTERVAL_MS_MAX = 1_000
+/** How long the group waits for an instance to finish its commit, in ms. */
+const REBALANCE_TIMEOUT_MS = 60_000
+
+export interface MembershipHost {
+  /** Resolves when the instance has committed or rolled back. It processes nothing until the next `adopt`. */
+  pause(): Promise<void>
+  report(): Pick<MemberReport, 'structure' | 'active' | 'warm' | 'offsets'>
+  /** `isContinuous` is false if the instance has missed a generation, in which another instance may have run its tasks. */
+  adopt(assignment: MemberAssignment, generation: { identity: MemberIdentity; isContinuous: boolean }): void
+  /** Called every second. Returns true to request a rebalance. */
+  needsRebalance(): boolean
+  fail(error: Error): void
+}
+
+export class Membership {
+  readonly coordinator: Coordinator
+  readonly #context: InstanceContext
+  readonly #host: MembershipHost
+  readonly #lane: `member ${string}`
+  readonly #member: ClassicMember
+  readonly #startedMs: number
+  #joinCount = 0
+  #adopted: MemberIdentity | null = null
+
+  constructor(context: InstanceContext, host: MembershipHost) {
+    const { client, topology, settings } = context
+    this.#context = context
+    this.#host = host
+    this.#startedMs = client.ports.clock.wallMs()
+    this.#lane = `member ${randomUuid(client.ports.random)}`
+    this.coordinator = new Coordinator(client, topology.applicationId)
+    this.#member = new ClassicMember(this.#protocol(), {
+      client,
+      coordinator: this.coordinator,
+      lane: this.#lane,
+      groupInstanceId: null,
+      sessionTimeoutMs: settings.sessionTimeoutMs,
+      rebalanceTimeoutMs: REBALANCE_TIMEOUT_MS,
+      heartbeatIntervalMs: Math.min(HEARTBEAT_INTERVAL_MS_MAX, settings.sessionTimeoutMs / 3),
+    })
+  }
+
+  /**
+   * Stays in the group until the signal aborts. `predecessor` is the member id of the previous process in this state directory. Removing
+   * it spares the wait for its session timeout after a crash. Never rejects.
+   */
+  async run(predecessor: string | undefined, signal: AbortSignal): Promise<void> {
+    // If the removal fails, the session timeout still applies, and the join reports a lasting error.
+    if (predecessor !== undefined) await this.#member.remove(predecessor, { signal }).catch(() => {})
+    await this.#member.run(signal)
+  }
+
+  /** Called after `run` has ended. If the request fails, the session timeout removes the member. */
+  async leave(signal: AbortSignal): Promise<void> {
+    await this.#member.leave({ signal }).catch(() => {})
+    this.#context.client.connections.closeLane(this.#lane)
+  }
+
+  #protocol(): EmbeddedProtocol {
+    return {
+      type: 'consumer',
+      beforeJoin: () => this.#host.pause(),
+      protocols: async () => [{ name: PROTOCOL_NAME, metadata: encodeReport(this.#report()) }],
+      assign: async (joined) => this.#assign(joined),
+      adopt: async (assignment) => this.#adopt(decodeAssignment(assignment)),
+      watch: async () => {
+        if (this.#host.needsRebalance()) this.#member.rejoin()
+      },
+      // The coordinator rejects the next commit, and `#adopt` detects the missed generation.
+      lose: async () => {},
+      fail: (error) => this.#host.fail(error),
+    }
+  }
+
+  #report(): MemberReport {
+    const { until, standbys } = this.#context.settings
+    const own = { joinCount: ++this.#joinCount, startedMs: this.#startedMs, isBounded: until === 'end', standbys }
+    return { ...own, ...this.#host.report() }
+  }
+
+  #assign({ leader, members }: Joined): { memberId: string; assignment: Buffer }[] {
+    if (leader !== this.#member.identity.memberId) return []
+    const reports = members.map(({ memberId, metadata }) => ({ ...decodeReport(metadata), memberId }))
+    const assignments = assignGroup(reports)
+    return reports.map(({ memberId, structure }) => {
+      return { memberId, assignment: encodeAssignment(assignments.get(memberId)!, structure) }
+    })
+  }
+
+  #adopt(assignment: MemberAssignment): void {
+    const { identity } = this.#member
+    const last = this.#adopted
+    const isContinuous = last?.memberId === identity.memberId && identity.epoch === last.epoch + 1
+    this.#adopted = identity
+    this.#host.adopt(assignment, { identity, isContinuous })
+  }
+}

@@ -1,0 +1,190 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deferred } from '@ottla/base'
+import { listOffsets } from '@ottla/client'
+import { createPartitions, deleteRecords, describeGroups } from '@ottla/client/admin'
+import { type RunningStreams, StreamsApp, tumbling } from '../index.ts'
+import { COUNTS, counting, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
+import { progressLine } from './run.ts'
+
+const until = 'end'
+const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
+
+function statusesOf(running: RunningStreams): string[] {
+  return running.metrics().tasks.map(({ status }) => status)
+}
+
+test('a restart continues from its directory, and an empty directory is restored from the changelog', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const restored: number[] = []
+    for (const directory of ['first', 'first', 'second']) {
+      await fixture.send(['a', 'a'])
+      restored.push((await counting().app.run({ ...fixture.options(directory), until })).restoredRecords)
+    }
+    assert.deepEqual(await fixture.output(), ['a=1', 'a=2', 'a=3', 'a=4', 'a=5', 'a=6'])
+    assert.deepEqual(restored, [0, 0, 2])
+    assert.ok(fixture.events.some(({ type }) => type === 'restored'))
+  }))
+
+test('a copy that is older than the tombstones of its changelog is restored from the beginning', () =>
+  RuntimeFixture.run(async (fixture) => {
+    for (const directory of ['first', 'second']) {
+      await fixture.send(['a'])
+      await counting().app.run({ ...fixture.options(directory), until })
+    }
+    fixture.broker.time.jumpWall(25 * 60 * 60 * 1000)
+    const discardsOf = async (directory: string): Promise<number> => {
+      await counting().app.run({ ...fixture.options(directory), until })
+      return fixture.events.splice(0).filter(({ type }) => type === 'copy-discarded').length
+    }
+    assert.deepEqual([await discardsOf('second'), await discardsOf('first')], [0, 1])
+  }))
+
+test('state that is larger than the cache gives the same results', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const keys = Array.from({ length: 1500 }, (_, index) => `key ${index}`)
+    await fixture.send([...keys, ...keys])
+    const { cacheBytes } = await counting().app.run({ ...fixture.options(), until, cacheBytesMax: 10_000 })
+    assert.ok(cacheBytes <= 10_000)
+    assert.deepEqual(await fixture.output(), keys.flatMap((key) => [`${key}=1`, `${key}=2`]).sort())
+  }))
+
+test('each instance serves queries of all partitions, and a standby takes over without a restore', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const [first, second] = [counting(), counting()]
+    await using leaving = await first.app.start({ ...fixture.options('first'), standbys: 1 })
+    await using staying = await second.app.start({ ...fixture.options('second'), standbys: 1 })
+    await fixture.send(KEYS)
+    await fixture.untilOutput(KEYS.length)
+    assert.deepEqual(statusesOf(staying), ['running', 'standby'])
+    for (const reader of [leaving.query(first.totals), staying.query(second.totals)]) {
+      assert.deepEqual(await Promise.all([...KEYS, 'z'].map((key) => reader.get(key))), [...KEYS.map(() => 1), null])
+    }
+    await leaving.close()
+    const { restoredRecords } = staying.metrics()
+    await fixture.send(KEYS)
+    assert.deepEqual(
+      await fixture.untilOutput(2 * KEYS.length),
+      KEYS.flatMap((key) => [`${key}=1`, `${key}=2`]),
+    )
+    assert.ok(restoredRecords > 0)
+    assert.equal(staying.metrics().restoredRecords, restoredRecords)
+  }))
+
+test('a query does not see uncommitted state', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const { app, totals } = counting()
+    await using running = await app.start({ ...fixture.options(), commitIntervalMs: 2_000 })
+    await fixture.send(['a'])
+    await fixture.untilOutput(1)
+    await fixture.send(['a'])
+    await fixture.until(() => running.metrics().processedRecords === 2)
+    assert.equal(await running.query(totals).get('a'), 1)
+  }))
+
+test('a stop waits for the handlers in flight, commits them, and leaves the group', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const app = new StreamsApp({ id: 'app' })
+    const begun = deferred<void>()
+    const slow = async (word: string): Promise<string> => {
+      begun.resolve()
+      await fixture.broker.time.sleep(300)
+      return word
+    }
+    app.stream(WORDS).map(slow).to(COUNTS)
+    const running = await app.start(fixture.options())
+    await fixture.send(['a'])
+    await begun.promise
+    await running.close()
+    await running.closed
+    assert.deepEqual(await fixture.output(), ['a=a'])
+    assert.deepEqual((await describeGroups(fixture.client, ['app']))[0]!.members, [])
+  }))
+
+test('the error of a handler ends the instance, and its uncommitted work is done once by the next', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const { app, words } = counting()
+    let count = 0
+    words.forEach(() => void assert.ok(++count < 2, 'The handler has a bug'))
+    await fixture.send(['a', 'a'])
+    await assert.rejects(app.run(fixture.options()), /offset 1 of "words-\d": The handler has a bug/)
+    await counting().app.run({ ...fixture.options(), until })
+    assert.deepEqual(await fixture.output(), ['a=1', 'a=2'])
+  }))
+
+test('a bounded run closes its windows after a repartition, and purges the repartition topic', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const app = new StreamsApp({ id: 'app' })
+    const windows = app
+      .stream(WORDS)
+      .groupBy(() => 'all')
+      .window(tumbling('1d', { grace: 0 }))
+      .count('daily')
+    windows
+      .final()
+      .map(({ value }) => String(value))
+      .to(COUNTS)
+    await fixture.send(KEYS)
+    const metrics = await app.run({ ...fixture.options(), until })
+    assert.deepEqual(await fixture.output(), ['all=6'])
+    const topology = app.compile()
+    assert.equal(progressLine(metrics, { topology, elapsedMs: 2_000 }), `[${'#'.repeat(24)}] 100%  6 records in 2 s`)
+    const queries = (['beginning', 'end'] as const).map((at) => ({
+      topic: topology.repartitionTopics[0]!,
+      partition: 0,
+      at,
+    }))
+    const [start, end] = await listOffsets(fixture.client, queries)
+    assert.ok(end!.offset > 0)
+    assert.equal(start!.offset, end!.offset)
+  }))
+
+test('a bounded run is rejected while the application is running', () =>
+  RuntimeFixture.run(async (fixture) => {
+    await using _ = await counting().app.start(fixture.options())
+    await assert.rejects(counting().app.run({ ...fixture.options('second'), until }), { code: 'application-running' })
+  }))
+
+test('input that was deleted before it was processed is skipped only on request', () =>
+  RuntimeFixture.run(async (fixture) => {
+    await fixture.send(['a'])
+    await counting().app.run({ ...fixture.options(), until })
+    await fixture.send(['a'])
+    await deleteRecords(
+      fixture.client,
+      [0, 1].map((partition) => ({ topic: WORDS.name, partition, beforeOffset: 'end' })),
+    )
+    await fixture.send(['a'])
+    await assert.rejects(counting().app.run({ ...fixture.options(), until }), { code: 'input-out-of-range' })
+    await counting().app.run({ ...fixture.options(), until, onOutOfRange: 'beginning' })
+    assert.deepEqual(await fixture.output(), ['a=1', 'a=2'])
+  }))
+
+test('partitions that are added to an input before a repartition are processed without a restart', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const app = new StreamsApp({ id: 'app' })
+    app
+      .stream(WORDS)
+      .groupBy((word) => word)
+      .count('totals')
+      .updates()
+      .map(String)
+      .to(COUNTS)
+    await using running = await app.start(fixture.options())
+    await fixture.send(KEYS)
+    await createPartitions(fixture.client, [{ name: WORDS.name, total: 5 }])
+    await fixture.until(() => running.metrics().tasks.length === 7)
+    await fixture.send(KEYS)
+    assert.deepEqual(
+      await fixture.untilOutput(2 * KEYS.length),
+      KEYS.flatMap((key) => [`${key}=1`, `${key}=2`]),
+    )
+  }))
+
+test('a mistaken option is rejected before anything is created', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const start = (options: object) => counting().app.start({ ...fixture.options(), ...options })
+    await assert.rejects(start({ standby: 1 }), /no option "standby": did you mean "standbys"/)
+    await assert.rejects(start({ commitIntervalMs: '1s' }), /commitIntervalMs must be a non-negative integer/)
+    await assert.rejects(start({ stateDirectory: undefined }), /stateDirectory must be the path/)
+  }))

@@ -1,0 +1,269 @@
+/** One running instance of an application. It creates the parts, connects them, and stops them in order. */
+import { aborted, deferred, Notifier } from '@ottla/base'
+import { fetchOnce, type MemberIdentity } from '@ottla/client/consumer'
+import { DisposedError } from '@ottla/client/errors'
+import type { Queryable, Topology } from '../topology.ts'
+import { AssignedTasks } from './assigned-tasks.ts'
+import { BoundedRun } from './bounded-run.ts'
+import { Committer } from './committer.ts'
+import { InstanceContext } from './context.ts'
+import { asError, StreamsError } from './errors.ts'
+import type { MemberAssignment } from './group/group-protocol.ts'
+import { Membership } from './group/membership.ts'
+import { type Layout, prepareLayout } from './layout.ts'
+import { type RunningStreams, type StreamsMetrics, type StreamsRunOptions, settingsOf } from './options.ts'
+import { PartitionReaders } from './partition-readers.ts'
+import { ProcessingLoop } from './processing-loop.ts'
+import { Queries, type Query } from './queries.ts'
+import { LocalState } from './state/local-state.ts'
+import { isSqliteError, openStateFile, stateDirectoryError } from './state/state-file.ts'
+import { TopicMaintenance } from './topic-maintenance.ts'
+
+/** How long a stop waits for handlers in flight and for the last commit, in ms. */
+const CLOSE_TIMEOUT_MS = 20_000
+/** How long a stop then waits to leave the group, in ms. */
+const LEAVE_TIMEOUT_MS = 5_000
+
+interface Prepared {
+  readonly state: LocalState
+  readonly layout: Layout
+  readonly boundedRun: BoundedRun | null
+}
+
+export class Instance implements RunningStreams {
+  readonly #ended: Promise<void>
+  readonly #closed = deferred<void>()
+  readonly #context: InstanceContext
+  readonly #state: LocalState
+  readonly #boundedRun: BoundedRun | null
+  readonly #stopping = new AbortController()
+  readonly #aborting = new AbortController()
+  readonly #joined = deferred<void>()
+  readonly #wakeUps = new Notifier()
+  readonly #inputs: PartitionReaders
+  readonly #changelogs: PartitionReaders
+  readonly #committer: Committer
+  readonly #maintenance: TopicMaintenance
+  readonly #membership: Membership
+  readonly #loop: ProcessingLoop
+  #tasks: AssignedTasks
+  #queries: Queries | null = null
+  #identity: MemberIdentity | null = null
+  #failure: Error | null = null
+  #lastMetrics: StreamsMetrics | null = null
+
+  /** Resolves when the instance has its first assignment. */
+  static async start(topology: Topology, options: StreamsRunOptions): Promise<Instance> {
+    const settings = settingsOf(options)
+    const client = await settings.kafka.client()
+    const context = new InstanceContext(client, { topology, settings })
+    const signal = AbortSignal.any([client.connections.disposed, ...(settings.signal ? [settings.signal] : [])])
+    signal.throwIfAborted()
+    const state = openLocalState(context)
+    let instance: Instance
+    try {
+      const layout = await context.retry('prepare the topics', () => prepareLayout(context, signal), { signal })
+      const boundedRun = settings.until === 'end' ? await BoundedRun.open(context, layout, signal) : null
+      signal.throwIfAborted()
+      instance = new Instance(context, { state, layout, boundedRun })
+    } catch (error) {
+      state.close()
+      throw error
+    }
+    const isJoined = await Promise.race([instance.#joined.promise.then(() => true), instance.#ended])
+    if (isJoined !== true) throw signal.reason ?? instance.#stopping.signal.reason
+    // Nothing here handles `closed`, so a failure that the application ignores is an unhandled rejection.
+    instance.#closed.resolve(instance.#ended)
+    return instance
+  }
+
+  private constructor(context: InstanceContext, { state, layout, boundedRun }: Prepared) {
+    const { client, settings } = context
+    this.#context = context
+    this.#state = state
+    this.#boundedRun = boundedRun
+    this.#committer = new Committer(context, state)
+    this.#inputs = new PartitionReaders(client, {
+      onOutOfRange: settings.onOutOfRange ?? 'error',
+      changes: this.#wakeUps,
+    })
+    this.#changelogs = new PartitionReaders(client, {})
+    this.#maintenance = new TopicMaintenance(context, layout)
+    this.#tasks = this.#newTasks(layout)
+    this.#loop = new ProcessingLoop(context, {
+      ...{ committer: this.#committer, boundedRun, wakeUps: this.#wakeUps },
+      ...{ stopping: this.#stopping.signal, aborting: this.#aborting.signal },
+      tasks: () => this.#tasks,
+      onCommitted: (commits) => this.#maintenance.committed(commits),
+    })
+    this.#membership = new Membership(context, {
+      pause: () => this.#pause(),
+      report: () => this.#tasks.report(),
+      adopt: (assignment, generation) => this.#adopt(assignment, generation),
+      needsRebalance: () => this.#tasks.areWarmUpsReady || this.#maintenance.layout !== this.#tasks.host.layout,
+      fail: (error) => this.#fail(error),
+    })
+    this.#ended = this.#run()
+  }
+
+  get closed(): Promise<void> {
+    return this.#closed.promise
+  }
+
+  /** Whether a bounded run has reached its end. */
+  get isComplete(): boolean {
+    return this.#loop.isComplete
+  }
+
+  query<Reader>(state: Queryable<Reader>): Reader {
+    const changelogOf = (name: string): string => {
+      const store = this.#context.topology.stores.find((one) => one.name === name)
+      if (store !== undefined) return store.changelogTopic
+      throw new RangeError(`Cannot query the state "${name}": it is not part of this application`)
+    }
+    return state.readerOn({
+      partitionCount: (store) => this.#tasks.host.layout.partitionCounts.get(changelogOf(store))!,
+      read: (store, options) => this.#queries!.read({ store, ...options }),
+    })
+  }
+
+  metrics(): StreamsMetrics {
+    if (this.#lastMetrics !== null) return this.#lastMetrics
+    const { counters, dropped } = this.#context
+    const { cacheBytes, metrics: tasks } = this.#tasks
+    return { ...counters, cacheBytes, dropped: Array.from(dropped.values(), (row) => ({ ...row })), tasks }
+  }
+
+  async close(): Promise<void> {
+    this.#stop()
+    await this.#ended.catch(() => {})
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close()
+  }
+
+  async #run(): Promise<void> {
+    const { client, settings, topology } = this.#context
+    const background = new AbortController()
+    const { signal } = background
+    client.parts.add(this)
+    settings.signal?.addEventListener('abort', this.#stop, { signal })
+    client.connections.disposed.addEventListener('abort', () => this.#fail(client.connections.disposed.reason), {
+      signal,
+    })
+    const deadline = aborted(this.#stopping.signal).then(() => {
+      return client.ports.timers.after(CLOSE_TIMEOUT_MS, () => this.#abort(new Error('The instance is closed')))
+    })
+    try {
+      const host = {
+        serve: (query: Query) => this.#tasks.serve(query.store, query),
+        fail: (error: unknown) => this.#fail(error),
+      }
+      if (topology.stores.length > 0) this.#queries = await Queries.open(this.#context, host, this.#stopping.signal)
+      void this.#membership.run(this.#state.getField('member-id'), signal)
+      this.#maintenance.run(signal).catch(host.fail)
+      await this.#loop.run()
+    } catch (error) {
+      if (!this.#aborting.signal.aborted && error !== this.#stopping.signal.reason) this.#fail(error)
+    }
+    this.#stop()
+    ;(await deadline).cancel()
+    background.abort()
+    await this.#release()
+    if (this.#failure !== null) throw this.#failure
+  }
+
+  async #release(): Promise<void> {
+    const { client } = this.#context
+    try {
+      if (this.#failure === null) this.#tasks.maintainCopies()
+      else this.#state.save()
+    } catch (error) {
+      this.#fail(error)
+    }
+    this.#lastMetrics = this.metrics()
+    this.#tasks.close()
+    const parts = [this.#committer, this.#queries, this.#inputs, this.#changelogs]
+    await Promise.all(parts.map((part) => part?.[Symbol.asyncDispose]()))
+    this.#state.close()
+    const late = new AbortController()
+    const timer = client.ports.timers.after(LEAVE_TIMEOUT_MS, () => late.abort())
+    await Promise.all([this.#membership.leave(late.signal), this.#maintenance.flush(late.signal)])
+    timer.cancel()
+    client.parts.delete(this)
+  }
+
+  #newTasks(layout: Layout): AssignedTasks {
+    const host = {
+      context: this.#context,
+      layout,
+      state: this.#state,
+      inputs: this.#inputs,
+      changelogs: this.#changelogs,
+    }
+    return new AssignedTasks(host, {
+      fetchOffsets: (call) => fetchOnce(this.#membership.coordinator, { ...call, identity: this.#identity }),
+      endOffsetOf: (topic, partition) => this.#boundedRun?.endOffsetOf(topic, partition),
+      wake: () => this.#wakeUps.notifyAll(),
+      fail: (error) => this.#fail(error),
+    })
+  }
+
+  async #pause(): Promise<void> {
+    await this.#loop.pause()
+    const { layout } = this.#maintenance
+    if (layout === this.#tasks.host.layout) return
+    this.#tasks.close()
+    this.#tasks = this.#newTasks(layout)
+  }
+
+  #adopt(assignment: MemberAssignment, generation: { identity: MemberIdentity; isContinuous: boolean }): void {
+    const { identity, isContinuous } = generation
+    const { status, active, standby } = assignment
+    if (this.#stopping.signal.aborted) return
+    if (status === 'rejected') {
+      const text = `Cannot run "${this.#context.topology.applicationId}" to the end of its input: another instance is running. Stop it, or use another application id`
+      throw new StreamsError('application-running', text)
+    }
+    if (identity.memberId !== this.#identity?.memberId) this.#state.setField('member-id', identity.memberId)
+    this.#identity = identity
+    if (!isContinuous) this.#tasks.closeActive()
+    this.#tasks.assign(assignment)
+    this.#loop.resume(identity)
+    this.#context.counters.rebalances++
+    this.#joined.resolve()
+    if (status === 'waiting') {
+      const message =
+        'This instance has no tasks until half of the instances run its topology, and no bounded run is in progress'
+      this.#context.emit({ type: 'waiting', level: 'warn', message })
+    } else {
+      const message = `This instance has ${active.length} active and ${standby.length} standby tasks`
+      this.#context.emit({ type: 'assigned', active, standby, level: 'info', message })
+    }
+  }
+
+  readonly #stop = (): void => this.#stopping.abort(new DisposedError('application'))
+
+  #fail(cause: unknown): void {
+    const { stateDirectory } = this.#context.settings
+    this.#failure ??= isSqliteError(cause) ? stateDirectoryError(stateDirectory, cause) : asError(cause)
+    this.#abort(this.#failure)
+  }
+
+  /** Stops without a commit. */
+  #abort(reason: Error): void {
+    this.#aborting.abort(reason)
+    this.#stop()
+    void this.#committer[Symbol.asyncDispose]()
+  }
+}
+
+function openLocalState({ settings, topology }: InstanceContext): LocalState {
+  const file = settings.openStateFile?.() ?? openStateFile(settings.stateDirectory, topology.applicationId)
+  try {
+    return new LocalState(file)
+  } catch (error) {
+    throw stateDirectoryError(settings.stateDirectory, error)
+  }
+}

@@ -1,0 +1,118 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { formats, TypedTopic } from '@ottla/client'
+import {
+  createPartitions,
+  createTopics,
+  deleteGroups,
+  deleteTopics,
+  incrementalAlterConfigs,
+  listTopics,
+} from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { StreamsApp, tumbling } from '../index.ts'
+import { counting, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
+import { planReset } from './reset.ts'
+
+const CHANGELOG = counting().app.compile().stores[0]!.changelogTopic
+const signal = new AbortController().signal
+
+async function run(fixture: RuntimeFixture, app = counting().app, options = {}): Promise<void> {
+  await fixture.client.metadata.refresh()
+  await app.run({ ...fixture.options(), until: 'end', ...options })
+}
+
+/** Runs the test after the application has counted one word. */
+function afterFirstRun(act: (fixture: RuntimeFixture) => Promise<void>): Promise<void> {
+  return RuntimeFixture.run(async (fixture) => {
+    await fixture.send(['a'])
+    await run(fixture)
+    await act(fixture)
+  })
+}
+
+async function topicsOf({ client }: RuntimeFixture): Promise<string[]> {
+  return (await listTopics(client)).filter(({ isInternal }) => !isInternal).map(({ name }) => name)
+}
+
+test('a missing source is reported, and nothing is created', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const app = new StreamsApp({ id: 'app' })
+    app.table('rows', new TypedTopic('wrods', { value: formats.text }))
+    await assert.rejects(run(fixture, app), { code: 'missing-topic', message: /"wrods" does not exist/ })
+    assert.deepEqual(await topicsOf(fixture), ['counts', 'words'])
+  }))
+
+test('state cannot be read by another kind of operator', () =>
+  afterFirstRun(async (fixture) => {
+    const app = new StreamsApp({ id: 'app' })
+    app
+      .stream(WORDS)
+      .groupByKey()
+      .window(tumbling('1m', { grace: 0 }))
+      .count('totals')
+    await assert.rejects(run(fixture, app), { code: 'incompatible-state', message: /"totals" was stored with/ })
+  }))
+
+test('renamed state is rejected until the old name is retired, and is then reported as unused', () =>
+  afterFirstRun(async (fixture) => {
+    await assert.rejects(run(fixture, counting('sums').app), { message: /retiredState: \['totals'\]/ })
+    await run(fixture, counting('sums').app, { retiredState: ['totals'] })
+    assert.deepEqual(
+      fixture.events.flatMap((event) => (event.type === 'unused-topic' ? event.topic : [])),
+      [CHANGELOG],
+    )
+  }))
+
+test('a deleted or recreated changelog is rejected until its state is reset', () =>
+  afterFirstRun(async (fixture) => {
+    await deleteTopics(fixture.client, [CHANGELOG])
+    await assert.rejects(run(fixture), { code: 'lost-state' })
+    await createTopics(fixture.client, [{ name: CHANGELOG, partitions: 2, configs: { 'cleanup.policy': 'compact' } }])
+    await assert.rejects(run(fixture), { code: 'lost-state' })
+    await (await planReset(fixture.client, { applicationId: 'app', state: 'totals', signal })).execute()
+    await fixture.send(['a'])
+    await run(fixture)
+    assert.deepEqual(await fixture.output(), ['a=1', 'a=1'])
+  }))
+
+test('state without the offsets of its group is rejected', () =>
+  afterFirstRun(async (fixture) => {
+    await deleteGroups(fixture.client, ['app'])
+    await assert.rejects(run(fixture), { code: 'lost-state', message: /have expired or were deleted/ })
+  }))
+
+test('more partitions in the input of a store are rejected', () =>
+  afterFirstRun(async (fixture) => {
+    await createPartitions(fixture.client, [{ name: WORDS.name, total: 3 }])
+    await assert.rejects(run(fixture), { code: 'invalid-topic', message: /has 2 partitions, but its inputs require 3/ })
+  }))
+
+test('a changelog that deletes by time is rejected', () =>
+  afterFirstRun(async (fixture) => {
+    const changes = [{ name: 'cleanup.policy', operation: 'set', value: 'compact,delete' } as const]
+    await incrementalAlterConfigs(fixture.client, [{ resource: { type: 'topic', name: CHANGELOG }, changes }])
+    await assert.rejects(run(fixture), { code: 'invalid-topic', message: /cleanup.policy=compact,delete/ })
+  }))
+
+test('the records of another program in a changelog are not read as state', () =>
+  RuntimeFixture.run(async (fixture) => {
+    await createTopics(fixture.client, [{ name: CHANGELOG, partitions: 2, configs: { 'cleanup.policy': 'compact' } }])
+    await using producer = new Producer(fixture.client)
+    await producer.send(CHANGELOG, { key: 'a', value: 'foreign' })
+    await assert.rejects(run(fixture), { code: 'incompatible-state', message: /not in this application's catalog/ })
+  }))
+
+test('a reset deletes only the topics of the stopped application, and its local copies are not used again', () =>
+  afterFirstRun(async (fixture) => {
+    await createTopics(fixture.client, [{ name: 'app-other-changelog' }])
+    const plan = () => planReset(fixture.client, { applicationId: 'app', signal })
+    const running = await counting().app.start(fixture.options())
+    await assert.rejects(plan(), { code: 'application-running' })
+    await running.close()
+    await (await plan()).execute()
+    assert.deepEqual(await topicsOf(fixture), ['app-other-changelog', 'counts', 'words'])
+    await assert.rejects(plan(), { code: 'missing-topic' })
+    await run(fixture)
+    assert.deepEqual(await fixture.output(), ['a=1', 'a=1'])
+  }))

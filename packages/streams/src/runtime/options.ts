@@ -1,0 +1,163 @@
+/** The interface, options, events and metrics of a running instance. */
+import { nearest } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import type { ProducerOptions } from '@ottla/client/producer'
+import type { Queryable } from '../topology.ts'
+import type { StateFile } from './state/state-file.ts'
+
+export interface StreamsStartOptions {
+  /** The cluster: a `Kafka` object. Closing it stops the instance cleanly. */
+  readonly kafka: { client(): Promise<Client> }
+  /** The directory for the local copy of the state. Each instance of an application needs its own. It may be lost at any time. */
+  readonly stateDirectory: string
+  /** The interval between commits, in ms. Output becomes visible at a commit. Default: 100. */
+  readonly commitIntervalMs?: number
+  /** The number of other instances that keep a copy of each task's state, to take over without a restore. Default: 0. */
+  readonly standbys?: number
+  /** The estimated memory for decoded state, in bytes. Other state is read from the disk. Default: 128 MiB. */
+  readonly cacheBytesMax?: number
+  /** The tasks of an unresponsive instance move after this time, in ms. Default: 10,000. */
+  readonly sessionTimeoutMs?: number
+  /** The broker aborts a commit that takes longer, in ms. A crash during a commit delays readers this long. Default: 10,000. */
+  readonly transactionTimeoutMs?: number
+  /** How long a query waits for the instance that has its partition, in ms. Default: 30,000. */
+  readonly queryTimeoutMs?: number
+  /** What to do if input records were deleted before they were processed: fail (the default), or continue at the oldest record. */
+  readonly onOutOfRange?: 'error' | 'beginning'
+  /** The names of state that the topology no longer uses. Without this, a start that also adds state is rejected as a possible rename. */
+  readonly retiredState?: readonly string[]
+  /** The replication factor of new internal topics. Default: the broker's. */
+  readonly replicationFactor?: number
+  /** Further settings of new internal topics, such as `min.insync.replicas`. */
+  readonly topicConfigs?: Readonly<Record<string, string>>
+  /** Options for the producer of outputs and changelogs. */
+  readonly producer?: Pick<ProducerOptions, 'compression' | 'compressionLevel' | 'recordBytesMax'>
+  /** Receives assignments, restore progress and warnings. Default: warnings are written to the console. */
+  readonly onEvent?: (event: StreamsEvent) => void
+  /** Stops the instance cleanly, or cancels its start. */
+  readonly signal?: AbortSignal
+  /** Replaces the state directory, in tests and in the simulator. @internal */
+  readonly openStateFile?: () => StateFile
+}
+
+export interface StreamsRunOptions extends StreamsStartOptions {
+  /** With `end`, processes the records that exist at the start, closes all windows, and stops. Default: runs until `signal` aborts. */
+  readonly until?: 'end'
+  /** Whether a run with `until` shows its progress on standard error. Default: true if that is a terminal. */
+  readonly showsProgress?: boolean
+}
+
+/** A running instance of an application. */
+export interface RunningStreams extends AsyncDisposable {
+  /**
+   * Resolves when the instance has stopped. Rejects if it has failed, with StreamsError or the error of a handler; the work since the last
+   * commit is rolled back then. If the application does not handle this promise, a failure ends the process.
+   */
+  readonly closed: Promise<void>
+  /** Returns a reader of committed state. It reads all partitions, on whichever instance they are. */
+  query<Reader>(state: Queryable<Reader>): Reader
+  /** Cheap to call. After the stop, it returns the last values. */
+  metrics(): StreamsMetrics
+  /** Finishes the handlers in flight, commits, and leaves the group. After 20 seconds it rolls back instead. Idempotent. Never rejects. */
+  close(): Promise<void>
+}
+
+/** The details of an event, by its type. */
+export type StreamsEventData =
+  /** The tasks of this instance after a rebalance. */
+  | { readonly type: 'assigned'; readonly active: readonly string[]; readonly standby: readonly string[] }
+  /** A store partition is being read from its changelog. Reported at the start, every second, and at the end. */
+  | {
+      readonly type: 'restoring' | 'restored'
+      readonly state: string
+      readonly partition: number
+      readonly offset: number
+      readonly endOffset: number
+    }
+  /** A commit has failed. The instance continues from the last commit. */
+  | { readonly type: 'rolled-back'; readonly error: Error }
+  /** A request has failed, and is retried. */
+  | { readonly type: 'retrying'; readonly error: Error }
+  /** The local copy of a store partition was outdated, and is restored from the beginning. */
+  | { readonly type: 'copy-discarded'; readonly state: string; readonly partition: number }
+  /** An internal topic exists that the topology does not use. */
+  | { readonly type: 'unused-topic'; readonly topic: string }
+  /** This instance has no tasks, because most instances run another topology, or a bounded run is in progress. */
+  | { readonly type: 'waiting' }
+  /** The first record of this kind at an operator or topic. The metrics count all of them. */
+  | { readonly type: 'late' | 'undecodable' | 'skipped' | 'mispartitioned'; readonly source: string }
+
+/** Something that an operator may want to log. To log all events: `({ level, message }) => console[level](message)`. */
+export type StreamsEvent = StreamsEventData & { readonly level: 'info' | 'warn'; readonly message: string }
+
+/** The counters since the start of the instance, and its current tasks. */
+export interface StreamsMetrics {
+  /** Records read from source topics, including those that were rolled back. */
+  readonly processedRecords: number
+  /** Changelog records read by restores and standbys. */
+  readonly restoredRecords: number
+  readonly commits: number
+  readonly rollbacks: number
+  readonly rebalances: number
+  /** The estimated memory of decoded state. */
+  readonly cacheBytes: number
+  /** Records that were late, undecodable or skipped, by operator or topic. */
+  readonly dropped: readonly { readonly type: string; readonly source: string; readonly count: number }[]
+  readonly tasks: readonly TaskMetrics[]
+}
+
+export interface TaskMetrics {
+  readonly id: string
+  readonly status: 'restoring' | 'running' | 'standby'
+  /** The event time in ms since the Unix epoch, or null if the task has none. */
+  readonly watermarkMs: number | null
+  /** The inputs of a running task, and otherwise its changelogs. `endOffset` is −1 until it is known. */
+  readonly partitions: readonly {
+    readonly topic: string
+    readonly partition: number
+    readonly offset: number
+    readonly endOffset: number
+  }[]
+}
+
+const DEFAULTS = {
+  commitIntervalMs: 100,
+  standbys: 0,
+  cacheBytesMax: 128 * 1024 * 1024,
+  sessionTimeoutMs: 10_000,
+  transactionTimeoutMs: 10_000,
+  queryTimeoutMs: 30_000,
+}
+
+const OTHER_NAMES: readonly Exclude<keyof StreamsRunOptions, keyof typeof DEFAULTS>[] = [
+  ...(['kafka', 'stateDirectory', 'onOutOfRange', 'retiredState', 'replicationFactor', 'topicConfigs'] as const),
+  ...(['producer', 'onEvent', 'signal', 'openStateFile', 'until', 'showsProgress'] as const),
+]
+
+export type Settings = StreamsRunOptions & typeof DEFAULTS
+
+/** Adds the defaults. Throws TypeError or RangeError. */
+export function settingsOf(options: StreamsRunOptions): Settings {
+  const names = [...Object.keys(DEFAULTS), ...OTHER_NAMES]
+  const given = Object.entries(options ?? {}).filter(([, value]) => value !== undefined)
+  for (const [name, value] of given) {
+    if (!names.includes(name)) {
+      const meant = nearest(name, names)
+      throw new TypeError(`There is no option "${name}"${meant === null ? '' : `: did you mean "${meant}"?`}`)
+    }
+    if (Object.hasOwn(DEFAULTS, name) && !(Number.isSafeInteger(value) && value >= 0)) {
+      throw new RangeError(`${name} must be a non-negative integer, not ${String(value)}`)
+    }
+  }
+  const settings = { ...DEFAULTS, ...Object.fromEntries(given) } as Settings
+  const { kafka, stateDirectory, until = 'end', onOutOfRange = 'error' } = settings
+  if (typeof kafka?.client !== 'function') throw new TypeError('The option kafka must be a Kafka object')
+  if (typeof stateDirectory !== 'string' || stateDirectory === '') {
+    throw new TypeError('The option stateDirectory must be the path of a directory')
+  }
+  if (until !== 'end') throw new RangeError(`until must be "end", not ${String(until)}`)
+  if (onOutOfRange !== 'error' && onOutOfRange !== 'beginning') {
+    throw new RangeError(`onOutOfRange must be "error" or "beginning", not ${String(onOutOfRange)}`)
+  }
+  return settings
+}

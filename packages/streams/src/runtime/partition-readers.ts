@@ -1,0 +1,135 @@
+/** Reads committed records of many partitions through one fetcher. Each partition is read at its own pace. */
+import { Notifier } from '@ottla/base'
+import type { Client } from '@ottla/client'
+import { type FetchedBatch, Fetcher, type FetchOptions, PartitionPosition } from '@ottla/client/consumer'
+import { asError } from './errors.ts'
+
+/** A partition that needs records waits this long if the fetch in flight has only idle partitions. */
+const FETCH_WAIT_MS = 100
+
+export interface ReaderOptions {
+  readonly topic: string
+  readonly topicId: string
+  readonly partition: number
+  readonly offset: number
+  readonly untilOffset?: number
+}
+
+export class PartitionReaders {
+  /** Notified after each fetch response. */
+  readonly changes: Notifier
+  readonly #fetcher: Fetcher
+  readonly #readers = new Map<unknown, PartitionReader>()
+
+  constructor(client: Client, options: Pick<FetchOptions, 'onOutOfRange'> & { readonly changes?: Notifier }) {
+    const { changes = new Notifier(), onOutOfRange = 'error' } = options
+    this.changes = changes
+    this.#fetcher = new Fetcher(client, {
+      onOutOfRange,
+      isolation: 'read_committed',
+      fetchWaitMs: FETCH_WAIT_MS,
+      reportsProgress: true,
+      onPartitionError: (position, error) => {
+        this.#readers.get(position)?.fail(error)
+        changes.notifyAll()
+      },
+    })
+    void this.#fetchContinuously()
+  }
+
+  open({ topicId, untilOffset = Number.POSITIVE_INFINITY, ...start }: ReaderOptions): PartitionReader {
+    const position = new PartitionPosition({ ...start, untilOffset })
+    position.topicId = topicId
+    const reader = new PartitionReader(position, {
+      fetcher: this.#fetcher,
+      collect: () => this.#collect(),
+      onClose: () => this.#readers.delete(position),
+    })
+    this.#readers.set(position, reader)
+    this.#fetcher.readSideBySide(this.#readers.size)
+    this.#fetcher.add([position])
+    return reader
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#fetcher[Symbol.asyncDispose]()
+  }
+
+  /** While a reader waits, the fetcher serves partitions without batches even if others have filled its buffer. */
+  async #fetchContinuously(): Promise<void> {
+    try {
+      for (;;) {
+        this.#collect()
+        this.changes.notifyAll()
+        await this.#fetcher.changed({})
+      }
+    } catch (error) {
+      for (const reader of this.#readers.values()) reader.fail(asError(error))
+      this.changes.notifyAll()
+    }
+  }
+
+  #collect(): void {
+    for (let batch = this.#fetcher.poll(); batch !== undefined; batch = this.#fetcher.poll()) {
+      this.#readers.get(batch.position)!.held = batch
+    }
+  }
+}
+
+interface ReaderHost {
+  readonly fetcher: Fetcher
+  collect(): void
+  onClose(): void
+}
+
+export class PartitionReader {
+  readonly position: PartitionPosition
+  /** The next batch. The fetcher buffers the following ones until it is released. */
+  held: FetchedBatch | null = null
+  readonly #host: ReaderHost
+  #offset: number
+  #error: Error | null = null
+
+  constructor(position: PartitionPosition, host: ReaderHost) {
+    this.position = position
+    this.#host = host
+    this.#offset = position.offset
+  }
+
+  /** All committed records below this offset were returned. It also advances over markers and aborted records. */
+  get nextOffset(): number {
+    return this.#isDrained ? Math.min(this.position.offset, this.position.untilOffset) : this.#offset
+  }
+
+  /** Whether the reader is at the last stable offset. While the leader is unreachable, that is unknown. */
+  get isCaughtUp(): boolean {
+    const { offset, lastStableOffset, failures } = this.position
+    return this.#isDrained && failures === 0 && lastStableOffset >= 0 && offset >= lastStableOffset
+  }
+
+  /** Returns null if no batch is buffered. Throws if the partition cannot be read. */
+  next(): FetchedBatch | null {
+    if (this.#error !== null) throw this.#error
+    const batch = this.held
+    if (batch === null) return null
+    this.held = null
+    this.#offset = batch.nextOffset
+    this.#host.fetcher.release(batch)
+    this.#host.collect()
+    return batch
+  }
+
+  fail(error: Error): void {
+    this.#error ??= error
+  }
+
+  close(): void {
+    this.#host.fetcher.remove([this.position])
+    this.#host.onClose()
+  }
+
+  /** After an error, the fetcher has dropped batches that the reader has not returned. */
+  get #isDrained(): boolean {
+    return this.#error === null && !this.#host.fetcher.holds(this.position)
+  }
+}

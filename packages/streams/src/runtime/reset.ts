@@ -1,0 +1,73 @@
+/** Resets an application, or one of its states. It deletes only topics that the application's catalog lists. */
+import type { Client } from '@ottla/client'
+import { deleteGroups, deleteTopics, describeGroups, describeTopics, type Outcome } from '@ottla/client/admin'
+import type { ErrorName } from '@ottla/protocol'
+import { catalogTopic, readCatalog, writeCatalog } from './catalog.ts'
+import { StreamsError } from './errors.ts'
+
+export interface ResetOptions {
+  readonly applicationId: string
+  /** Discards only this state, and keeps the offsets. */
+  readonly state?: string | undefined
+  readonly signal: AbortSignal
+}
+
+export interface ResetPlan {
+  /** The topics to delete. */
+  readonly topics: readonly string[]
+  /** The group to delete, or null if its offsets stay. */
+  readonly group: string | null
+  /** If this fails partway, another reset completes it, and the application does not start with a part of its state. */
+  execute(): Promise<void>
+}
+
+/** Changes nothing. Rejects with StreamsError if the application or the state does not exist, or if an instance is running. */
+export async function planReset(client: Client, options: ResetOptions): Promise<ResetPlan> {
+  const { applicationId, state, signal } = options
+  const ownTopic = catalogTopic(applicationId)
+  const [description] = await describeTopics(client, [ownTopic], { signal })
+  if (description!.error?.error === 'UNKNOWN_TOPIC_OR_PARTITION') {
+    throw new StreamsError(
+      'missing-topic',
+      `There is no application "${applicationId}": the topic "${ownTopic}" does not exist`,
+    )
+  }
+  check([description!])
+  await checkStopped(client, options)
+  const entries = [...(await readCatalog(client, options))]
+  const states = new Map(entries.flatMap(([topic, entry]) => (entry.type === 'state' ? [[entry.name, topic]] : [])))
+  if (state === undefined) {
+    const topics = entries.filter(([, { type }]) => type !== 'committed').map(([topic]) => topic)
+    return { topics: [...topics, ownTopic], group: applicationId, execute: () => resetAll(client, topics, options) }
+  }
+  const topic = states.get(state)
+  if (topic !== undefined) return { topics: [topic], group: null, execute: () => resetState(client, topic, options) }
+  const names = states.size === 0 ? 'It has none' : `It has: ${[...states.keys()].join(', ')}`
+  throw new StreamsError('missing-topic', `The application "${applicationId}" has no state "${state}". ${names}`)
+}
+
+/** The coordinator deletes only an empty group, so that comes first. The catalog comes last, because it lists the rest. */
+async function resetAll(client: Client, topics: readonly string[], { applicationId, signal }: ResetOptions) {
+  check(await deleteGroups(client, [applicationId], { signal }), 'GROUP_ID_NOT_FOUND')
+  if (topics.length > 0) check(await deleteTopics(client, topics, { signal }), 'UNKNOWN_TOPIC_OR_PARTITION')
+  check(await deleteTopics(client, [catalogTopic(applicationId)], { signal }), 'UNKNOWN_TOPIC_OR_PARTITION')
+}
+
+async function resetState(client: Client, topic: string, options: ResetOptions): Promise<void> {
+  await checkStopped(client, options)
+  check(await deleteTopics(client, [topic], { signal: options.signal }), 'UNKNOWN_TOPIC_OR_PARTITION')
+  await writeCatalog(client, new Map([[topic, null]]), options)
+}
+
+async function checkStopped(client: Client, { applicationId, signal }: ResetOptions): Promise<void> {
+  const [group] = await describeGroups(client, [applicationId], { signal })
+  check([group!], 'GROUP_ID_NOT_FOUND')
+  const hosts = group!.members.map(({ host }) => host)
+  if (hosts.length === 0) return
+  const text = `Cannot reset "${applicationId}": it is running on ${[...new Set(hosts)].join(', ')}. Stop all instances first`
+  throw new StreamsError('application-running', text)
+}
+
+function check(outcomes: readonly Pick<Outcome, 'error'>[], accepted?: ErrorName): void {
+  for (const { error } of outcomes) if (error !== null && error.error !== accepted) throw error
+}

@@ -1,0 +1,70 @@
+/** Compares a topology with what its application has stored, and throws if a start would lose or misread state. Pure. */
+import type { StateDescriptor, StoreDefinition, Topology } from '../topology.ts'
+import type { Catalog, StateEntry } from './catalog.ts'
+import { StreamsError } from './errors.ts'
+
+interface Stored {
+  readonly catalog: Catalog
+  /** The topics that exist. */
+  readonly topics: ReadonlyMap<string, { readonly topicId: string }>
+  readonly clusterId: string | null
+  readonly retiredState?: readonly string[]
+}
+
+export function resetAdvice(applicationId: string, state?: string): string {
+  return state === undefined
+    ? `process all input again after "ottla streams reset ${applicationId}"`
+    : `discard this state with "ottla streams reset ${applicationId} --state ${state}"`
+}
+
+export function checkStates({ applicationId, stores }: Topology, stored: Stored): void {
+  const { catalog, topics, retiredState = [] } = stored
+  for (const store of stores) {
+    const entry = catalog.get(store.changelogTopic)
+    if (entry?.type === 'state') checkState(store, { ...stored, entry, applicationId })
+  }
+  const added = stores.find(({ changelogTopic }) => !catalog.has(changelogTopic))
+  if (added === undefined) return
+  for (const [topic, entry] of catalog) {
+    if (entry.type !== 'state' || !topics.has(topic) || retiredState.includes(entry.name)) continue
+    if (stores.some(({ changelogTopic }) => changelogTopic === topic)) continue
+    const text =
+      `The topology adds the state "${added.name}", which begins empty, and does not use the stored state "${entry.name}". ` +
+      `If this is a rename, keep the old name. Otherwise start with retiredState: ['${entry.name}']`
+    throw new StreamsError('incompatible-state', text)
+  }
+}
+
+/** Keys would hash to other partitions than those that have their state. */
+export function checkPartitionCounts(
+  { applicationId }: Topology,
+  { needed, existing }: Record<'needed' | 'existing', ReadonlyMap<string, number>>,
+): void {
+  for (const [topic, count] of needed) {
+    if ((existing.get(topic) ?? count) === count) continue
+    const text =
+      `The internal topic "${topic}" has ${existing.get(topic)} partitions, but its inputs require ${count}. ` +
+      `State cannot move between partitions: ${resetAdvice(applicationId)}`
+    throw new StreamsError('invalid-topic', text)
+  }
+}
+
+function checkState(
+  { name, changelogTopic, descriptor }: StoreDefinition,
+  { entry, topics, clusterId, applicationId }: Stored & { entry: StateEntry; applicationId: string },
+): void {
+  const advice = resetAdvice(applicationId, name)
+  const topic = topics.get(changelogTopic)
+  if (topic === undefined || (entry.clusterId === clusterId && entry.topicId !== topic.topicId)) {
+    const text = `The state "${name}" is lost, because its changelog "${changelogTopic}" was deleted`
+    throw new StreamsError('lost-state', `${text}. Either ${resetAdvice(applicationId)}, or ${advice}`)
+  }
+  for (const field of ['kind', 'window', 'format'] satisfies (keyof StateDescriptor)[]) {
+    if (entry.descriptor[field] === descriptor[field]) continue
+    const change = `was stored with the ${field} "${entry.descriptor[field]}", but the topology has "${descriptor[field]}"`
+    throw new StreamsError(
+      'incompatible-state',
+      `The state "${name}" ${change}. Undo the change, use a new name, or ${advice}`,
+    )
+  }
+}

@@ -1,0 +1,244 @@
+/**
+ * The store of an active task: a write-back cache of decoded values in front of a local copy. Uncommitted writes exist only here, so
+ * dropping this object rolls them back.
+ *
+ * Invariant: every key whose current value differs from the copy's saved value has an entry. So entries are evicted only after a commit
+ * and a save.
+ */
+import { assert } from '@ottla/base'
+import type { RecordBytes } from '@ottla/protocol/records'
+import type { ReadonlyStore, Store, StoreCodec, StoreKey, StoreRange } from '../../topology.ts'
+import type { StoreCopy } from './local-state.ts'
+import { SortedKeys } from './sorted-keys.ts'
+
+/** The estimated memory of an entry beyond its key and value, in bytes. */
+const ENTRY_OVERHEAD_BYTES = 150
+/** The estimated size of a changelog record beyond its value, in bytes. */
+const CHANGE_OVERHEAD_BYTES = 50
+/** A decoded value is assumed to take this many times the size of its encoding. */
+const DECODED_SIZE_FACTOR = 2
+/** The weight of each encoded value in the estimate for values that are not encoded yet. */
+const NEW_SIZE_WEIGHT = 1 / 64
+
+interface Entry {
+  readonly key: StoreKey
+  /** Undefined if the key is absent. */
+  value: unknown
+  /** The estimated memory, which is corrected at each commit. */
+  bytes: number
+  isDirty: boolean
+  /** Whether the changelog may have a value for the key. If not, a deletion needs no tombstone. */
+  isLogged: boolean
+  /** Whether the entry was used since the last eviction. */
+  isUsed: boolean
+}
+
+/** A changelog record, as the producer takes it. */
+export interface Change {
+  readonly partition: number
+  readonly key: RecordBytes
+  readonly value: RecordBytes | null
+  readonly storeKey: StoreKey
+}
+
+export class CachedStore implements Store {
+  readonly copy: StoreCopy
+  readonly #codec: StoreCodec
+  readonly #entries = new Map<StoreKey, Entry>()
+  #dirty: Entry[] = []
+  /** Whether the cache has all entries, so that no read needs the copy. It holds from an empty store until the first eviction. */
+  #isComplete: boolean
+  /** The keys of the entries that a range must consider. It is built by the first range. */
+  #index: SortedKeys | null = null
+  /** A range without values. It spares an operator that deletes from the front another scan of its tombstones. */
+  #gap = { from: '', to: '' }
+  #bytes = 0
+  #newValueBytes = 100
+
+  /** The copy must be saved. */
+  constructor(copy: StoreCopy, codec: StoreCodec) {
+    assert(copy.isSaved, 'A cache begins on a saved copy')
+    this.copy = copy
+    this.#codec = codec
+    this.#isComplete = copy.isEmpty
+  }
+
+  /** The estimated memory of the cache. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** The estimated size of the uncommitted writes. */
+  get dirtyBytes(): number {
+    return this.#dirty.length * (CHANGE_OVERHEAD_BYTES + this.#newValueBytes)
+  }
+
+  get(key: StoreKey): unknown {
+    const entry = this.#entries.get(key)
+    if (entry === undefined) return this.#isComplete ? undefined : this.#load(key, this.copy.get(key))
+    entry.isUsed = true
+    return entry.value
+  }
+
+  put(key: StoreKey, value: unknown): void {
+    const entry = this.#entries.get(key) ?? this.#add(key, this.#newValueBytes)
+    if (entry.value === undefined) {
+      this.#index?.add(key)
+      if (key < this.#gap.to && key >= this.#gap.from) this.#gap.to = key
+    }
+    this.#write(entry, value)
+  }
+
+  delete(key: StoreKey): void {
+    const known = this.#entries.get(key)
+    if (known === undefined ? this.#isComplete : known.value === undefined) return
+    const entry = known ?? this.#add(key, 0)
+    this.#write(entry, undefined)
+    // In an incomplete cache, the key stays in the index to hide the copy's value.
+    if (this.#isComplete) this.#index?.delete(key)
+    else if (known === undefined) this.#index?.add(key)
+  }
+
+  range(range: StoreRange): [StoreKey, unknown][] {
+    const { from, to, limit, isReverse = false } = range
+    if (limit <= 0) return []
+    if (isReverse) return this.#merged(range)
+    const isInGap = from >= this.#gap.from && from < this.#gap.to
+    const start = isInGap ? this.#gap.to : from
+    if (start >= to) return []
+    const found = this.#merged({ from: start, to, limit })
+    this.#gap = { from: isInGap ? this.#gap.from : from, to: found[0]?.[0] ?? to }
+    return found
+  }
+
+  /** Encodes the uncommitted writes. The store must be dropped unless `committed` follows. */
+  takeChanges(): Change[] {
+    const { partition } = this.copy.name
+    const changes: Change[] = []
+    for (const entry of this.#dirty) {
+      const { key } = entry
+      const value = entry.value === undefined ? null : this.#codec.encode(entry.value)
+      if (value !== null || entry.isLogged)
+        changes.push({ partition, key: Buffer.from(key, 'latin1'), value, storeKey: key })
+      entry.isDirty = false
+      entry.isLogged = value !== null
+      this.#resize(entry, value?.length ?? 0)
+      if (value !== null) this.#newValueBytes += (value.length - this.#newValueBytes) * NEW_SIZE_WEIGHT
+      else if (this.#isComplete) this.#remove(entry)
+    }
+    this.#dirty = []
+    return changes
+  }
+
+  /** Applies changes to the copy after Kafka has committed them. `nextOffset` may be too low, because a replay is idempotent. */
+  committed(changes: readonly Change[], nextOffset: number): void {
+    for (const { storeKey, value } of changes) this.copy.apply(storeKey, value)
+    this.copy.nextOffset = Math.max(this.copy.nextOffset, nextOffset)
+  }
+
+  /** Evicts entries down to this size: first absent keys, then those that were not used since the last eviction, oldest first. */
+  evict(bytesMax: number): void {
+    assert(this.copy.isSaved, 'Entries are evicted after a save')
+    if (this.#bytes <= bytesMax || this.#dirty.length > 0) return
+    this.#isComplete = false
+    this.#index = null
+    for (const entry of this.#entries.values()) if (entry.value === undefined) this.#remove(entry)
+    for (let pass = 0; pass < 2 && this.#bytes > bytesMax; pass++) {
+      for (const entry of this.#entries.values()) {
+        if (!entry.isUsed && this.#bytes > bytesMax) this.#remove(entry)
+        entry.isUsed = false
+      }
+    }
+  }
+
+  /** Merges the entries with the copy's rows, which are read in pages. */
+  #merged(range: StoreRange): [StoreKey, unknown][] {
+    const { from, to, limit, isReverse = false } = range
+    this.#index ??= new SortedKeys(this.#entries.keys())
+    const keys = isReverse ? this.#index.descending(from, to) : this.#index.ascending(from, to)
+    const rows = this.#isComplete ? null : rowsOf(this.copy, range)
+    const found: [StoreKey, unknown][] = []
+    const loaded: [StoreKey, number, unknown][] = []
+    let key = keys.next().value
+    let row = rows?.next().value
+    while (found.length < limit && (key !== undefined || row !== undefined)) {
+      if (row !== undefined && (key === undefined || (isReverse ? row[0] > key : row[0] < key))) {
+        const value = this.#codec.decode(row[1])
+        found.push([row[0], value])
+        loaded.push([row[0], row[1].length, value])
+        if (found.length < limit) row = rows!.next().value
+        continue
+      }
+      const value = this.#entries.get(key!)!.value
+      if (value !== undefined) found.push([key!, value])
+      if (row?.[0] === key) row = rows!.next().value
+      key = keys.next().value
+    }
+    for (const [rowKey, bytes, value] of loaded) this.#cache(rowKey, bytes).value = value
+    return found
+  }
+
+  /** Also caches that a key is absent. */
+  #load(key: StoreKey, bytes: Buffer | undefined): unknown {
+    if (bytes === undefined) {
+      this.#add(key, 0).isLogged = false
+      return undefined
+    }
+    const value = this.#codec.decode(bytes)
+    this.#cache(key, bytes.length).value = value
+    return value
+  }
+
+  #cache(key: StoreKey, valueBytes: number): Entry {
+    this.#index?.add(key)
+    return this.#add(key, valueBytes)
+  }
+
+  #add(key: StoreKey, valueBytes: number): Entry {
+    const entry = { key, value: undefined, bytes: 0, isDirty: false, isLogged: !this.#isComplete, isUsed: false }
+    this.#resize(entry, valueBytes)
+    this.#entries.set(key, entry)
+    return entry
+  }
+
+  #write(entry: Entry, value: unknown): void {
+    entry.value = value
+    if (entry.isDirty) return
+    entry.isDirty = true
+    this.#dirty.push(entry)
+  }
+
+  #resize(entry: Entry, valueBytes: number): void {
+    const bytes = ENTRY_OVERHEAD_BYTES + entry.key.length + Math.ceil(DECODED_SIZE_FACTOR * valueBytes)
+    this.#bytes += bytes - entry.bytes
+    entry.bytes = bytes
+  }
+
+  #remove(entry: Entry): void {
+    this.#entries.delete(entry.key)
+    this.#bytes -= entry.bytes
+    this.#index?.delete(entry.key)
+  }
+}
+
+/** The saved state of a copy, for queries. */
+export function savedView(copy: StoreCopy, codec: StoreCodec): ReadonlyStore {
+  return {
+    get: (key) => {
+      const bytes = copy.get(key)
+      return bytes === undefined ? undefined : codec.decode(bytes)
+    },
+    range: (range) => copy.range(range).map(([key, bytes]) => [key, codec.decode(bytes)]),
+  }
+}
+
+/** The pages grow, because tombstones in the cache may hide many rows. */
+function* rowsOf(copy: StoreCopy, range: StoreRange): Generator<[StoreKey, Buffer], void, void> {
+  for (let page = range; ; ) {
+    const rows = copy.range(page)
+    yield* rows
+    if (rows.length < page.limit) return
+    const last = rows.at(-1)![0]
+    page = { ...page, limit: 2 * page.limit, ...(page.isReverse === true ? { to: last } : { from: `${last}\0` }) }
+  }
+}

@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { openStateFile } from './state-file.ts'
+
+test('a state directory is private, has one user at a time, and reports a damaged file', (context) => {
+  const directory = mkdtempSync(join(tmpdir(), 'ottla-state-'))
+  context.after(() => rmSync(directory, { recursive: true }))
+  for (let start = 0; start < 2; start++) {
+    const file = openStateFile(directory, 'app')
+    assert.throws(() => openStateFile(directory, 'app'), { code: 'state-directory', message: /another instance/ })
+    openStateFile(directory, 'other').close()
+    file.close()
+  }
+  assert.equal(statSync(join(directory, 'app')).mode & 0o777, 0o700)
+  writeFileSync(join(directory, 'app', 'state.sqlite'), 'This is not a database. '.repeat(100))
+  assert.throws(() => openStateFile(directory, 'app'), { code: 'state-directory', message: /Delete the directory/ })
+})

@@ -1,0 +1,69 @@
+/**
+ * Opens and locks the SQLite file of a state directory. This is the runtime's only access to the disk, and the simulator replaces it.
+ *
+ * The exclusive locking mode holds a file lock until the process closes the file or exits. With `synchronous = NORMAL`, a power failure
+ * may undo the last transactions but does not corrupt the file. The changelogs have what was undone.
+ */
+import { mkdirSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { DatabaseSync, type StatementSync } from 'node:sqlite'
+import { asError, StreamsError } from '../errors.ts'
+
+/** The part of `node:sqlite` that the runtime uses. */
+export interface StateFile {
+  exec(sql: string): void
+  prepare(sql: string): Pick<StatementSync, 'run' | 'get' | 'all'>
+  close(): void
+}
+
+const PAGE_CACHE_KIB = 64 * 1024
+/** The write-ahead log is truncated to this size after a large transaction. */
+const WAL_BYTES_MAX = 64 * 1024 * 1024
+const SQLITE_BUSY = 5
+const SQLITE_CORRUPT = 11
+const SQLITE_NOTADB = 26
+
+/** Creates `<stateDirectory>/<applicationId>/state.sqlite` if necessary. Throws StreamsError. */
+export function openStateFile(stateDirectory: string, applicationId: string): StateFile {
+  const directory = resolve(stateDirectory, applicationId)
+  let database: DatabaseSync | undefined
+  try {
+    mkdirSync(directory, { recursive: true, mode: 0o700 })
+    database = new DatabaseSync(join(directory, 'state.sqlite'), { timeout: 0 })
+    database.exec(`
+      PRAGMA locking_mode = EXCLUSIVE;
+      PRAGMA auto_vacuum = INCREMENTAL;
+      PRAGMA journal_mode = WAL;
+      PRAGMA synchronous = NORMAL;
+      PRAGMA cache_size = -${PAGE_CACHE_KIB};
+      PRAGMA journal_size_limit = ${WAL_BYTES_MAX};
+      BEGIN EXCLUSIVE;
+      COMMIT`)
+    return database
+  } catch (cause) {
+    database?.close()
+    throw stateDirectoryError(directory, cause)
+  }
+}
+
+/** Whether SQLite has thrown the error. */
+export function isSqliteError(error: unknown): boolean {
+  return error instanceof Error && 'code' in error && error.code === 'ERR_SQLITE_ERROR'
+}
+
+export function stateDirectoryError(directory: string, cause: unknown): StreamsError {
+  return new StreamsError('state-directory', `Cannot use the state directory "${directory}": ${reasonOf(cause)}`, {
+    cause,
+  })
+}
+
+function reasonOf(cause: unknown): string {
+  // The low byte of an extended result code is the primary one.
+  const code = ((cause as { errcode?: number }).errcode ?? 0) & 0xff
+  if (code === SQLITE_BUSY) return 'another instance is using it. Give each instance its own stateDirectory'
+  const isDamaged = code === SQLITE_CORRUPT || code === SQLITE_NOTADB
+  const advice = isDamaged
+    ? 'Delete the directory; the state is then restored from the changelogs'
+    : 'Check its permissions and the free disk space'
+  return `${asError(cause).message}. ${advice}`
+}

@@ -1,0 +1,82 @@
+/** The background work of an instance on its topics: purges repartition topics, marks the first commit, and detects changed topics. */
+import { pause } from '@ottla/base/time'
+import { isRetriable } from '@ottla/client'
+import { deleteRecords } from '@ottla/client/admin'
+import { type NewOffset, partitionKey } from '@ottla/client/consumer'
+import type { TaskCommit } from './active-task.ts'
+import { COMMITTED, writeCatalog } from './catalog.ts'
+import type { InstanceContext } from './context.ts'
+import { hasChanged, type Layout, prepareLayout } from './layout.ts'
+
+const INTERVAL_MS = 10_000
+
+export class TopicMaintenance {
+  /** The newest layout. The instance adopts it in its next rebalance. */
+  layout: Layout
+  readonly #context: InstanceContext
+  /** The committed offsets of repartition topics that are not purged yet. */
+  readonly #consumed = new Map<string, NewOffset>()
+  #hasCommittedState = false
+  #isMarked: boolean
+  #isFailing = false
+
+  constructor(context: InstanceContext, layout: Layout) {
+    this.#context = context
+    this.layout = layout
+    this.#isMarked = layout.hasCommitted
+  }
+
+  /** Called after a commit has succeeded. */
+  committed(commits: readonly TaskCommit[]): void {
+    const { repartitionTopics } = this.#context.topology
+    for (const { offsets, changes } of commits) {
+      this.#hasCommittedState ||= changes.length > 0
+      for (const one of offsets) if (repartitionTopics.includes(one.topic)) this.#consumed.set(partitionKey(one), one)
+    }
+  }
+
+  /** Resolves when the signal aborts. Rejects if the topics have changed so that the topology cannot run. */
+  async run(signal: AbortSignal): Promise<void> {
+    const context = this.#context
+    while (!signal.aborted) {
+      await pause(INTERVAL_MS, { timers: context.client.ports.timers, signal })
+      await this.flush(signal)
+      try {
+        if (await hasChanged(context, this.layout, signal)) this.layout = await prepareLayout(context, signal)
+      } catch (error) {
+        if (!signal.aborted && !isRetriable(error)) throw error
+      }
+    }
+  }
+
+  /** Never rejects, because processing does not depend on these requests. */
+  async flush(signal: AbortSignal): Promise<void> {
+    if (signal.aborted) return
+    try {
+      await this.#mark(signal)
+      await this.#purge(signal)
+      this.#isFailing = false
+    } catch (error) {
+      if (signal.aborted || isRetriable(error) || this.#isFailing) return
+      this.#isFailing = true
+      this.#context.reportRetry('maintain the internal topics', error)
+    }
+  }
+
+  async #mark(signal: AbortSignal): Promise<void> {
+    if (this.#isMarked || !this.#hasCommittedState) return
+    const { client, topology } = this.#context
+    await writeCatalog(client, new Map([[COMMITTED, { type: 'committed' }]]), { ...topology, signal })
+    this.#isMarked = true
+  }
+
+  async #purge(signal: AbortSignal): Promise<void> {
+    const consumed = [...this.#consumed.values()]
+    if (consumed.length === 0) return
+    const deletions = consumed.map(({ topic, partition, offset }) => ({ topic, partition, beforeOffset: offset }))
+    const outcomes = await deleteRecords(this.#context.client, deletions, { signal })
+    for (const { error } of outcomes) if (error !== null) throw error
+    for (const one of consumed)
+      if (this.#consumed.get(partitionKey(one)) === one) this.#consumed.delete(partitionKey(one))
+  }
+}

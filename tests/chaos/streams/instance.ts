@@ -1,0 +1,17 @@
+/** One instance of the application of run.ts. Arguments: the brokers, the state directory, and `extended` for the changed topology. */
+import { Kafka } from '@ottla/client/kafka'
+import { faultApplication } from '@ottla/streams/testing/fault-application.ts'
+
+const [brokers, stateDirectory, version] = process.argv.slice(2) as [string, string, string]
+const stop = new AbortController()
+process.once('SIGTERM', () => stop.abort())
+await using kafka = new Kafka({ brokers, waitForBrokersMs: 60_000 })
+try {
+  await faultApplication({ isExtended: version === 'extended' }).app.run({
+    ...{ kafka, stateDirectory, signal: stop.signal },
+    ...{ standbys: 1, sessionTimeoutMs: 3_000, transactionTimeoutMs: 5_000, cacheBytesMax: 100_000 },
+    onEvent: ({ type }) => console.log(type),
+  })
+} catch (error) {
+  if (error !== stop.signal.reason) throw error
+}

@@ -1,0 +1,150 @@
+/**
+ * Runs three instances of a stream processing application as processes, under load. They are killed, paused, stopped, rolled out with a
+ * changed topology, and lose their state directories. The broker is paused, and Ottla is also killed. The committed output must equal that
+ * of an undisturbed run.
+ *
+ *     npm run interop -- streams [--kafka] [--seconds 60] [--seed 1]
+ */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { rmSync } from 'node:fs'
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
+import { seededRandom } from '@ottla/base'
+import { Kafka } from '@ottla/client/kafka'
+import {
+  compareOutput,
+  INPUT,
+  INPUT_PARTITIONS,
+  OUTPUTS,
+  Payments,
+  readOutput,
+} from '@ottla/streams/testing/fault-application.ts'
+import { ApacheKafka } from '../../support/apache-kafka.ts'
+import { BrokerProcess } from '../../support/broker-process.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { waitUntil } from '../../support/wait-until.ts'
+
+const INSTANCE = fileURLToPath(new URL('./instance.ts', import.meta.url))
+const INSTANCE_COUNT = 3
+const USER_COUNT = 1_000
+const BURST_RECORDS = 50
+const BURST_PAUSE_MS = 50
+const FAULT_PAUSE_MS = 3_000
+/** Longer than the instances' session timeout. */
+const PAUSE_MS = 5_000
+const RECOVERY_MS_MAX = 120_000
+const SETTINGS = {
+  'group.min.session.timeout.ms': '3000',
+  'group.initial.rebalance.delay.ms': '0',
+  'offsets.topic.num.partitions': '2',
+  'transaction.state.log.num.partitions': '2',
+  'transaction.abort.timed.out.transaction.cleanup.interval.ms': '1000',
+}
+
+const { values: options } = parseArgs({
+  options: {
+    kafka: { type: 'boolean', default: false },
+    seconds: { type: 'string', default: '60' },
+    seed: { type: 'string', default: '1' },
+  },
+})
+const durationMs = 1000 * Number(options.seconds)
+const random = seededRandom(`faults ${options.seed}`)
+const events = new Map<string, number>()
+const failures: string[] = []
+using directory = new TempDirectory('streams')
+
+function count(event: string): void {
+  events.set(event, (events.get(event) ?? 0) + 1)
+}
+
+function startOttla(listen: string): Promise<BrokerProcess> {
+  const args = Object.entries(SETTINGS).flatMap(([name, value]) => ['--set', `${name}=${value}`])
+  return BrokerProcess.start({ dataDir: directory.of('broker'), listen, args })
+}
+
+function startInstance(slot: number, version: string): ChildProcess {
+  const args = [INSTANCE, broker.bootstrap, directory.of(`state-${slot}`), version]
+  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
+  createInterface(child.stdout).on('line', count)
+  child.on('exit', (code) => code !== null && code !== 0 && failures.push(`Instance ${slot} exited with ${code}`))
+  return child
+}
+
+async function end(child: ChildProcess, signal: NodeJS.Signals): Promise<void> {
+  if (child.kill(signal)) await once(child, 'exit')
+}
+
+async function pause(send: (signal: NodeJS.Signals) => void): Promise<void> {
+  send('SIGSTOP')
+  await sleep(PAUSE_MS)
+  send('SIGCONT')
+}
+
+/** Each kind occurs in turn, on a random instance. In the second half, restarted instances have the changed topology. */
+async function injectFaults(endMs: number): Promise<void> {
+  const kinds = ['kill', 'pause', 'lost directory', 'broker pause', 'stop', ...(options.kafka ? [] : ['broker kill'])]
+  for (let turn = 0; performance.now() < endMs; turn++) {
+    await sleep(FAULT_PAUSE_MS + random.below(1000))
+    const [kind, slot] = [kinds[turn % kinds.length]!, random.below(INSTANCE_COUNT)]
+    count(`fault: ${kind}`)
+    if (kind === 'pause') await pause((signal) => instances[slot]!.kill(signal))
+    else if (kind === 'broker pause') await pause((signal) => broker.signal(signal))
+    else if (kind === 'broker kill') {
+      await broker.kill()
+      broker = await startOttla(broker.bootstrap)
+    } else {
+      await end(instances[slot]!, kind === 'stop' ? 'SIGTERM' : 'SIGKILL')
+      if (kind === 'lost directory') rmSync(directory.of(`state-${slot}`), { recursive: true, force: true })
+      instances[slot] = startInstance(slot, endMs - performance.now() < durationMs / 2 ? 'extended' : 'plain')
+    }
+  }
+}
+
+async function check(kafka: Kafka): Promise<void> {
+  const [client, producer] = [await kafka.client(), await kafka.producer()]
+  const payments = new Payments(seededRandom(`payments ${options.seed}`), USER_COUNT)
+  const endMs = performance.now() + durationMs
+  const produce = async (): Promise<void> => {
+    while (performance.now() < endMs) {
+      await producer.sendBatch(
+        INPUT,
+        Array.from({ length: BURST_RECORDS }, () => payments.next()),
+      )
+      await sleep(BURST_PAUSE_MS)
+    }
+  }
+  await Promise.all([produce(), injectFaults(endMs)])
+  await producer.sendBatch(INPUT, payments.closing())
+  const expected = payments.expected()
+  const compare = async () => compareOutput(await readOutput(client), expected)
+  const isDecided = async (): Promise<boolean> => failures.length > 0 || (await compare())?.kind !== 'missing'
+  await waitUntil('the complete output', isDecided, { timeoutMs: RECOVERY_MS_MAX, intervalMs: 2_000 })
+  await Promise.all(instances.map((child) => end(child, 'SIGTERM')))
+  const difference = await compare()
+  if (difference !== null) failures.push(difference.text)
+  console.log(`${payments.all.length} input records`, Object.fromEntries([...events].sort()))
+}
+
+let broker: ApacheKafka | BrokerProcess = options.kafka
+  ? await ApacheKafka.start({ directory: directory.path, settings: SETTINGS })
+  : await startOttla('127.0.0.1:0')
+const instances: ChildProcess[] = []
+try {
+  await using kafka = new Kafka({ brokers: broker.bootstrap })
+  const admin = await kafka.admin()
+  await admin.createTopics([
+    { name: INPUT, partitions: INPUT_PARTITIONS },
+    ...OUTPUTS.map((name) => ({ name, partitions: 1 })),
+  ])
+  for (let slot = 0; slot < INSTANCE_COUNT; slot++) instances.push(startInstance(slot, 'plain'))
+  await check(kafka)
+} finally {
+  await Promise.all(instances.map((child) => end(child, 'SIGKILL')))
+  await broker.kill()
+}
+console.log(failures.length === 0 ? 'The committed output equals that of an undisturbed run.' : failures.join('\n'))
+process.exitCode = failures.length === 0 ? 0 : 1
