@@ -9,11 +9,14 @@ export interface MessageStyle {
   readonly showsEmpty: boolean
 }
 
+type Stored = Readonly<Record<string, unknown>>
+
 const NANOS_PER_SECOND = 1_000_000_000n
 
 export class MessageReader<T> {
   readonly #make: ValueMaker<T>
   readonly #style: MessageStyle
+  readonly #readers = new WeakMap<protobuf.Type, (stored: Stored) => T>()
 
   constructor(make: ValueMaker<T>, style: MessageStyle) {
     this.#make = make
@@ -28,17 +31,33 @@ export class MessageReader<T> {
   }
 
   #message(type: protobuf.Type, message: Message): T {
-    const stored = message as unknown as Readonly<Record<string, unknown>>
-    if (type.fullName === '.google.protobuf.Timestamp') return this.#timestamp(stored)
-    const names: string[] = []
-    const values: T[] = []
-    for (const field of type.fieldsArray) {
-      const value = Object.hasOwn(stored, field.name) ? stored[field.name] : this.#default(field)
-      if (value == null) continue
-      names.push(fieldName(field, this.#style.names))
-      values.push(this.#field(field, value))
+    const read = this.#readers.get(type) ?? this.#compile(type)
+    return read(message as unknown as Stored)
+  }
+
+  /** Inspects the type once, because the library computes names and features on each access. */
+  #compile(type: protobuf.Type): (stored: Stored) => T {
+    const fields = type.fieldsArray.map((field) => ({
+      key: field.name,
+      name: fieldName(field, this.#style.names),
+      absent: this.#default(field),
+      read: this.#fieldReader(field),
+    }))
+    const readFields = (stored: Stored): T => {
+      const names: string[] = []
+      const values: T[] = []
+      for (const { key, name, absent, read } of fields) {
+        const value = Object.hasOwn(stored, key) ? stored[key] : absent
+        if (value == null) continue
+        names.push(name)
+        values.push(read(value))
+      }
+      return this.#make.map(names, values)
     }
-    return this.#make.map(names, values)
+    const read =
+      type.fullName === '.google.protobuf.Timestamp' ? (stored: Stored) => this.#timestamp(stored) : readFields
+    this.#readers.set(type, read)
+    return read
   }
 
   /** A field of proto3 that has its default is not in the bytes. */
@@ -48,15 +67,15 @@ export class MessageReader<T> {
     return ownValue({}, field)
   }
 
-  #field(field: Field, value: unknown): T {
-    if (field instanceof protobuf.MapField) return this.#map(field, value as Readonly<Record<string, unknown>>)
-    if (!field.repeated) return this.#value(field, value)
-    if (isMapEntry(field)) return this.#entries(field.resolvedType, value as readonly Message[])
-    return this.#make.list((value as readonly unknown[]).map((item) => this.#value(field, item)))
+  #fieldReader(field: Field): (value: unknown) => T {
+    if (field instanceof protobuf.MapField) return (value) => this.#map(field, value as Stored)
+    if (isMapEntry(field)) return (value) => this.#entries(field.resolvedType, value as readonly Message[])
+    const read = this.#valueReader(field)
+    return field.repeated ? (value) => this.#make.list((value as readonly unknown[]).map(read)) : read
   }
 
   #map(field: protobuf.MapField, map: Readonly<Record<string, unknown>>): T {
-    const items = Object.values(map).map((item) => this.#value(field, item))
+    const items = Object.values(map).map(this.#valueReader(field))
     const keys = Object.keys(map).map((key) => keyText(field.keyType, key))
     return this.#make.map(keys, items)
   }
@@ -69,25 +88,28 @@ export class MessageReader<T> {
       if (resolvedType instanceof protobuf.Type && !Object.hasOwn(entry, 'value')) {
         return this.#message(resolvedType, resolvedType.create())
       }
-      return this.#value(fields['value']!, ownValue(entry, fields['value']!))
+      return this.#valueReader(fields['value']!)(ownValue(entry, fields['value']!))
     })
     return this.#make.map(names, items)
   }
 
-  #value({ type, resolvedType }: Pick<Field, 'type' | 'resolvedType'>, value: unknown): T {
+  #valueReader({ type, resolvedType }: Pick<Field, 'type' | 'resolvedType'>): (value: unknown) => T {
     const make = this.#make
-    if (resolvedType instanceof protobuf.Type) return this.#message(resolvedType, value as Message)
+    if (resolvedType instanceof protobuf.Type) return (value) => this.#message(resolvedType, value as Message)
     if (resolvedType instanceof protobuf.Enum) {
-      const name = resolvedType.valuesById[Number(value)]
-      return name === undefined ? make.integer(Number(value), 32) : make.string(name)
+      return (value) => {
+        const name = resolvedType.valuesById[Number(value)]
+        return name === undefined ? make.integer(Number(value), 32) : make.string(name)
+      }
     }
-    if (type === 'float') return make.float(Number(value))
-    if (type === 'double') return make.double(Number(value))
-    if (value instanceof Uint8Array) return make.bytes(Buffer.from(value.buffer, value.byteOffset, value.length))
-    if (typeof value === 'string') return make.string(value)
-    return typeof value === 'boolean'
-      ? make.boolean(value)
-      : make.integer(integer(value), type.endsWith('64') ? 64 : 32)
+    if (type === 'float' || type === 'double') return (value) => make[type](Number(value))
+    const bits = type.endsWith('64') ? 64 : 32
+    return (value) => {
+      if (typeof value === 'string') return make.string(value)
+      if (typeof value === 'boolean') return make.boolean(value)
+      if (value instanceof Uint8Array) return make.bytes(Buffer.from(value.buffer, value.byteOffset, value.length))
+      return make.integer(integer(value), bits)
+    }
   }
 
   #timestamp({ seconds, nanos }: Readonly<Record<string, unknown>>): T {
@@ -122,6 +144,6 @@ export function fieldName({ name, parent }: Field, names: MessageStyle['names'])
 /** The library represents a 64-bit integer as an object. */
 function integer(value: unknown): number | bigint {
   if (typeof value === 'number') return value
-  const number = Number(value)
+  const number = (value as { toNumber?(): number }).toNumber?.() ?? Number(value)
   return Number.isSafeInteger(number) ? number : BigInt(String(value))
 }
