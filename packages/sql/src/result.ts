@@ -14,6 +14,10 @@ export interface ResultColumn {
   readonly isNumeric: boolean
 }
 
+const ROW_GROUP_BYTES = 32 << 20
+const ROW_GROUP_ROWS_MIN = 2_048
+const ROW_GROUP_ROWS_MAX = 122_880
+
 const NUMERIC = /^(U?(TINY|SMALL|BIG|HUGE)INT|U?INTEGER|FLOAT|DOUBLE|BIGNUM|DECIMAL\(\d+, ?\d+\))$/
 /** Matches quoted field names too, so that they are skipped. */
 const HUGE_INTEGER = /"[^"]*"|\bU?HUGEINT\b(?! [A-Z])/g
@@ -61,6 +65,18 @@ export class QueryResult {
       return exact === type ? identifier(name) : `${identifier(name)}::${exact} as ${identifier(name)}`
     })
     const query = `select ${cells.join(', ')} from ${RESULT_TABLE}`
-    await this.#database.run(`copy (${query}) to ${literal(path)} (format parquet, compression zstd)`, { signal })
+    const options = `format parquet, compression zstd, row_group_size ${await this.#rowGroupRows()}`
+    await this.#database.run(`copy (${query}) to ${literal(path)} (${options})`, { signal })
+  }
+
+  /** A row group is held in memory, and DuckDB bounds it only by rows while it preserves their order. */
+  async #rowGroupRows(): Promise<number> {
+    const sample = `select strlen(columns(*)::varchar) from ${RESULT_TABLE} limit ${ROW_GROUP_ROWS_MIN}`
+    const rows = await this.#database.rows(sample)
+    const bytes = rows.flat().reduce((sum: number, length) => sum + Number(length), 1)
+    return Math.max(
+      ROW_GROUP_ROWS_MIN,
+      Math.min(ROW_GROUP_ROWS_MAX, Math.floor((ROW_GROUP_BYTES * rows.length) / bytes)),
+    )
   }
 }

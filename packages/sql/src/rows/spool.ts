@@ -1,5 +1,7 @@
 /** Owns the buffered writing of a spool: the file of JSON lines, one for each record, from which DuckDB reads a topic. */
 
+const BILLION = 1e9
+const BILLION_DIGITS = 9
 const FLUSH_BYTES = 1 << 20
 const [NEWLINE, RETURN, SPACE, ZERO] = [10, 13, 32, 48]
 /** Below this length a loop is faster than a call into Node. */
@@ -41,18 +43,25 @@ export class Spool {
   }
 
   integer(value: number): void {
-    if (!(value >= 0 && value <= Number.MAX_SAFE_INTEGER)) {
+    if (!(value >= 0 && value < 1e15)) {
       this.ascii(String(value))
       return
     }
+    // Timestamps exceed 32 bits, where division is slow.
+    const high = Math.floor(value / BILLION)
+    if (high > 0) this.#digits(high, 1)
+    this.#digits(value - high * BILLION, high > 0 ? BILLION_DIGITS : 1)
+  }
+
+  #digits(value: number, lengthMin: number): void {
     let length = 1
-    for (let bound = 10; bound <= value; bound *= 10) length++
+    for (let rest = value | 0; rest >= 10; rest = (rest / 10) | 0) length++
+    length = Math.max(length, lengthMin)
     this.#reserve(length)
     const buffer = this.#buffer
-    for (let at = this.#at + length - 1, rest = value; at >= this.#at; at--) {
-      const tenth = Math.floor(rest / 10)
-      buffer[at] = ZERO + (rest - tenth * 10)
-      rest = tenth
+    const start = this.#at
+    for (let at = start + length - 1, rest = value | 0; at >= start; at--, rest = (rest / 10) | 0) {
+      buffer[at] = ZERO + (rest % 10)
     }
     this.#at += length
   }
