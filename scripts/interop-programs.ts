@@ -294,6 +294,13 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['etcd', 'openssl', 'kcat', LIBRDKAFKA],
   },
   {
+    name: 'sql',
+    path: 'compat/sql/run.ts',
+    usage: '[--records 10000000] [--all]',
+    summary: 'Compares ten queries of ottla sql on JSON, Avro and Protobuf topics with DuckDB on a file',
+    needs: [VENV, 'PyPI', '12 GB of disk'],
+  },
+  {
     name: 'tiered',
     path: 'chaos/objects/old-records.ts',
     usage: '[--gigabytes 10] [--local-megabytes 1000]',
