@@ -260,6 +260,21 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     duration: '4 min',
   },
   {
+    name: 'registry-faults',
+    path: 'chaos/registry/faults.ts',
+    usage: '[--seconds 60] [--seed TEXT]',
+    summary: 'Registers schemas at three brokers while they are killed and paused, and checks every acknowledged id',
+    needs: ['etcd'],
+  },
+  {
+    name: 'registry-scale',
+    path: 'chaos/registry/scale.ts',
+    usage: '[--schemas 100000] [--seconds 5] [--other COMMAND]',
+    summary:
+      'Start, memory, lookups and registrations of a registry with many schemas, optionally beside another registry',
+    needs: [],
+  },
+  {
     name: 's3',
     path: 'chaos/objects/run.ts',
     nodeFlags: ['--test'],
