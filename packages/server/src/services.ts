@@ -18,6 +18,8 @@ export interface ServiceEntry {
   readonly owns?: OwnedResources
   /** Settings of other services that it also reads. It gets them by their full names. */
   readonly sharedSettings?: readonly string[]
+  /** Whether clients wait for it to produce and consume. Otherwise its thread has a lower CPU priority than the broker. */
+  readonly isOnDataPath?: boolean
   readonly load: () => Promise<{ readonly service: Service }>
 }
 
@@ -49,6 +51,7 @@ export const SERVICES: readonly ServiceEntry[] = [
     access: { anonymous: 'clients', bodies: REGISTRY_BODIES },
     // The group is that of other registries. The service only checks whether it has members.
     owns: { topic: '_schemas', transactionalId: 'ottla-registry', group: 'schema-registry' },
+    isOnDataPath: true,
     load: () => import('@ottla/registry'),
   },
   GATEWAY,

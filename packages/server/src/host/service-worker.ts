@@ -6,12 +6,12 @@ import { SERVICES } from '../services.ts'
 import { serveRequests } from './serve-requests.ts'
 
 serveBackgroundThread((host) => {
-  // The broker gets priority on the CPU.
-  lowerThreadPriority()
   const config = host.data as ServiceConfig
+  const entry = SERVICES.find(({ name }) => name === config.name)!
+  if (entry.isOnDataPath !== true) lowerThreadPriority()
   // If the service cannot start, the rejection is unhandled. That terminates the thread, and its owner receives the error.
   void serveRequests(host, async (ports) => {
-    const { service } = await SERVICES.find(({ name }) => name === config.name)!.load()
+    const { service } = await entry.load()
     return await ServiceRuntime.open(service, config, ports)
   })
 })
