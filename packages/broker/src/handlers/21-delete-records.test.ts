@@ -99,6 +99,8 @@ test('unknown partitions, internal topics and compacted topics are rejected', as
   assert.equal(await remove(client, 99, { topic: 'compacted' }), 'POLICY_VIOLATION', 'checked before the offset')
   await fixture.createTopic(client, 'both', { configs: { 'cleanup.policy': 'compact,delete' } })
   assert.equal(await remove(client, -1, { topic: 'both' }), 0)
+  await fixture.createTopic(client, 'protected', { configs: { 'deletion.protection': 'true' } })
+  assert.equal(await remove(client, -1, { topic: 'protected' }), 'POLICY_VIOLATION')
 })
 
 test('failed partitions do not block the others', async () => {

@@ -19,8 +19,8 @@ const EFFECTIVE: ReadonlySet<string> = new Set([
   'retention.ms',
 ])
 
-/** Settings that depend on the cluster's brokers and not on the topic. */
-const OF_BROKERS = /^(diskless|mirror|remote|local)\.|throttled\.replicas$|^preallocate$/
+/** Settings that depend on the cluster's brokers and not on the topic. Deletion protection would block the link's own changes. */
+const OF_BROKERS = /^(diskless|mirror|remote|local)\.|throttled\.replicas$|^(preallocate|deletion\.protection)$/
 
 export interface MirrorSettings {
   readonly values: Readonly<Record<string, string>>
