@@ -83,7 +83,10 @@ export class Permissions {
 
   /** Rejects with FORBIDDEN unless the caller may read at least one of the subjects that have a schema. */
   async requireAnyReadable(versions: readonly { readonly subject: string }[]): Promise<void> {
-    if ((await this.readable(versions)).length > 0) return
+    // Thousands of subjects can share a schema.
+    for (let from = 0; from < versions.length; from += TOPICS_PER_REQUEST_MAX) {
+      if ((await this.readable(versions.slice(from, from + TOPICS_PER_REQUEST_MAX))).length > 0) return
+    }
     throw forbidden('this schema', 'Describe on the topic of one of its subjects')
   }
 

@@ -50,6 +50,33 @@ test('a schema has one id in all subjects and spellings, and is found by id, GUI
   await registry.fails(42202, 'GET /subjects/a%2Fb/versions/0')
 })
 
+test('a Protobuf file has one id as text and as a descriptor, and a subject keeps its type', async () => {
+  await using registry = await RegistryFixture.start()
+  const text = { schemaType: 'PROTOBUF', schema: 'syntax = "proto3"; package p; message A { B b = 1; } message B {}' }
+  await registry.register('text', text)
+  const descriptor = { ...text, schema: (await registry.ok('GET /schemas/ids/1?format=serialized'))['schema'] }
+  assert.match(`${descriptor.schema}`, /^[\w+/=]+$/)
+  await registry.restart()
+  assert.deepEqual(
+    [await registry.register('text', descriptor), await registry.register('descriptor', descriptor)],
+    [1, 1],
+  )
+  const json = { schemaType: 'JSON', schema: '{"type":"object"}' }
+  assert.match(await registry.fails(40901, 'POST /subjects/text/versions', json), /from PROTOBUF to JSON/)
+})
+
+test('the policy LENIENT lets an open JSON object gain a property', async () => {
+  await using registry = await RegistryFixture.start()
+  const objectWith = (properties: object) => ({
+    schemaType: 'JSON',
+    schema: JSON.stringify({ type: 'object', properties }),
+  })
+  await registry.register('s', objectWith({}))
+  await registry.fails(40901, 'POST /subjects/s/versions', objectWith({ a: { type: 'string' } }))
+  await registry.ok('PUT /config/s', { compatibilityPolicy: 'LENIENT' })
+  assert.equal(await registry.register('s', objectWith({ a: { type: 'string' } })), 2)
+})
+
 test('normalization finds a schema that was stored with its properties in another order', async () => {
   await using registry = await RegistryFixture.start()
   await registry.register('s', { schema: '{"type":"string","b":1,"a":2}' })

@@ -117,7 +117,9 @@ async function ifPrompt<T>(call: Call, pending: Promise<T>): Promise<T | null> {
 async function authorized(call: Call, found: readonly Registered[]): Promise<readonly Registered[]> {
   const { id, guid } = call.params
   if (found.length === 0) throw new RegistryError('SCHEMA_NOT_FOUND', `Schema ${id ?? guid} not found`)
-  await call.permissions.requireAnyReadable(found.flatMap(({ versions }) => versions))
+  await call.permissions.requireAnyReadable(
+    found.length === 1 ? found[0]!.versions : found.flatMap(({ versions }) => versions),
+  )
   return found
 }
 

@@ -85,7 +85,9 @@ test('a writer that is paused after its decision is fenced, and decides again', 
 
 test('a writer does not commit after a record that it has not read, even if it is not fenced', async () => {
   await using cluster = await open()
-  const { time, a, b, c } = cluster
+  const { time, network, a, b, c } = cluster
+  // The writer sends its records before its reader receives the foreign one.
+  network.delay(BROKER, 'a', () => 100)
   const { pause, reached, resume } = writerPause()
   const late = assert.rejects(a.register('late', pause), { kind: 'OPERATION_NOT_PERMITTED' })
   await time.until(reached)
@@ -94,6 +96,21 @@ test('a writer does not commit after a record that it has not read, even if it i
   resume()
   await time.until(late)
   assert.deepEqual(idsOf(await time.until(c.store.read())), { foreign: [1] })
+})
+
+test('a change is not repeated if its commit succeeds, but the response is lost and the writer is fenced', async () => {
+  await using cluster = await open()
+  const { time, network, a, b } = cluster
+  await time.until(b.register('first'))
+  network.delay(BROKER, 'a', () => 100)
+  const unsure = a.register('unsure')
+  await time.untilTrue(() => b.store.cached!.schemaCount === 2)
+  network.reset('a', BROKER)
+  network.cut('a', BROKER)
+  await time.until(b.register('next'))
+  network.heal('a', BROKER)
+  assert.equal(await time.until(unsure), 2)
+  assert.deepEqual(idsOf(await time.until(b.store.read())), { first: [1], unsure: [2], next: [3] })
 })
 
 test('the open transaction of a dead writer blocks neither reads nor the next writer, and its id is not reused', async () => {
@@ -148,5 +165,5 @@ test('under delays, resets and partitions, each change is stored once, and is vi
     assert.deepEqual(idsOf(await time.until(cluster.c.store.read())), acknowledged, `seed ${seed}`)
     retries += hosts.flatMap((host) => host.retries).length
   }
-  assert.ok(retries > 30, `The writers competed: ${retries} retries`)
+  assert.ok(retries > 10, `The writers competed: ${retries} retries`)
 })

@@ -27,7 +27,8 @@ export const RECORD_BYTES_MAX = 1_000_000
 export const WAITING_CHANGES_MAX = 1_000
 
 const CHANGE_ID_BYTES = 12
-const BACKOFF = { firstMs: 20, maxMs: 1_000 }
+/** The first backoff is longer than a takeover and a commit, so that the winner of a conflict completes its change. */
+const BACKOFF = { firstMs: 100, maxMs: 1_500 }
 const PRODUCING = {
   transactionalId: TRANSACTIONAL_ID,
   autoCreateTopics: false,
@@ -79,6 +80,8 @@ export class RegistryStore implements AsyncDisposable {
   #waiting = 0
   /** Not null while this process believes that it is the writer. */
   #producer: Producer | null = null
+  /** Whether another registry has committed a change since the last attempt. Then this producer is fenced. */
+  #isSuperseded = false
   /** The last attempt of the running change. */
   #sent: Sent | null = null
 
@@ -86,6 +89,7 @@ export class RegistryStore implements AsyncDisposable {
     this.#options = options
     const onChange = (changeId: Buffer): void => {
       if (this.#sent?.changeId.equals(changeId) === true) this.#sent.isCommitted = true
+      else this.#isSuperseded = true
     }
     this.#reader = new RegistryReader({ client: options.client, logger: options.logger, onChange })
   }
@@ -135,18 +139,20 @@ export class RegistryStore implements AsyncDisposable {
       if (isTransient(error)) this.#options.onRetry?.(error)
       return isTransient(error)
     }
-    // A random backoff lets one of several competing writers finish.
+    // A wide jitter separates competing writers.
     const backoffMs = (failures: number): number =>
-      random.float() * Math.min(BACKOFF.maxMs, BACKOFF.firstMs * 2 ** failures)
+      (0.5 + random.float()) * Math.min(BACKOFF.maxMs, BACKOFF.firstMs * 2 ** (failures - 1))
     return retry(attempt, { timers, canRetry, backoffMs, signal: options.signal })
   }
 
   async #attempt<T>(decide: Decide<T>, options: ChangeOptions): Promise<T> {
+    if (this.#isSuperseded) this.#resign()
     if (this.#producer === null || options.takeover !== undefined) await this.#prepareTopic(options)
     this.#producer ??= new Producer(this.#options.client, PRODUCING)
     // The function runs after the previous writer was fenced, so the outcome of every earlier attempt is final.
     const { result, endOffset } = await this.#producer.transaction(async (transaction) => {
       const { state, position } = await this.#reader.read()
+      this.#isSuperseded = false
       if (this.#sent?.isCommitted === true) return { result: this.#sent.result as T, endOffset: position }
       const { entries, result } = await decide(state)
       const records = recordsToWrite(state, entries, options)

@@ -5,6 +5,8 @@
  *   { v, broker, address, principal, proof }   principal: null if the caller authenticates with SASL, or not at all
  *                                              proof: HMAC-SHA256 in base64url over address and principal, keyed with the incarnation
  *                                              of `broker`. Only the metadata store has the key, so clients cannot forge a caller.
+ *
+ * A service that acts on its own behalf sends its own principal in the same way (security/service-principal.ts).
  */
 import { createHmac } from 'node:crypto'
 import type { MetadataImage } from '@ottla/metadata'
