@@ -77,6 +77,8 @@ async function measureWrites(
 
 async function measureFollowers(): Promise<void> {
   await producer.send('followed', { value: VALUE })
+  // This starts the gateway's thread.
+  await post(VALUE, 'text/plain')
   const before = usage()
   const latenciesMs: number[] = []
   const follow = async (): Promise<IncomingMessage> => {
@@ -118,9 +120,10 @@ const [single, batched] = [
   { records: 1, callers: 32 },
   { records: BATCH, callers: 4 },
 ]
+// The followers come first, so that the memory of the writes is not attributed to them.
+await measureFollowers()
 await measureWrites('native, single', { ...single, write: () => producer.send('load', { value: VALUE }) })
 await measureWrites('HTTP, single', { ...single, write: () => post(VALUE, 'text/plain') })
 await measureWrites(`native, batches of ${BATCH}`, { ...batched, write: () => producer.sendBatch('load', records) })
 await measureWrites(`HTTP, batches of ${BATCH}`, { ...batched, write: () => post(lines, 'application/x-ndjson') })
-await measureFollowers()
 agent.destroy()

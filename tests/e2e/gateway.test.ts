@@ -1,4 +1,4 @@
-/** The HTTP gateway of a broker process: the manual's curl commands, and the guard beside the console. */
+/** The HTTP gateway of a broker process: the manual's curl commands, the guard, and the other services of its listener. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { BrokerProcess } from '../support/broker-process.ts'
@@ -21,6 +21,11 @@ test('the curl commands of the manual print what their comments show', async () 
     const { output: printed } = await succeed('bash', ['-ec', script], { cwd: directory.path })
     assert.match(printed.toString().trim(), new RegExp(`^${expected.join('\n')}$`))
   }
+})
+
+test('the gateway shares its port with the console, rejects strangers, and uses the built-in registry', async () => {
+  using directory = new TempDirectory('gateway')
+  await using broker = await BrokerProcess.start({ dataDir: directory.path })
   const statusOf = async (path: string, init: RequestInit = {}): Promise<number> =>
     (await fetch(`http://${broker.bootstrap}${path}`, init)).status
   assert.match(await (await fetch(`http://${broker.bootstrap}/topics/orders`)).text(), /^<!doctype html>/)
@@ -32,4 +37,10 @@ test('the curl commands of the manual print what their comments show', async () 
     413,
   )
   assert.equal(await statusOf('/topics/orders/records', form), 200)
+  const schema = JSON.stringify({ type: 'record', name: 'R', fields: [{ name: 'id', type: 'long' }] })
+  const register = { method: 'POST', body: JSON.stringify({ schema }), headers: { 'content-type': 'application/json' } }
+  assert.equal(await statusOf('/registry/subjects/typed-value/versions', register), 200)
+  assert.equal(await statusOf('/topics/typed/records?encode=value', { method: 'POST', body: '{"id":5}' }), 200)
+  const stored = await (await fetch(`http://${broker.bootstrap}/topics/typed/records`)).text()
+  assert.deepEqual([...Buffer.from(JSON.parse(stored).value)], [0, 0, 0, 0, 1, 10])
 })

@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { NodeNetwork } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { Client } from '@ottla/client'
+import { SessionLanes } from './session-lanes.ts'
+
+test('a connection is closed when its last lock has expired, and not before', async (t) => {
+  const time = new FakeTime()
+  await using client = new Client(
+    {},
+    { network: new NodeNetwork(), clock: time, timers: time, random: seededRandom('lanes') },
+  )
+  const { mock } = t.mock.method(client.connections, 'closeLane')
+  const closed = (): unknown[] => mock.calls.map(({ arguments: [lane] }) => lane)
+  const lanes = new SessionLanes(client)
+  const first = lanes.current()
+  first.holdFor(60_000)
+  await time.run(20_000)
+  const second = lanes.current()
+  await time.run(45_000)
+  assert.deepEqual(closed(), [second.lane])
+  await time.run(10_000)
+  assert.deepEqual(closed(), [second.lane, first.lane])
+})
