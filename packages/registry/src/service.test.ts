@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { createTopics, deleteTopics, incrementalAlterConfigs, listTopics } from '@ottla/client/admin'
+import { GroupConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import { avro, RegistryFixture } from './testing/registry-fixture.ts'
 
@@ -281,4 +282,22 @@ test('the topic of another registry is served read-only until it is taken over',
   assert.equal((await registry.ok('GET /schemas/ids/41'))['schema'], schema)
   await producer.send('_schemas', { key: '{"keytype":"NOOP","magic":0}', value: null })
   await registry.fails(42205, 'DELETE /subjects/s')
+})
+
+test('an empty topic is not claimed while the group of another registry has members', async () => {
+  await using registry = await RegistryFixture.start()
+  await createTopics(registry.client, [{ name: '_schemas', configs: { 'cleanup.policy': 'compact' } }])
+  await using member = await GroupConsumer.join(registry.client, { group: 'schema-registry', topics: ['_schemas'] })
+  await member.ready()
+  assert.match(await registry.fails(42205, 'POST /subjects/s/versions', V1), /Another schema registry is running/)
+  await registry.fails(42205, 'POST /takeover')
+  await registry.ok('POST /takeover?force=true')
+  assert.equal(await registry.register('s', V1), 1)
+})
+
+test('a known id is served while the brokers are unavailable', async () => {
+  await using registry = await RegistryFixture.start()
+  await registry.register('s', V1)
+  await registry.stopBroker()
+  assert.equal((await registry.ok('GET /schemas/ids/1'))['schema'], V1.schema)
 })

@@ -10,6 +10,7 @@ import type { Check, CheckOutcome, RunCheck } from './check-types.ts'
 
 export const CHECK_MS_MAX = 5_000
 export const WAITING_CHECKS_MAX = 1_000
+const QUICK_LENGTH_MAX = 100_000
 const IDLE_MS_MAX = 60_000
 
 interface Ports {
@@ -17,10 +18,15 @@ interface Ports {
   readonly timers: Timers
 }
 
-/** Lookups need only parsing, so compatibility checks have a thread of their own. */
+/** Most lookups need only a small schema parsed. They have a thread of their own, and do not wait for comparisons or large schemas. */
 export function checkInThreads(ports: Ports): RunCheck {
-  const [parsing, comparing] = [new CheckThread(ports), new CheckThread(ports)]
-  return ((check, signal) => (check.kind === 'can-read' ? comparing : parsing).run(check, signal)) as RunCheck
+  const [quick, slow] = [new CheckThread(ports), new CheckThread(ports)]
+  return ((check, signal) => (isQuick(check) ? quick : slow).run(check, signal)) as RunCheck
+}
+
+function isQuick({ kind, source: { text, references } }: Check): boolean {
+  const length = references.reduce((sum, reference) => sum + reference.text.length, text.length)
+  return kind !== 'can-read' && length <= QUICK_LENGTH_MAX
 }
 
 class CheckThread {

@@ -33,6 +33,10 @@ export class RegistryFixture implements AsyncDisposable {
     this.#runtime = this.#open()
   }
 
+  async stopBroker(): Promise<void> {
+    await this.#broker[Symbol.asyncDispose]()
+  }
+
   /** `line` is the method and the URL. A body that is not bytes is sent as JSON. */
   async send(line: string, body?: unknown): Promise<{ status: number; text: string }> {
     const [method, url] = line.split(' ') as [string, string]
