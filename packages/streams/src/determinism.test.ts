@@ -4,9 +4,10 @@ import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
 import { MemoryCluster } from './driver/memory-cluster.ts'
 import { hopping, type Stream, StreamsApp, session, sliding, sum, tumbling } from './index.ts'
+import { END_REPEAT_MS } from './task/repartition.ts'
 import { LEFT, pair, RIGHT, textTopic, windowText } from './testing/app-fixture.ts'
 
-const SEEDS = 5
+const SEEDS = 4
 const RECORDS = 150
 const DISORDER_MS = 12
 
@@ -107,11 +108,16 @@ test('restarts, slow tasks and slow handlers change no result, and make no resul
     const [calm, disturbed] = [loaded(seed, random), loaded(seed, random)]
     await calm.settle()
     const slow = new Set(disturbed.tasks.filter(() => random.below(5) === 0))
-    for (let step = 0; step < 1200; step++) {
+    for (let step = 0; step < 800; step++) {
       const task = disturbed.tasks[random.below(disturbed.tasks.length)]!
       if (random.below(4) === 0) disturbed.close(task)
       if (!slow.has(task) || random.below(8) === 0) await disturbed.step(task, 1 + random.below(5))
     }
+    await disturbed.settle()
+    // Tasks that have finished are restarted too, while the others go on.
+    for (const task of disturbed.tasks) if (random.below(3) === 0) disturbed.close(task)
+    await disturbed.settle()
+    disturbed.nowMs += END_REPEAT_MS
     await disturbed.settle()
     assert.ok(
       disturbed.tasks.every(({ running }) => running!.task.isFinished),

@@ -19,6 +19,11 @@ import { Input, type InputOptions } from './input.ts'
 const PACK_VERSION = 1
 /** A pack is sent before it would exceed this many characters. A larger event gets a pack of its own. */
 const PACK_LENGTH_MAX = 16 * 1024
+/**
+ * A reader forgets the ends of its channels when it has finished, so that they cannot end a later run. If it or one of its writers is then
+ * restarted within the same run, it needs them again. So an ended channel repeats its marker, at the same clock times in all tasks.
+ */
+export const END_REPEAT_MS = 5000
 
 type Status = 'active' | 'idle' | 'ended'
 /** The watermark is stored as its distance from the timestamp, which is shorter. */
@@ -27,7 +32,7 @@ type Pack = [version: number, channel: number, watermarkMs: number, status: Stat
 
 interface Channels {
   watermarkMs: number
-  /** Whether the last bounded run was processed completely. The `ended` statuses are then reset for the next run. */
+  /** Whether the last bounded run was processed completely. The channels are then stored as active, for the next run. */
   isFinished: boolean
   readonly channels: { watermarkMs: number; status: Status }[]
 }
@@ -80,15 +85,14 @@ class PackWriter {
   readonly #targets: { events: string; sentHeader: string }[]
   #watermarkMs = -Infinity
   #status: Status = 'active'
+  #endRound = 0
 
   constructor(scope: Scope, options: WriterOptions) {
     this.#scope = scope
     this.#options = options
     const length = scope.context.partitionCounts.get(options.topic)!
     this.#targets = Array.from({ length }, () => ({ events: '', sentHeader: '' }))
-    scope.drains.push(() => {
-      for (const partition of this.#targets.keys()) this.#flush(partition)
-    })
+    scope.drains.push(() => this.#flushAll())
   }
 
   write({ key, value, timestampMs, watermarkMs, headers }: Item, partition: number): void {
@@ -108,6 +112,15 @@ class PackWriter {
     if (this.#options.sendsTime && watermarkMs !== Infinity && !(isIdle && wasIdle)) this.#watermarkMs = watermarkMs
   }
 
+  #flushAll(): void {
+    const round = Math.floor(this.#scope.nowMs / END_REPEAT_MS)
+    for (const [partition, target] of this.#targets.entries()) {
+      if (this.#status === 'ended' && round !== this.#endRound) target.sentHeader = ''
+      this.#flush(partition)
+    }
+    this.#endRound = round
+  }
+
   #flush(partition: number): void {
     const { context } = this.#scope
     const target = this.#targets[partition]!
@@ -125,8 +138,6 @@ export class RepartitionInput extends Input {
   readonly #state: Channels
   #pack: Pack | null = null
   #isChanged = false
-  /** The end is not taken back when `save` resets the channels, but only when a channel starts again. */
-  #hasReportedEnd = false
   #nowMs = -Infinity
   /**
    * Idle channels hold time back until then. After a start, or when the first of several idle channels becomes active, the others may
@@ -192,15 +203,16 @@ export class RepartitionInput extends Input {
   /** `isFinished` is the task's: until then, a restarted task must still find that its channels have ended. */
   save(isFinished: boolean): void {
     const state = this.#state
-    const finishes = isFinished && this.#allAre('ended')
+    const finishes = isFinished && !state.isFinished && this.#allAre('ended')
     if (!this.#isChanged && !finishes && state.watermarkMs === this.watermarkMs) return
     this.#isChanged = false
     state.watermarkMs = this.watermarkMs
-    if (finishes) {
-      state.isFinished = true
-      for (const channel of state.channels) channel.status = 'active'
-    }
-    this.#store.put(this.#key, structuredClone(state))
+    state.isFinished ||= finishes
+    const channels = state.channels.map(({ watermarkMs, status }) => ({
+      watermarkMs,
+      status: state.isFinished ? 'active' : status,
+    }))
+    this.#store.put(this.#key, { ...state, channels })
   }
 
   #allAre(status: Status): boolean {
@@ -215,10 +227,8 @@ export class RepartitionInput extends Input {
         isIdle: status === 'idle' && trustsIdle,
       })),
     )
-    if (watermarkMs === Infinity) this.#hasReportedEnd = true
-    else this.watermarkMs = Math.max(this.watermarkMs, watermarkMs)
-    this.#hasReportedEnd &&= watermarkMs === Infinity || this.#state.isFinished
-    this.next.advance(this.#hasReportedEnd ? Infinity : this.watermarkMs, isIdle)
+    if (watermarkMs !== Infinity) this.watermarkMs = Math.max(this.watermarkMs, watermarkMs)
+    this.next.advance(Math.max(this.watermarkMs, watermarkMs), isIdle)
   }
 
   #decode(): Pack {

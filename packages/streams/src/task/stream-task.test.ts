@@ -4,6 +4,7 @@ import { deferred } from '@ottla/base'
 import { MemoryCluster } from '../driver/memory-cluster.ts'
 import { type Stream, StreamsApp, session, sliding, tumbling, type Windows } from '../index.ts'
 import { LEFT, OUT, pair, RIGHT, windowText } from '../testing/app-fixture.ts'
+import { END_REPEAT_MS } from './repartition.ts'
 
 function clusterOf(define: (app: StreamsApp) => Stream<string | null, string>): MemoryCluster {
   const app = new StreamsApp({ id: 'test', idle: 'never' })
@@ -114,4 +115,27 @@ test('expired windows, join records, versions and timers leave nothing in the st
       name,
     )
   }
+})
+
+test('the end markers of one bounded run do not end the next run before its slowest task', async () => {
+  const app = new StreamsApp({ id: 'test' })
+  app
+    .stream(LEFT)
+    .groupBy(() => 'all')
+    .window(tumbling(10, { grace: 0 }))
+    .count('counts')
+    .final()
+    .map(windowText)
+    .to(OUT)
+  const cluster = new MemoryCluster(app.compile(), () => 2)
+  const [fast, slow, ...counters] = cluster.tasks
+  cluster.isBounded = true
+  for (const timestampMs of [5, 15]) {
+    for (const task of cluster.tasks) cluster.close(task)
+    for (const partition of [0, 1]) cluster.append('l', { value: 'x', partition, timestampMs })
+    for (const task of [fast!, ...counters, slow!, ...counters]) await cluster.step(task)
+    cluster.nowMs += END_REPEAT_MS
+    for (const task of [slow!, ...counters]) await cluster.step(task)
+  }
+  assert.deepEqual(output(cluster), ['[0,10]2', '[10,20]2'])
 })

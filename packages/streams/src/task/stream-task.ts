@@ -32,6 +32,7 @@ export class StreamTask implements Task {
   process({ nowMs, recordsMax }: { nowMs: number; recordsMax: number }): number {
     const { deferred } = this.#scope
     this.#scope.check()
+    this.#scope.nowMs = nowMs
     if (this.#lastInput === null) this.#tick(nowMs)
     let count = 0
     while (count < recordsMax && !this.#scope.isSaturated) {
