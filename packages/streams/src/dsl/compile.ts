@@ -68,7 +68,7 @@ function factsOf({ nodes, joinedTopics }: Graph, groups: readonly Node[][]): Gra
     isJoined: (topic) => joined.has(topic),
     allowsPacks(topic) {
       const group = groupWith((node) => node === readerOf.get(topic))
-      return inputsOf(group).length === 1 && !operatorsOf(group).some(({ isAsync }) => isAsync)
+      return inputsOf(group).length === 1 && !operatorsOf(group).some(({ needsSingleEvents }) => needsSingleEvents)
     },
     inputsBefore: (topic) =>
       inputsOf(groupWith((node) => 'parents' in node && node.writes === topic)).map(({ reads }) => reads),

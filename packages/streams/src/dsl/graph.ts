@@ -26,8 +26,8 @@ export interface OperatorNode extends Described {
   readonly writes?: string
   readonly usesTime?: boolean
   readonly isTable?: boolean
-  /** Whether the node's handler is known to be asynchronous. */
-  readonly isAsync?: boolean
+  /** Whether the node has timers, or a handler that is known to be asynchronous. */
+  readonly needsSingleEvents?: boolean
   /** Returns one receiver for each parent. */
   create(scope: Scope, outputs: readonly Receiver[], facts: GraphFacts): readonly Receiver[]
 }
@@ -48,7 +48,7 @@ export interface GraphFacts {
   isJoined(topic: string): boolean
   /**
    * Whether a repartition record may carry many events, which are then processed in one step. That would defeat a merge with other inputs
-   * by time, and the bound on queued asynchronous calls.
+   * by time, the order of timers and records, and the bound on queued asynchronous calls.
    */
   allowsPacks(topic: string): boolean
   /** The inputs of the sub-topology that writes a repartition topic. */

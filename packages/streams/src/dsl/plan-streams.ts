@@ -93,7 +93,7 @@ export function handled(
   const [concurrency, deliver] = [checkedConcurrency(options.concurrency), DELIVERIES[label]]
   return append(flow, {
     label,
-    isAsync: concurrency > 1 || isAsyncFunction(handle),
+    needsSingleEvents: concurrency > 1 || isAsyncFunction(handle),
     create: (scope, next) =>
       calling(scope, {
         concurrency,
@@ -207,9 +207,8 @@ export function processed(
   name: string,
   handlers: ProcessOptions<unknown, unknown, unknown, unknown>,
 ): [Flow, QueriedState] {
-  const { version } = handlers ?? {}
-  const store = flow.graph.store(name, { kind: 'process', format: version ?? 'custom' }, serveRows)
   checkOptions('process()', handlers, ['state', 'version', 'concurrency', 'onRecord', 'onTimer'])
+  const store = flow.graph.store(name, { kind: 'process', format: describeState(handlers) }, serveRows)
   checkedFunction(handlers.onRecord, `onRecord of "${name}"`)
   const format: Format<unknown> = handlers.state ?? {
     encode: encodeValue,
@@ -220,13 +219,18 @@ export function processed(
     label: `process ${name}`,
     store,
     usesTime: true,
-    isAsync: concurrency > 1 || [handlers.onRecord, handlers.onTimer].some(isAsyncFunction),
+    needsSingleEvents: true,
     create: (scope, next) => new Process(scope, { name, handlers, format, concurrency, next }),
   })
   return [
     result,
     { store: name, view: (stored) => decodeState(format, stored), keyFormat: result.partitioning.keyFormat },
   ]
+}
+
+function describeState({ state, version }: ProcessOptions<unknown, unknown, unknown, unknown>): string {
+  const format = state === undefined ? 'json' : state === formats.text ? 'text' : 'custom'
+  return version === undefined ? format : `${format}, version ${version}`
 }
 
 export function sunk(flow: Flow, topic: AnyTopic): void {

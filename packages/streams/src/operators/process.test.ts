@@ -44,6 +44,7 @@ for (const isAsync of [false, true]) {
     )
     assert.equal(await fixture.send('l:a:x:0 l:b:x:25'), 'a=tick@10 a=tick@20')
     assert.equal(await fixture.end(), 'a=tick@30 b=tick@35')
+    assert.equal(await fixture.end(), '')
   })
 }
 
@@ -76,4 +77,24 @@ test('a timer that would fire forever, and a context that is used too late, are 
     /offset 0 of "l-0": Cannot set a timer of "loop" for 5: it must be later/,
   )
   assert.throws(() => kept!.emit('x'), /used after its handler ended/)
+})
+
+test('after a repartition, a timer fires before a later record of the same commit', async () => {
+  const fixture = new AppFixture((app) =>
+    app
+      .stream(LEFT)
+      .keyBy(() => 'all')
+      .process('timeouts', {
+        onRecord(_value, { timers }) {
+          timers.cancel()
+          timers.after(10)
+        },
+        onTimer: ({ emit }) => emit('timeout'),
+      }),
+  )
+  await fixture.driver.send(
+    LEFT,
+    [0, 9, 19].map((timestampMs) => ({ value: 'x', timestampMs })),
+  )
+  assert.equal(await fixture.output(), 'all=timeout@19')
 })

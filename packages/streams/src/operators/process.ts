@@ -4,6 +4,7 @@
  *     key                 value
  *     "v" key id          Entry
  *     "s" time key id     the schedule of timers
+ *     "e"                 the time of the last timer that fires at the end of a bounded run
  *
  * The entry decides which timers exist; the schedule only finds them. Each job for a key first fires that key's due timers, so a key sees
  * the same sequence of records and timers however long asynchronous handlers take.
@@ -19,6 +20,7 @@ import { TimedOperator } from './timed.ts'
 
 /** The timers of a key are stored in one entry, which is written again for each change. */
 const TIMERS_PER_KEY_MAX = 10_000
+const END_KEY = 'e'
 
 /** The value that `process` keeps for the current key. */
 export interface KeyState<S> {
@@ -79,8 +81,8 @@ export class Process extends TimedOperator implements Receiver {
   readonly #next: Receiver
   readonly #timers = new Schedule(this.store, 's')
   readonly #calls: OrderedCalls<Job, void>
-  /** The last timer that fires at the end of a bounded run. Without this limit, a periodic timer would prevent the end. */
-  #endMs: number | null = null
+  /** Without this limit, a periodic timer would prevent the end of a bounded run. It is valid until the next record. */
+  #endMs = (this.store.get(END_KEY) as number | undefined) ?? null
   #isWaiting = false
 
   constructor(
@@ -102,13 +104,17 @@ export class Process extends TimedOperator implements Receiver {
   }
 
   push(item: Item): void {
+    if (this.#endMs !== null) this.store.delete(END_KEY)
+    this.#endMs = null
     if (item.key === null) this.scope.skip(this.name)
     else this.#calls.submit({ id: keyId(item.key), timeMs: this.watermarkMs, record: item, emitted: [] })
   }
 
   protected expire(timeMs: number): boolean {
-    if (timeMs !== Infinity) this.#endMs = null
-    else if (this.#calls.isEmpty) this.#endMs ??= this.#timers.lastMs
+    if (timeMs === Infinity && this.#endMs === null && this.#calls.isEmpty) {
+      this.#endMs = this.#timers.lastMs
+      this.store.put(END_KEY, this.#endMs)
+    }
     const dueMs = timeMs === Infinity ? (this.#endMs ?? -Infinity) : timeMs
     return this.takeDue(this.#timers, dueMs + 1, (timer) => {
       this.reach(timer.timeMs)

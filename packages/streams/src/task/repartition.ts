@@ -1,8 +1,9 @@
 /**
  * Both ends of a repartition topic. Each upstream task is a channel into each partition, with its own event time.
  *
- * A record has no key. Its value is a `Pack`, encoded by `encodeValue`: some events, and the channel's time and status after them. A pack
- * without events only reports those. The reader stores its `Channels` in the store of the operator that it feeds, under "i" and the topic.
+ * A record has no key. Its value is a `Pack`, encoded by `encodeValue`: some events, the channel's time before them, and its time and
+ * status after them. A pack without events only reports those. The reader stores its `Channels` in the store of the operator that it
+ * feeds, under "i" and the topic.
  *
  * Invariant: an event is judged by the watermark of its source partition, which it carries, and windows close by the minimum of the
  * channels, which is never higher. So repartitioning makes no record late, however the channels interleave.
@@ -28,7 +29,15 @@ export const END_REPEAT_MS = 5000
 type Status = 'active' | 'idle' | 'ended'
 /** The watermark is stored as its distance from the timestamp, which is shorter. */
 type Event = [timestampMs: number, watermarkAheadMs: number, key: unknown, value: unknown, headers?: RecordHeader[]]
-type Pack = [version: number, channel: number, watermarkMs: number, status: Status, events: Event[]]
+/** A time is null until the channel has one. */
+type Pack = [
+  version: number,
+  channel: number,
+  afterMs: number | null,
+  status: Status,
+  beforeMs: number | null,
+  events: Event[],
+]
 
 interface Channels {
   watermarkMs: number
@@ -81,8 +90,8 @@ export function repartitionWriter(scope: Scope, options: WriterOptions): Receive
 class PackWriter {
   readonly #scope: Scope
   readonly #options: WriterOptions
-  /** For each partition, the unsent events and the header of the last pack. */
-  readonly #targets: { events: string; sentHeader: string }[]
+  /** For each partition, the unsent events, the time before them, and the header of the last pack. */
+  readonly #targets: { events: string; beforeMs: number; sentHeader: string }[]
   #watermarkMs = -Infinity
   #status: Status = 'active'
   #endRound = 0
@@ -91,7 +100,7 @@ class PackWriter {
     this.#scope = scope
     this.#options = options
     const length = scope.context.partitionCounts.get(options.topic)!
-    this.#targets = Array.from({ length }, () => ({ events: '', sentHeader: '' }))
+    this.#targets = Array.from({ length }, () => ({ events: '', beforeMs: -Infinity, sentHeader: '' }))
     scope.drains.push(() => this.#flushAll())
   }
 
@@ -101,6 +110,7 @@ class PackWriter {
     const text = encodeValue(event)
     const target = this.#targets[partition]!
     if (target.events !== '' && target.events.length + text.length > PACK_LENGTH_MAX) this.#flush(partition)
+    if (target.events === '') target.beforeMs = this.#watermarkMs
     target.events += target.events === '' ? text : `,${text}`
     if (!this.#options.packsEvents) this.#flush(partition)
   }
@@ -124,9 +134,12 @@ class PackWriter {
   #flush(partition: number): void {
     const { context } = this.#scope
     const target = this.#targets[partition]!
-    const header = `${PACK_VERSION},${context.partition},${encodeValue(this.#watermarkMs)},"${this.#status}"`
+    const header = `${PACK_VERSION},${context.partition},${JSON.stringify(this.#watermarkMs)},"${this.#status}"`
     if (target.events === '' && header === target.sentHeader) return
-    context.send(this.#options.topic, { partition, value: `[${header},[${target.events}]]` })
+    context.send(this.#options.topic, {
+      partition,
+      value: `[${header},${JSON.stringify(target.beforeMs)},[${target.events}]]`,
+    })
     target.events = ''
     target.sentHeader = header
   }
@@ -167,23 +180,27 @@ export class RepartitionInput extends Input {
 
   peek(): number {
     this.#pack ??= this.#decode()
-    return this.#pack[4][0]?.[0] ?? -Infinity
+    return this.#pack[5][0]?.[0] ?? -Infinity
   }
 
   step(): number {
-    const [, index, channelMs, status, events] = this.#pack!
+    const [, index, afterMs, status, beforeMs, events] = this.#pack!
     const { signal } = this.scope.context
     this.#pack = null
     this.hadData ||= events.length > 0
+    // A channel is unknown if its source topic has gained partitions since this task was created.
+    const channel = this.#state.channels[index]
+    if (channel !== undefined && beforeMs !== null && beforeMs > channel.watermarkMs) {
+      channel.watermarkMs = beforeMs
+      this.#advance()
+    }
     for (const [timestampMs, aheadMs, key, value, headers = NO_HEADERS] of events) {
       this.next.push({ key, value, timestampMs, watermarkMs: timestampMs + aheadMs, headers, signal })
     }
     this.shift()
-    // A channel is unknown if its source topic has gained partitions since this task was created.
-    const channel = this.#state.channels[index]
     if (channel !== undefined) {
       if (status === 'active' && this.#allAre('idle')) this.#trustsIdleFromMs = this.#nowMs + this.idleMs
-      channel.watermarkMs = Math.max(channel.watermarkMs, channelMs)
+      channel.watermarkMs = Math.max(channel.watermarkMs, afterMs ?? -Infinity)
       channel.status = status
     }
     if (status !== 'ended' || events.length > 0) this.#state.isFinished = false
