@@ -316,6 +316,13 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [VENV, 'PyPI', '12 GB of disk'],
   },
   {
+    name: 'streams-oracle',
+    path: 'compat/streams/oracle.ts',
+    usage: '[OPERATOR…] [--cases 1000] [--seed TEXT]',
+    summary: 'Compares each operator of ottla/streams with Kafka Streams on random inputs',
+    needs: [KAFKA],
+  },
+  {
     name: 'tiered',
     path: 'chaos/objects/old-records.ts',
     usage: '[--gigabytes 10] [--local-megabytes 1000]',

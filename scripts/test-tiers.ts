@@ -94,7 +94,11 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { name: 'test clusters', files: ['packages/testing/src/*'], cores: 0.5 },
     {
       name: 'examples',
-      files: ['examples/*', ...within('tests/e2e', 'example-programs', 'job-queue', 'share-consumer', 'word-count')],
+      files: [
+        'examples/*',
+        'examples/streams/*',
+        ...within('tests/e2e', 'example-programs', 'job-queue', 'share-consumer', 'word-count'),
+      ],
       cores: 0.4,
     },
     {

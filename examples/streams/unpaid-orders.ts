@@ -1,0 +1,31 @@
+/** Reminders for unpaid orders: state and a timer for each order, and an asynchronous call to a payment service when it fires. */
+import { formats, TypedTopic } from '@ottla/client'
+import { StreamsApp } from '@ottla/streams'
+
+type OrderEvent = { readonly type: 'placed'; readonly email: string } | { readonly type: 'cancelled' }
+
+/** The keys of both topics are order ids. */
+export const orderEvents = new TypedTopic('order-events', { value: formats.json<OrderEvent>() })
+export const reminders = new TypedTopic('reminders', { value: formats.text })
+
+export function unpaidOrdersApp(isPaid: (orderId: string, signal: AbortSignal) => Promise<boolean>): StreamsApp {
+  const app = new StreamsApp({ id: 'unpaid-orders' })
+  app
+    .stream(orderEvents)
+    .process<string, string>('unpaid', {
+      state: formats.text,
+      concurrency: 16,
+      onRecord(event, { state, timers }) {
+        timers.cancel()
+        if (event.type === 'cancelled') return state.delete()
+        state.set(event.email)
+        timers.after('30m')
+      },
+      async onTimer({ key, state, emit, signal }) {
+        if (!(await isPaid(key, signal))) emit(state.get()!)
+        state.delete()
+      },
+    })
+    .to(reminders)
+  return app
+}
