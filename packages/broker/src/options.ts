@@ -15,4 +15,5 @@ export {
 } from './cluster-options.ts'
 export { portsFor } from './default-ports.ts'
 export { BrowserConnections, NO_CONSOLE } from './network/browser-connections.ts'
+export type { SchemaIds, SchemaRules, SchemaUse } from './partition/leader/schema-ids.ts'
 export { bracketed, configFor, type HttpServices, httpUrl, type StartOptions } from './start-options.ts'

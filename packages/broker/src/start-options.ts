@@ -22,6 +22,7 @@ import {
 import type { MetadataStore, SupportedFeature } from '@ottla/metadata'
 import type { TailBudget } from '@ottla/storage'
 import type { JournalLimits } from '@ottla/storage/journal'
+import type { SchemaIds } from './partition/leader/schema-ids.ts'
 
 export interface StartOptions {
   /** `memory` uses no disk, so all records are lost when the process exits. Intended for tests. */
@@ -66,6 +67,8 @@ export interface HttpServices {
   answer(request: HttpRequest, listener?: string): Promise<HttpAnswer>
   /** Returns text to append to /metrics. Never rejects. */
   metrics(): Promise<string>
+  /** Undefined if the schema registry is not among the services. */
+  readonly schemaIds?: SchemaIds | undefined
 }
 
 /** The ports that threads need. */

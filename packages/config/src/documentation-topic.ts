@@ -7,6 +7,11 @@ export const TOPIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'compression.type':
     'The codec of stored batches: "producer" retains the codec of the producer; otherwise "uncompressed" or the name of a codec.',
   'compression.zstd.level': 'The zstd level when the broker compresses.',
+  'confluent.key.schema.validation': 'Whether each non-null key must have the id of a schema in the built-in registry.',
+  'confluent.key.subject.name.strategy': 'The subjects under which the schema of a key must be registered.',
+  'confluent.value.schema.validation':
+    'Whether each non-null value must have the id of a schema in the built-in registry.',
+  'confluent.value.subject.name.strategy': 'The subjects under which the schema of a value must be registered.',
   'delete.retention.ms':
     'How long a tombstone is retained after the compaction that removes the older records of its key; up to three days longer while a replica is out of sync.',
   'deletion.protection':

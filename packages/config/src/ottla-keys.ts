@@ -40,7 +40,17 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   int('unclean.recovery.timeout.ms', '300000', { update: 'cluster-wide', min: 0 }),
 ]
 
+const SUBJECT_NAME_STRATEGIES = ['TopicNameStrategy', 'RecordNameStrategy', 'TopicRecordNameStrategy'].map(
+  (name) => `io.confluent.kafka.serializers.subject.${name}`,
+)
+
 export const OTTLA_TOPIC_KEYS: readonly ConfigKey[] = [
+  ...['key', 'value'].flatMap((part) => [
+    boolean(`confluent.${part}.schema.validation`, 'false'),
+    string(`confluent.${part}.subject.name.strategy`, SUBJECT_NAME_STRATEGIES[0]!, {
+      valid: { oneOf: SUBJECT_NAME_STRATEGIES },
+    }),
+  ]),
   boolean('deletion.protection', 'false'),
   boolean('diskless.enable', 'false'),
   // For a mirror topic: the name of its link, the source topic's id, and whether mirroring should stop.

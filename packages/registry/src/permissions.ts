@@ -55,10 +55,10 @@ export class AuthorizerProbe {
 
 /** The permissions of one request's caller. */
 export class Permissions {
-  readonly #probe: AuthorizerProbe
+  readonly #probe: Pick<AuthorizerProbe, 'isEnforced'>
   readonly #client: () => Promise<Client>
 
-  constructor(probe: AuthorizerProbe, callerClient: () => Promise<Client>) {
+  constructor(probe: Pick<AuthorizerProbe, 'isEnforced'>, callerClient: () => Promise<Client>) {
     this.#probe = probe
     this.#client = callerClient
   }

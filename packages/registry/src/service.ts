@@ -109,7 +109,10 @@ class Registry {
       probe: new AuthorizerProbe(client),
     }
     const { store, probe } = this.#connected
-    const permissions = new Permissions(probe, caller.client)
+    const permissions = new Permissions(
+      caller.isHost === true ? { isEnforced: async () => false } : probe,
+      caller.client,
+    )
     const checking = { run: this.#ports.runCheck, fingerprints: this.#fingerprints, signal }
     const query = new URL(request.url).searchParams
     return await route.handle(new Call({ params, query, body, client, store, permissions, checking }))

@@ -87,6 +87,10 @@ export class ServiceRuntime implements AsyncDisposable {
   }
 
   async #route(request: ServiceRequest, signal: AbortSignal): Promise<HttpAnswer> {
+    if (request.isFromHost === true) {
+      const host = { client: () => this.#ownClient.get(), user: null, callService: null, isHost: true, signal }
+      return await answerOf(await this.#routes.fetch(fetchRequestOf(request, signal), host), signal)
+    }
     const rules = rulesAt(this.#config, request.listener)
     const user = { login: guard(request, rules), caller: request.caller ?? null }
     const clients = getOrInsert(this.#clients, request.listener ?? '', () => new CallerClients(rules))

@@ -79,6 +79,8 @@ export interface ServiceRequest {
   readonly body: Uint8Array<ArrayBuffer>
   /** Only check whether the brokers accept the credentials: the body has not been read yet. */
   readonly isLoginOnly?: boolean
+  /** The host itself sends the request, so the guard does not apply. */
+  readonly isFromHost?: boolean
   /** The Kafka client listener on which the request arrived, if any. */
   readonly listener?: string
   /** If absent, the brokers see the address of this machine. */

@@ -56,6 +56,8 @@ export interface Caller {
    * the caller's client is open. Null if the service runs standalone.
    */
   readonly callService: HttpClient | null
+  /** Whether the host process itself is the caller. Its `client` is the service's own. */
+  readonly isHost?: boolean
   /** Aborts when the caller has disconnected, or the response is complete. */
   readonly signal: AbortSignal
 }

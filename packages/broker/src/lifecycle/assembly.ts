@@ -40,7 +40,7 @@ import { ClientQuotas } from '../quotas/client-quotas.ts'
 import { MutationQuotas } from '../quotas/mutation-quotas.ts'
 import { AclAuthorizer } from '../security/acl-authorizer.ts'
 import { type Authorizer, allowAll } from '../security/authorizer.ts'
-import { type BrokerPorts, bracketed } from '../start-options.ts'
+import { type BrokerPorts, bracketed, type HttpServices } from '../start-options.ts'
 import { CurrentImage, type ImageReceiver } from './current-image.ts'
 import { BrokerLinks } from './lazy-links.ts'
 import type { BrokerLifetime } from './lifetime.ts'
@@ -55,6 +55,7 @@ const OBJECTS_SHARE = 1 / 3
 
 /** The dependencies that any part may need. */
 interface Basis {
+  readonly schemaIds: HttpServices['schemaIds']
   readonly ports: BrokerPorts
   readonly life: BrokerLifetime
   readonly storage: BrokerStorage
@@ -115,7 +116,7 @@ export interface Assembly extends Basis, Handling, Logs {
 /** Rejects with StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. */
 export async function assemble(
   storage: BrokerStorage,
-  { ports, life }: { readonly ports: BrokerPorts; readonly life: BrokerLifetime },
+  { ports, life, schemaIds }: Pick<Basis, 'ports' | 'life' | 'schemaIds'>,
 ): Promise<Assembly> {
   const { store } = storage
   const { clock, timers, logger } = ports
@@ -123,7 +124,7 @@ export async function assemble(
   const [config, image] = [() => current.config, () => current.image]
   const { nodeId: brokerId } = storage.config
   const incarnation = randomUuid(ports.random)
-  const basis: Basis = { ports, life, storage, current, brokerId, incarnation, config, image }
+  const basis: Basis = { ports, life, schemaIds, storage, current, brokerId, incarnation, config, image }
   const limits = new ConnectionLimits()
   const quotas = new ClientQuotas({ windows: () => current.config.clientQuotaWindows })
   const acls = AclAuthorizer.for(storage.config, logger)
@@ -354,7 +355,7 @@ function makeForwarding(
 }
 
 function makeHandling(
-  { ports, life, brokerId, config, image }: Basis,
+  { ports, life, schemaIds, brokerId, config, image }: Basis,
   parts: Logs &
     Pick<Assembly, 'listeners' | 'controller'> &
     Peers & { forwarding: ForwardingClient; quotas: ClientQuotas; authorizer: Authorizer },
@@ -403,7 +404,7 @@ function makeHandling(
   const served = servedApis({
     ...shared,
     late,
-    inspector: life.parts.use(new BatchInspector({ ...ports, threads: ports.openThreads(ports) })),
+    inspector: life.parts.use(new BatchInspector({ ...ports, schemaIds, threads: ports.openThreads(ports) })),
     replyBytes,
     fetchSessions,
     deletedTopics,

@@ -44,7 +44,7 @@ export async function startServing(
 ): Promise<Serving> {
   const users = await usersToAdd(options, ports)
   const storage = await openStorage(loaded, { ports, life })
-  const parts = await assemble(storage, { ports, life })
+  const parts = await assemble(storage, { ports, life, schemaIds: options.services?.schemaIds })
   if (users.length > 0) await addFirstUsers(users, { ...ports, store: storage.store, watcher: parts.watcher })
   await listen(parts, options)
   const httpPort = options.http === undefined ? null : await serveHttp(options, parts)

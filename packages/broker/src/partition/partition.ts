@@ -479,7 +479,7 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** See rejected-batches.ts. Called for every rejected producer batch, even if it is rejected before `append`. */
   noteRejected(batch: BatchSequence, error: ErrorName): void {
-    if (this.isTiered) this.#leader?.appends.rejected.add(batch, error)
+    if (this.isTiered || this.#rules.schemas !== undefined) this.#leader?.appends.rejected.add(batch, error)
   }
 
   /** Called when the log or the object store contains this leader epoch from another cluster, or from a later state of the metadata. */

@@ -5,6 +5,7 @@ import type { TopicImage } from '@ottla/metadata'
 import type { Codec } from '@ottla/protocol/records'
 import type { LogSettings, RetentionRules } from '@ottla/storage'
 import type { LeaderRules } from './leader/leader-appends.ts'
+import type { RecordPart, SchemaRules, SubjectNameStrategy } from './leader/schema-ids.ts'
 import type { RemoteRules } from './remote/remote-records.ts'
 import type { CompactionRules } from './storage/cleanable-log.ts'
 import { type ThrottleRules, throttledReplicas } from './throttle/throttled-replicas.ts'
@@ -45,6 +46,7 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
     timestampAfterMaxMs: config.number('message.timestamp.after.max.ms'),
     compression,
     compressionLevel: levelOf(config, compression),
+    schemas: schemaRules(topic, config),
     isMirror,
     minInSyncReplicas: config.number('min.insync.replicas'),
     throttle: {
@@ -77,6 +79,16 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
 function isTiered({ configs, internal = false }: SettingsOf, config: TopicConfig): boolean {
   const isCompacted = config.compacted && configs.has('cleanup.policy')
   return config.boolean('remote.storage.enable') && !isCompacted && !internal
+}
+
+/** The registry's own topic and the internal topics have no schemas. */
+function schemaRules({ name = '', internal = false }: SettingsOf, config: TopicConfig): SchemaRules | undefined {
+  const strategyOf = (part: RecordPart): SubjectNameStrategy | null => {
+    if (!config.boolean(`confluent.${part}.schema.validation`)) return null
+    return config.text(`confluent.${part}.subject.name.strategy`)!.replace(/.*\./, '') as SubjectNameStrategy
+  }
+  const [key, value] = [strategyOf('key'), strategyOf('value')]
+  return (key ?? value) === null || internal || name === '_schemas' ? undefined : { topic: name, key, value }
 }
 
 function remoteRules(config: TopicConfig): RemoteRules {

@@ -1,7 +1,7 @@
 /** Owns the threads of the services that have been used in this process, and what this process's brokers provide to them. */
 
 import type { HttpRequest } from '@ottla/base/http'
-import { NodeLogger } from '@ottla/base/logging'
+import { type Logger, NodeLogger } from '@ottla/base/logging'
 import { nodeBackgroundThreads as threads } from '@ottla/base/threads'
 import { systemClock, systemTimers as timers } from '@ottla/base/time'
 import type { Broker } from '@ottla/broker'
@@ -10,6 +10,7 @@ import { servicePrincipal } from '@ottla/broker/service-principal'
 import type { ForwardedCaller, OwnIdentity, Traffic } from '@ottla/service/host'
 import { type ServiceEntry, settingsOf } from '../services.ts'
 import { BrokerAccess, type ServingAddresses } from './broker-access.ts'
+import { RegisteredIds } from './registered-ids.ts'
 import { callService, type Dispatch } from './service-calls.ts'
 import { ServiceThread } from './service-thread.ts'
 
@@ -52,13 +53,23 @@ export class HostedServices implements AsyncDisposable {
       config: { name: service.name, access: service.access, settings, ...addresses, own: this.#identityOf(service) },
       threads,
       timers,
-      logger: this.#options.ports?.logger ?? new NodeLogger({ clock: systemClock, level: 'error', format: 'human' }),
+      logger: this.#logger,
       traffic: this.#brokers.traffic,
       callerOf: (request) => this.#callerOf(request),
       call: (call) => callService(this.#brokers.dispatch, call),
     })
     this.#threads.set(service.name, this.#stack.use(thread))
     return thread
+  }
+
+  /** Returns the port for schema id validation. The caller keeps it, because it has a cache. */
+  registeredIds(registry: ServiceEntry): RegisteredIds {
+    const query = async (url: string): Promise<unknown> => await this.threadOf(registry).query(url)
+    return new RegisteredIds({ query, clock: systemClock, logger: this.#logger })
+  }
+
+  get #logger(): Logger {
+    return this.#options.ports?.logger ?? new NodeLogger({ clock: systemClock, level: 'error', format: 'human' })
   }
 
   async metrics(): Promise<string> {

@@ -1,5 +1,6 @@
 /** The registry in its threads, on listeners with authentication and ACLs. */
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { NodeNetwork } from '@ottla/base/network'
 import { selfSigned, testClientTls } from '@ottla/base/testing/certificates.ts'
@@ -10,6 +11,7 @@ import { servicePrincipal } from '@ottla/broker/service-principal'
 import { httpSendOn } from '@ottla/broker/testing/http-get.ts'
 import { openClient } from '@ottla/client'
 import { createAcls, createTopics, listTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import type { Acl } from '@ottla/protocol'
 import { SERVICES } from '../services.ts'
 import { serveAlone } from '../standalone.ts'
@@ -182,4 +184,39 @@ test('a standalone registry needs only the ACLs that the manual lists, and autho
     [await ann('POST /subjects/orders-key/versions', STRING), await ann('POST /subjects/s/versions', STRING)],
     [1, 403],
   )
+})
+
+test('a topic that requires schema ids accepts only those of its subject, with every codec and in a header', async () => {
+  await using cluster = await startCluster(SASL, 1)
+  await using client = await openClient({ bootstrap: cluster.bootstrap, sasl: as('admin') })
+  await createTopics(client, [{ name: 'orders', configs: { 'confluent.value.schema.validation': 'true' } }])
+  const admin = callerAt(cluster.first.port, { user: 'admin' })
+  const withId = (id: number) => Buffer.from([0, 0, 0, 0, id, 0])
+  const send = async (record: object, compression = 'none') => {
+    await using producer = new Producer(client, { compression } as object)
+    return await producer.send('orders', record as never).then(
+      () => 'stored',
+      (error) => error.message,
+    )
+  }
+  assert.match(
+    await send({ value: withId(1) }),
+    /schema 1 of the value is not registered under the subject "orders-value"/,
+  )
+  assert.equal(await admin('POST /subjects/orders-value/versions', STRING), 1)
+  assert.equal(await admin('POST /subjects/other-value/versions', { schema: '"int"' }), 2)
+  for (const compression of ['none', 'gzip', 'lz4']) {
+    assert.equal(await send({ key: 'plain', value: withId(1) }, compression), 'stored')
+    assert.match(await send({ value: withId(2) }, compression), /schema 2 of the value is not registered/)
+    assert.match(await send({ value: '{"plain":1}' }, compression), /value has no schema id/)
+  }
+  assert.equal(await send({ key: 'tombstone', value: null }), 'stored')
+  // The GUID is the MD5 hash of the schema's text.
+  const guid = createHash('md5').update(STRING.schema).digest()
+  const header = (bytes: Buffer) => ({
+    value: 'x',
+    headers: [{ key: '__value_schema_id', value: Buffer.concat([Buffer.of(1), bytes]) }],
+  })
+  assert.equal(await send(header(guid)), 'stored')
+  assert.match(await send(header(Buffer.alloc(16))), /is not registered/)
 })

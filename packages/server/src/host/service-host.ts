@@ -5,7 +5,7 @@
  */
 import { getOrInsert } from '@ottla/base'
 import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
-import { configFor, type HttpServices, NO_CONSOLE, type StartOptions } from '@ottla/broker/options'
+import { configFor, type HttpServices, NO_CONSOLE, type SchemaIds, type StartOptions } from '@ottla/broker/options'
 import type { ServiceEntry } from '../services.ts'
 import type { HostedServices, ServingBrokers } from './hosted-services.ts'
 
@@ -27,6 +27,7 @@ const NOT_SERVING: HttpAnswer = {
 }
 
 export class ServiceHost implements HttpServices, AsyncDisposable {
+  readonly schemaIds: SchemaIds | undefined
   readonly #options: StartOptions
   /** The longest path first. At the same path, a service that takes only some requests comes first. */
   readonly #services: readonly ServiceEntry[]
@@ -35,10 +36,21 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   #webApps: Promise<typeof import('@ottla/service/host')> | null = null
   /** By the name of the service. */
   readonly #origins = new Map<string, readonly string[]>()
+  /** Null until a topic has required a schema id. */
+  #registeredIds: SchemaIds | null = null
 
   constructor(options: StartOptions, services: readonly ServiceEntry[]) {
     this.#options = options
     this.#services = services.toSorted((a, b) => b.path.length - a.path.length || Number(!a.only) - Number(!b.only))
+    const registry = services.find(({ name }) => name === 'registry')
+    this.schemaIds = registry && {
+      check: (use, rules) => {
+        if (this.#registeredIds !== null) return this.#registeredIds.check(use, rules)
+        const verdict = this.#openRegisteredIds(registry).then((ids) => ids.check(use, rules))
+        verdict.catch(() => {})
+        return verdict
+      },
+    }
   }
 
   /** The options of a broker that passes its HTTP requests to this host. */
@@ -88,6 +100,13 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
 
   async metrics(): Promise<string> {
     return (await (await this.#hosted?.catch(() => null))?.metrics()) ?? ''
+  }
+
+  async #openRegisteredIds(registry: ServiceEntry): Promise<SchemaIds> {
+    if (this.#brokers === null) throw new Error('The broker is starting or stopping')
+    const hosted = await this.#open(this.#brokers)
+    this.#registeredIds ??= hosted.registeredIds(registry)
+    return this.#registeredIds
   }
 
   #open(brokers: ServingBrokers): Promise<HostedServices> {

@@ -106,6 +106,21 @@ export class ServiceThread implements AsyncDisposable {
     }
   }
 
+  /** A GET request of the host itself. Resolves to the JSON response, or to null for the status 404. Rejects for any other error. */
+  async query(url: string): Promise<unknown> {
+    const done = new AbortController()
+    try {
+      const request = { method: 'GET', url, headers: {}, isLocal: true, body: NO_BODY, isFromHost: true }
+      const { status, body } = await this.#exchange(request, { id: ++this.#lastId, gone: done.signal })
+      if (status === 404) return null
+      const text = Buffer.from(body as Uint8Array).toString()
+      if (status !== 200) throw new Error(`The ${this.config.name} responded with the status ${status}: ${text}`)
+      return JSON.parse(text)
+    } finally {
+      done.abort()
+    }
+  }
+
   /** Returns the metrics in Prometheus' text format. Neither starts the thread nor keeps it running. */
   async metrics(): Promise<string> {
     const prefix = `ottla_${this.config.name}`

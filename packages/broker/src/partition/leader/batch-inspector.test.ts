@@ -8,7 +8,7 @@ import { CODECS, type Codec, sealCrc } from '@ottla/protocol/records'
 import { batchOf, NOW_MS } from '../../testing/broker-fixture.ts'
 import { memoryInspector } from '../../testing/memory-inspector.ts'
 import type { BatchInspectorOptions, InspectedCopy } from './batch-inspector.ts'
-import { type AppendRules, inspectBatch } from './batch-validation.ts'
+import { type AppendRules, type Inspection, inspectBatch } from './batch-validation.ts'
 
 const RULES: AppendRules = {
   maxMessageBytes: 1_048_588,
@@ -182,4 +182,27 @@ test('when the broker stops, waiting batches fail so that their producers look f
   const { inspection } = await time.until(waiting)
   assert.equal(inspection.kind === 'refused' && inspection.error, 'NOT_LEADER_OR_FOLLOWER')
   assert.deepEqual([frames.usedBytes, logger.lines], [0, []])
+})
+
+const VALIDATED = { rules: { ...RULES, schemas: { topic: 't', key: null, value: 'TopicNameStrategy' } } } as const
+const withId = (id: number) => whole(batchOf({ records: [{ value: Buffer.from([0, 0, 0, 0, id]) }] }))
+
+test('a batch with a cached schema id does not overtake one that waits for the registry', async () => {
+  const unavailable = Promise.reject(new Error('unavailable'))
+  unavailable.catch(() => {})
+  const { time, begin } = open({ schemaIds: { check: ({ id }) => (id === 1 ? null : unavailable) } })
+  assert.equal((begin().inspect(withId(1), VALIDATED) as Inspection).kind, 'inspected')
+  const request = begin()
+  const waiting = [2, 1].map((id) => later(request.inspect(withId(id), VALIDATED)))
+  const results = (await time.until(Promise.all(waiting))).map(({ inspection }) => inspection)
+  assert.deepEqual(
+    results.map((one) => (one.kind === 'refused' ? one.error : one.kind)),
+    ['KAFKA_STORAGE_ERROR', 'inspected'],
+  )
+})
+
+test('a broker without the registry rejects the batches of a topic that requires schema ids', async () => {
+  const { time, begin } = open()
+  const { inspection } = await time.until(later(begin().inspect(withId(1), VALIDATED)))
+  assert.equal(inspection.kind === 'refused' && inspection.error, 'POLICY_VIOLATION')
 })

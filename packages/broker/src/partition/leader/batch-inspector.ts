@@ -6,13 +6,16 @@
  * receives part of one request at a time, so that requests are served fairly.
  *
  * The leader inspects a batch that needs no codec itself, because copying it to the worker would take longer than the checksum.
+ *
+ * A batch with a schema id that the registry has not confirmed yet (schema-ids.ts) takes the way through the worker too, and then waits
+ * for the registry. So the later batches of its connection cannot overtake it.
  */
 import { type ByteBudget, type Deferred, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { Threads } from '@ottla/base/threads'
 import type { Clock, Timers } from '@ottla/base/time'
 import { batchAttributes, codecOf, compressionOf, Scratch } from '@ottla/protocol/records'
-import { type AppendRules, type Inspection, inspectBatch, refuse } from './batch-validation.ts'
+import { type AppendRules, type Inspection, inspectBatch, invalidRecord, refuse } from './batch-validation.ts'
 import {
   asBuffer,
   type InspectionInput,
@@ -21,6 +24,7 @@ import {
   inspectionJob,
   msPerByte,
 } from './inspection-job.ts'
+import type { SchemaIds } from './schema-ids.ts'
 import { NOTHING_UNPACKED } from './unpacked-bytes.ts'
 
 /** The limits on the estimated codec time on the event loop: for one batch, and for all batches of a turn. */
@@ -31,12 +35,16 @@ const JOB_BYTES_MAX = 1024 * 1024
 /** After the worker has failed, its work runs on the event loop for this long. */
 const THREAD_RETRY_MS = 60_000
 
+const NO_REGISTRY = 'The topic requires schema ids, but this broker runs without the schema registry'
+
 export interface BatchInspectorOptions {
   /** The inspector disposes the threads. */
   readonly threads: Threads
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger
+  /** Undefined if the broker runs without a schema registry. */
+  readonly schemaIds?: SchemaIds | undefined
 }
 
 /** One whole batch in [at, end) of the buffer. */
@@ -79,7 +87,7 @@ export class BatchInspector implements AsyncDisposable {
     return new RequestInspections(this, { payer, options: this.#options })
   }
 
-  /** Returns null if the batch would take too long on the event loop. */
+  /** Returns null if the batch would take too long on the event loop, or has to wait for the schema registry. */
   inspectAtOnce({ buffer, at, end }: Batch, rules: AppendRules): Inspection | null {
     const { clock, timers } = this.#options
     const byteMs = msPerByte({ buffer, at }, rules)
@@ -97,7 +105,28 @@ export class BatchInspector implements AsyncDisposable {
     if (this.#turnMs === 0) timers.endOfTurn(this.#endTurn)
     this.#turnMs += bytes * byteMs
     // The batch may exceed only the event loop's limit. The worker applies the real limits.
-    return inspection.kind === 'refused' && inspection.error === 'MESSAGE_TOO_LARGE' ? null : inspection
+    if (inspection.kind === 'refused') return inspection.error === 'MESSAGE_TOO_LARGE' ? null : inspection
+    for (const use of inspection.schemaUses ?? []) {
+      if (this.#options.schemaIds?.check(use, rules.schemas!) !== null) return null
+    }
+    return inspection
+  }
+
+  /** Returns the inspection if all its schema ids are valid, and otherwise a rejection. */
+  async checkSchemaIds(inspection: Inspection, { schemas }: AppendRules): Promise<Inspection> {
+    const { schemaIds } = this.#options
+    if (inspection.kind === 'refused') return inspection
+    for (const use of inspection.schemaUses ?? []) {
+      if (schemaIds === undefined) return refuse('POLICY_VIOLATION', NO_REGISTRY)
+      try {
+        const message = await schemaIds.check(use, schemas!)
+        if (message !== null) return invalidRecord({ batchIndex: use.batchIndex, message })
+      } catch {
+        // The port logs the cause. Producers retry this error.
+        return refuse('KAFKA_STORAGE_ERROR', 'Cannot validate schema ids: the schema registry is unavailable')
+      }
+    }
+    return inspection
   }
 
   readonly #endTurn = (): void => {
@@ -161,14 +190,14 @@ export class RequestInspections {
   }
 
   /**
-   * Returns null if this broker does not lead the partition, or if the batch needs no codec and no earlier batch for the partition is
-   * waiting. Promises settle in the order of the calls.
+   * Returns null if this broker does not lead the partition, or if the batch needs neither a codec nor schema ids and no earlier batch
+   * for the partition is waiting. Promises settle in the order of the calls.
    */
   inspect(batch: Batch, leader: Leader | null): Inspection | Promise<InspectedCopy> | null {
     if (leader === null) return null
     const { rules } = leader
     if (this.#delayed?.has(leader) !== true) {
-      if (msPerByte(batch, rules) === 0) return null
+      if (msPerByte(batch, rules) === 0 && rules.schemas === undefined) return null
       const inspection = this.#inspector.inspectAtOnce(batch, rules)
       if (inspection !== null) return inspection
     }
@@ -210,9 +239,11 @@ export class RequestInspections {
     if (result === null) return this.#waiting.map(() => refuse('NOT_LEADER_OR_FOLLOWER'))
     this.#unpacked = result.unpacked
     this.#payer.charge(result.estimatedMs)
-    return result.inspections.map((one) =>
+    const inspections = result.inspections.map((one) =>
       one.kind === 'refused' || one.rewritten === null ? one : { ...one, rewritten: asBuffer(one.rewritten) },
     )
+    if (batches.every(({ rules }) => rules.schemas === undefined)) return inspections
+    return await Promise.all(inspections.map((one, at) => this.#inspector.checkSchemaIds(one, batches[at]!.rules)))
   }
 
   #take(count: number): WaitingBatch[] {
@@ -241,5 +272,6 @@ function onlyAppendRules(rules: AppendRules): AppendRules {
     timestampAfterMaxMs: rules.timestampAfterMaxMs,
     compression: rules.compression,
     compressionLevel: rules.compressionLevel,
+    schemas: rules.schemas,
   }
 }

@@ -42,6 +42,7 @@ import {
   setMaxTimestamp,
 } from '@ottla/protocol/records'
 import { recompressed, renumbered } from './batch-rewrite.ts'
+import { findSchemaIds, type SchemaRules, type SchemaUse } from './schema-ids.ts'
 import type { UnpackingLimit } from './unpacked-bytes.ts'
 
 /** Limit for the decompressed size of a batch that fits into `max.message.bytes`. */
@@ -64,6 +65,8 @@ export interface AppendRules {
   readonly compression: Codec | 'producer'
   /** Undefined for the codec's default. */
   readonly compressionLevel: number | undefined
+  /** Undefined unless the topic requires schema ids. */
+  readonly schemas?: SchemaRules | undefined
 }
 
 export interface RecordError {
@@ -80,6 +83,8 @@ interface InspectedBatch {
   readonly rewritten: Buffer | null
   /** The largest timestamp of its records. */
   readonly maxTimestamp: number | bigint
+  /** The ids that the caller must still verify, if the topic requires schema ids. */
+  readonly schemaUses?: readonly SchemaUse[]
 }
 
 export interface ValidBatch {
@@ -158,11 +163,13 @@ function checkBatch(batch: BatchToValidate, rules: AppendRules): Inspection {
   if (!scan.ok && scan.reason === 'offset-delta') return rewriteRenumbered(batch, rules, codec)
   if (!scan.ok) return malformedRecord(scan.index, scan.reason)
   const mayBeTooLarge = codec !== 'none' && section.end - section.start > rules.maxDecompressedMessageBytes
-  return (
+  const inspection =
     (mayBeTooLarge ? checkUnpackedSizes(batch, rules, section) : null) ??
     checkRecords(batch, rules, section, scan) ??
     inTopicCodec(batch, rules, { codec, section, scan })
-  )
+  if (rules.schemas === undefined || batch.isInternal === true || inspection.kind === 'refused') return inspection
+  const found = findSchemaIds(new RecordCursor(section.buffer, section.start, section.end), rules.schemas)
+  return 'message' in found ? invalidRecord(found) : { ...inspection, schemaUses: found }
 }
 
 function checkEnvelope({ buffer, at }: BatchToValidate, rules: AppendRules): BatchRefusal | null {
@@ -229,8 +236,11 @@ function inflate(
 }
 
 function malformedRecord(index: number, fault: RecordFault): BatchRefusal {
-  const message = `Record ${index} is malformed: ${faultText(fault)}`
-  return { kind: 'refused', error: 'INVALID_RECORD', message, recordErrors: [{ batchIndex: index, message }] }
+  return invalidRecord({ batchIndex: index, message: `Record ${index} is malformed: ${faultText(fault)}` })
+}
+
+export function invalidRecord(recordError: RecordError): BatchRefusal {
+  return { kind: 'refused', error: 'INVALID_RECORD', message: recordError.message, recordErrors: [recordError] }
 }
 
 function checkUnpackedSizes(

@@ -1,9 +1,9 @@
 /**
- * Tracks producers whose batch was rejected because of the object store or the ISR, while their next batches may be in flight. A log
+ * Tracks producers whose batch was rejected with a transient error, while their next batches may be in flight. A log
  * accepts any sequence from an unknown producer, so a later batch would overtake the rejected one. It is rejected too, and the producer
  * retries both.
  *
- * Only tiered partitions record rejections, because the object store makes them frequent. Other partitions behave as in Kafka.
+ * Only partitions that depend on the object store or the schema registry record rejections. Other partitions behave as in Kafka.
  */
 import type { Clock } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'

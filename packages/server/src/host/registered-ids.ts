@@ -1,0 +1,93 @@
+/**
+ * The broker's port for schema id validation, implemented by queries to the built-in registry. Valid ids are cached. Invalid ids are not,
+ * so that a producer can use a schema as soon as it is registered.
+ */
+import { getOrInsert } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import type { Clock } from '@ottla/base/time'
+import type { SchemaIds, SchemaRules, SchemaUse } from '@ottla/broker/options'
+
+/** After this time, the next use of an id verifies it again in the background. So a deleted schema is rejected soon after. */
+const FRESH_MS_MAX = 10_000
+/** After this time without a verification, a batch waits for the registry. */
+const USABLE_MS_MAX = 10 * 60_000
+/** The oldest entry is evicted. */
+const CACHED_IDS_MAX = 100_000
+const WARNING_INTERVAL_MS = 60_000
+
+export interface RegisteredIdsOptions {
+  /** Resolves to the JSON response of the registry, or to null for the status 404. Rejects for any other error. */
+  readonly query: (url: string) => Promise<unknown>
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly logger: Logger
+}
+
+export class RegisteredIds implements SchemaIds {
+  readonly #options: RegisteredIdsOptions
+  /** When each valid use was last verified. */
+  readonly #verifiedMs = new Map<string, number>()
+  readonly #verifying = new Map<string, Promise<string | null>>()
+  #warnedMs = Number.NEGATIVE_INFINITY
+
+  constructor(options: RegisteredIdsOptions) {
+    this.#options = options
+  }
+
+  check(use: SchemaUse, rules: SchemaRules): null | Promise<string | null> {
+    const key = `${rules.topic} ${use.part} ${rules[use.part]} ${use.id}`
+    const ageMs = this.#options.clock.monotonicMs() - (this.#verifiedMs.get(key) ?? Number.NEGATIVE_INFINITY)
+    if (ageMs < FRESH_MS_MAX) return null
+    const verifying = getOrInsert(this.#verifying, key, () => {
+      const verdict = this.#verify(key, { use, rules }).finally(() => this.#verifying.delete(key))
+      verdict.catch((error: unknown) => this.#warn(rules, error))
+      return verdict
+    })
+    return ageMs < USABLE_MS_MAX ? null : verifying
+  }
+
+  async #verify(key: string, { use, rules }: { use: SchemaUse; rules: SchemaRules }): Promise<string | null> {
+    const subjects = await this.#subjectsOf(use.id)
+    const expected = expectedSubject(use, rules)
+    this.#verifiedMs.delete(key)
+    if (!subjects.some(expected.matches)) {
+      return `The schema ${use.id} of the ${use.part} is not registered under ${expected.description}`
+    }
+    this.#verifiedMs.set(key, this.#options.clock.monotonicMs())
+    if (this.#verifiedMs.size > CACHED_IDS_MAX) this.#verifiedMs.delete(this.#verifiedMs.keys().next().value!)
+    return null
+  }
+
+  /** The subjects of the default context that have a live version with this schema. */
+  async #subjectsOf(id: number | string): Promise<readonly string[]> {
+    const { query } = this.#options
+    if (typeof id === 'number') return ((await query(`/schemas/ids/${id}/subjects`)) as string[] | null) ?? []
+    const guid = id.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+    const ids = (await query(`/schemas/guids/${guid}/ids`)) as { context: string; id: number }[] | null
+    const subjects: string[] = []
+    for (const one of ids ?? []) if (one.context === '.') subjects.push(...(await this.#subjectsOf(one.id)))
+    return subjects
+  }
+
+  #warn({ topic }: SchemaRules, error: unknown): void {
+    const nowMs = this.#options.clock.monotonicMs()
+    if (nowMs - this.#warnedMs < WARNING_INTERVAL_MS) return
+    this.#warnedMs = nowMs
+    this.#options.logger.warn(
+      'Cannot validate schema ids because the registry is unavailable. Producers retry batches with ids that are not cached. Check the topic _schemas',
+      { event: 'registry.validation-unavailable', topic, error },
+    )
+  }
+}
+
+/** Record names are not compared with the schema. A name is any text without a hyphen, which excludes the subjects of other topics. */
+function expectedSubject({ part }: SchemaUse, rules: SchemaRules) {
+  const prefix = rules[part] === 'RecordNameStrategy' ? '' : `${rules.topic}-`
+  if (rules[part] === 'TopicNameStrategy') {
+    return { description: `the subject "${prefix}${part}"`, matches: (subject: string) => subject === prefix + part }
+  }
+  const isRecordName = (name: string): boolean => !name.includes('-') && name !== 'key' && name !== 'value'
+  return {
+    description: `a subject "${prefix}RECORD_NAME"`,
+    matches: (subject: string) => subject.startsWith(prefix) && isRecordName(subject.slice(prefix.length)),
+  }
+}
