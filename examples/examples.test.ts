@@ -1,11 +1,7 @@
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
-import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { Broker } from '@ottla/broker'
-import { FakeRegistry } from '@ottla/client/testing/fake-registry.ts'
+import { TestCluster } from '@ottla/testing'
 import { peakShaving } from './peak-shaving.ts'
 import { schemas } from './schemas.ts'
 import { threeServices } from './three-services.ts'
@@ -37,23 +33,12 @@ test('a burst waits in the log until the service has read it', async () => {
 })
 
 test('one consumer reads the orders of two schemas, and skips an invalid record', async () => {
-  await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
-  const fake = new FakeRegistry()
-  const server = createServer(async (request, response) => {
-    const { status, body } = await fake.answer(request.method!, request.url!, await text(request))
-    response.writeHead(status).end(JSON.stringify(body))
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  const registry = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  await using cluster = await TestCluster.start()
   const lines: string[] = []
-  try {
-    const orders = await schemas({ bootstrap: broker.bootstrap, registry, print: (line) => void lines.push(line) })
-    assert.deepEqual(orders, [
-      { book: 'Emma', count: 2, gift: false },
-      { book: 'Persuasion', count: 1, gift: true },
-    ])
-    assert.match(lines[1]!, /Cannot decode the value .* does not begin with the id of a schema/)
-  } finally {
-    server.close()
-  }
+  const orders = await schemas({ bootstrap: cluster.bootstrap, print: (line) => void lines.push(line) })
+  assert.deepEqual(orders, [
+    { book: 'Emma', count: 2, gift: false },
+    { book: 'Persuasion', count: 1, gift: true },
+  ])
+  assert.match(lines[1]!, /Cannot decode the value .* does not begin with the id of a schema/)
 })

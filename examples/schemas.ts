@@ -2,12 +2,11 @@
  * Orders whose schema is in a registry. The schema gains a field, and one consumer reads both old and new orders. An invalid record does
  * not stop the consumer.
  *
- *     scripts/node26 examples/schemas.ts --registry http://127.0.0.1:8081 [--bootstrap HOST:PORT]
+ *     scripts/node26 examples/schemas.ts [--bootstrap HOST:PORT] [--registry URL]
  */
 import { parseArgs } from 'node:util'
 import { TypedTopic } from '@ottla/client'
 import { Kafka } from '@ottla/client/kafka'
-import { SchemaRegistry } from '@ottla/client/registry'
 import { withBroker } from './with-broker.ts'
 
 export interface Order {
@@ -26,14 +25,15 @@ const SECOND = { ...FIRST, fields: [...FIELDS, { name: 'gift', type: 'boolean', 
 
 export interface SchemasOptions {
   readonly bootstrap: string
-  readonly registry: string
+  /** Default: the built-in registry of the brokers. */
+  readonly registry?: string | undefined
   readonly print: (line: string) => void
 }
 
 /** Returns the orders that were read. */
 export async function schemas({ bootstrap, registry: url, print }: SchemasOptions): Promise<Order[]> {
   await using kafka = new Kafka({ brokers: bootstrap })
-  const registry = new SchemaRegistry({ url })
+  const registry = await kafka.registry(url === undefined ? {} : { url })
   const before = new TypedTopic('orders', { value: registry.avro<Order>(FIRST) })
   const after = new TypedTopic('orders', { value: registry.avro<Order>(SECOND) })
 
@@ -62,7 +62,6 @@ export async function schemas({ bootstrap, registry: url, print }: SchemasOption
 if (import.meta.main) {
   const { values } = parseArgs({ options: { bootstrap: { type: 'string' }, registry: { type: 'string' } } })
   const { registry } = values
-  if (registry === undefined) throw new Error('Name a schema registry: --registry http://127.0.0.1:8081')
   await withBroker(values.bootstrap, async (bootstrap) => {
     await schemas({ bootstrap, registry, print: console.log })
   })

@@ -1,5 +1,5 @@
 /** Connects an example to a running broker (`--bootstrap HOST:PORT`), or to a new broker in its own process. */
-import { Broker } from '@ottla/broker'
+import { Broker } from '@ottla/server/embedded'
 
 export async function withBroker(
   bootstrap: string | undefined,

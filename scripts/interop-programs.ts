@@ -292,8 +292,8 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     name: 'schemas',
     path: 'compat/schemas/run.ts',
     usage: '[--record] [NAME…]',
-    summary: 'Exchanges Avro, JSON and Protobuf records with Confluent’s serializers',
-    needs: [VENV, 'PyPI and npm'],
+    summary: 'Exchanges Avro, JSON and Protobuf records with four third-party clients, through the built-in registry',
+    needs: [VENV, 'PyPI and npm', 'Go'],
   },
   {
     name: 'secured',

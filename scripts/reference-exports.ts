@@ -60,7 +60,7 @@ export class Declarations {
   /** Resolves a name that the file declares or imports. Returns null if it comes from elsewhere. */
   find(unit: SourceUnit, name: string): Export | null {
     const own = declared(unit, name)
-    if (own !== null) return own
+    if (own !== null && !extendsNamesake(own)) return own
     const through = importsOf(unit).find(({ node }) => new RegExp(`\\b${name}\\b`).test(node.parent.getText()))
     const from = through === undefined ? null : ownPath(unit, through.specifier)
     if (from !== null) return this.find(this.#unitAt(from), name)
@@ -102,6 +102,12 @@ function declared(unit: SourceUnit, name: string): Export | null {
   if (first === undefined) return null
   const isType = first.kind === SyntaxKind.InterfaceDeclaration || first.kind === SyntaxKind.TypeAliasDeclaration
   return { name, unit, declarations: [first, ...others], isType, isGiven: false }
+}
+
+/** A class that extends an imported class of its own name only changes its defaults, so the reference shows the imported one. */
+function extendsNamesake({ name, unit, declarations: [{ heritageClauses }] }: Export): boolean {
+  const base = heritageClauses?.[0]?.getText().replace('extends ', '')
+  return base !== undefined && importsOf(unit).some(({ node }) => node.parent.getText().includes(`${name} as ${base}`))
 }
 
 function statementsOf(unit: SourceUnit): readonly Declaration[] {

@@ -85,7 +85,14 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     {
       name: 'clusters of processes',
       files: [
-        ...within('packages/server/src', 'supervisor/supervisor', 'host/service-host', 'host/registry-access'),
+        ...within(
+          'packages/server/src',
+          'supervisor/supervisor',
+          'host/service-host',
+          'host/registry-access',
+          'host/console-registry',
+          'embedded-brokers',
+        ),
         'tests/e2e/several-brokers',
         'tests/chaos/growth/execution',
       ],

@@ -23,10 +23,10 @@ const PRODUCT: Readonly<Record<string, readonly string[]>> = {
   registry: ['base', 'protocol', 'schemas', 'client', 'service'],
   server: ['base', 'protocol', 'metadata', 'config', 'client', 'broker', 'service', 'console', 'gateway', 'registry'],
   streams: ['base', 'protocol', 'client'],
-  cli: ['base', 'sql', 'storage', 'config', 'bucket', 'client', 'insight', 'server', 'streams'],
+  cli: ['base', 'schemas', 'sql', 'storage', 'config', 'bucket', 'client', 'insight', 'server', 'streams'],
   nestjs: ['base', 'protocol', 'client'],
-  testing: ['base', 'protocol', 'metadata', 'config', 'client', 'broker'],
-  ottla: ['protocol', 'schemas', 'config', 'client', 'broker'],
+  testing: ['base', 'protocol', 'metadata', 'config', 'client', 'broker', 'service', 'registry', 'server'],
+  ottla: ['protocol', 'server', 'schemas', 'config', 'client', 'broker'],
 }
 
 /** Not part of the npm package. They may import all product packages, and of each other only `SHARED_SUPPORT`. */

@@ -7,13 +7,10 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { dirname } from 'node:path'
-import { after, before, describe, test } from 'node:test'
+import { before, describe, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Kafka } from '@ottla/client/kafka'
-import { FakeRegistry } from '@ottla/client/testing/fake-registry.ts'
 import { TestCluster } from '@ottla/testing'
 import { Rolldown } from 'tsdown'
 import { type CodeBlock, manualBlocks } from '../support/manual-blocks.ts'
@@ -32,12 +29,6 @@ const RUN_MS_MAX = 60_000
 const FEED_INTERVAL_MS = 100
 
 const user = new TempDirectory('manual')
-const fake = new FakeRegistry()
-const registry = createServer(async (request, response) => {
-  const body = Buffer.concat(await request.toArray()).toString()
-  const answer = await fake.answer(request.method!, request.url!.split('?')[0]!, body)
-  response.writeHead(answer.status).end(JSON.stringify(answer.body))
-})
 
 before(async () => {
   if (!existsSync(BUILT_OTTLA)) await succeed('npm', ['run', 'build'], { cwd: REPOSITORY })
@@ -47,16 +38,12 @@ before(async () => {
   }
   symlinkSync(REPOSITORY, user.of('node_modules/ottla'))
   symlinkSync(`${REPOSITORY}node_modules/@nestjs`, user.of('node_modules/@nestjs'))
-  await once(registry.listen(0, '127.0.0.1'), 'listening')
 })
 
-after(() => registry.close())
-
 /** Replaces the manual's addresses with those of this test. No example may contact any other address. */
-function withAddresses(code: string, { bootstrap }: TestCluster): string {
-  const { port } = registry.address() as AddressInfo
-  return code.replaceAll(/\b[\w.-]+:\d{4,5}\b/g, (address) => {
-    if (address === 'registry:8081') return `127.0.0.1:${port}`
+function withAddresses(code: string, { bootstrap, registryUrl }: TestCluster): string {
+  return code.replaceAll('http://registry:8081', registryUrl).replaceAll(/\b[\w.-]+:\d{4,5}\b/g, (address) => {
+    if (registryUrl.includes(address)) return address
     assert.match(address, /:9092$/, 'The test has no server for this address')
     return bootstrap
   })

@@ -19,7 +19,7 @@ export interface Expected {
   /** The brokers apply the first change, but the response is lost. */
   readonly losesAnswer?: boolean
   /** A file that the command can open, by its path. */
-  readonly files?: Readonly<Record<string, string>>
+  readonly files?: Readonly<Record<string, string | Buffer>>
   /** Called with all that the command has printed so far. */
   readonly onOutput?: (text: string) => void
 }
@@ -35,7 +35,10 @@ export function ottlaAt(bootstrap: string | null): OttlaCommand {
   ) => {
     const out: Buffer[] = []
     const streams = fakeStreams({
-      wholeFile: async () => Buffer.from(file),
+      wholeFile: async (path) => {
+        // Without `file`, only `files` exist.
+        return file === '' && Object.keys(files).length > 0 ? disk.readFile(path) : Buffer.from(file)
+      },
       input: async function* () {
         yield Buffer.from(file)
       },

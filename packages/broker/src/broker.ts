@@ -15,10 +15,11 @@ import { type BrokerPorts, bracketed, configFor, type StartOptions } from './sta
 
 export type { BrokerPorts, StartOptions }
 
-/** A broker in this process. */
+/** A broker in this process. As exported by `ottla/broker`, it also serves the schema registry at `/registry` of its listeners. */
 export class Broker implements AsyncDisposable {
   readonly #life: BrokerLifetime
   readonly #serving: Serving
+  #dependent: AsyncDisposable | null = null
   /** The settings that this broker ignores, each with the reason. */
   readonly ignoredSettings: readonly IgnoredKey[]
 
@@ -34,14 +35,15 @@ export class Broker implements AsyncDisposable {
     const ports = { ...given, logger: health.observing(given.logger) }
     const life = new BrokerLifetime(ports.logger, health)
     try {
-      return new Broker(life, await startServing(options, { loaded, ports, life }), loaded.ignored)
+      return new this(life, await startServing(options, { loaded, ports, life }), loaded.ignored)
     } catch (error) {
       await life.end()
       throw error
     }
   }
 
-  private constructor(life: BrokerLifetime, serving: Serving, ignoredSettings: readonly IgnoredKey[]) {
+  /** @internal */
+  protected constructor(life: BrokerLifetime, serving: Serving, ignoredSettings: readonly IgnoredKey[]) {
     this.#life = life
     this.#serving = serving
     this.ignoredSettings = ignoredSettings
@@ -90,6 +92,11 @@ export class Broker implements AsyncDisposable {
     return this.#serving.requests
   }
 
+  /** Has a client of this broker disposed first, because its open requests would delay the shutdown. @internal */
+  stopAfter(dependent: AsyncDisposable): void {
+    this.#dependent = dependent
+  }
+
   /** The port of the HTTP endpoint for operators, or null if there is none. */
   get httpPort(): number | null {
     return this.#serving.httpPort
@@ -102,6 +109,7 @@ export class Broker implements AsyncDisposable {
 
   /** Stops accepting requests, completes the requests in flight, and closes every log. Idempotent. */
   async [Symbol.asyncDispose](): Promise<void> {
+    if (this.#dependent !== null) await this.#dependent[Symbol.asyncDispose]()
     await this.#life.end()
   }
 }

@@ -6,7 +6,7 @@
 import { type Deferred, deferred } from '@ottla/base'
 import { ConfigError } from '@ottla/config'
 import { StoreView } from '@ottla/metadata/memory'
-import { Broker } from './broker.ts'
+import { Broker, type StartOptions } from './broker.ts'
 import {
   checkClusterOptions,
   isOnEtcd,
@@ -45,16 +45,23 @@ export class LocalCluster implements AsyncDisposable {
           ...(store !== null && { openStore: async () => new StoreView(store) }),
         }
         const own = onEtcd ? optionsOnEtcd(options, id) : optionsOfBroker(options, id)
-        brokers.push(stack.use(await Broker.start({ ...own, ports })))
+        // biome-ignore lint/complexity/noThisInStatic: the subclass starts its own brokers
+        brokers.push(stack.use(await this.startBroker({ ...own, ports })))
       }
-      return new LocalCluster(brokers, stack)
+      return new this(brokers, stack)
     } catch (error) {
       await stack.disposeAsync()
       throw error
     }
   }
 
-  private constructor(brokers: readonly Broker[], stack: AsyncDisposableStack) {
+  /** @internal */
+  protected static startBroker(options: StartOptions): Promise<Broker> {
+    return Broker.start(options)
+  }
+
+  /** @internal */
+  protected constructor(brokers: readonly Broker[], stack: AsyncDisposableStack) {
     this.brokers = brokers
     this.#stack = stack
     for (const broker of brokers) broker.failed.catch((error) => this.#failed.reject(error))

@@ -51,6 +51,12 @@ function brokerOptions(): Option[] {
   return [bootstrap, client, file]
 }
 
+export function registryOption(): Option {
+  return new Option('--registry <url>', 'schema registry (default: /registry of the bootstrap brokers)').env(
+    'OTTLA_REGISTRY',
+  )
+}
+
 /** Adds `--set`, and `--config` as its alias, which Kafka's tools use. The values of both are in `options.set`, in their order. */
 export function takingSettings(command: Command, description: string): Command {
   return command

@@ -29,6 +29,7 @@ const CODES: Readonly<Record<string, number>> = {
   ServiceError: EXIT_USAGE,
   INVALID_REGULAR_EXPRESSION: EXIT_USAGE,
   BrokersUnreachableError: EXIT_UNREACHABLE,
+  UnavailableError: EXIT_UNREACHABLE,
   UNKNOWN_TOPIC_OR_PARTITION: EXIT_NOT_FOUND,
   UNKNOWN_TOPIC_ID: EXIT_NOT_FOUND,
   RESOURCE_NOT_FOUND: EXIT_NOT_FOUND,
@@ -51,6 +52,11 @@ const CODES: Readonly<Record<string, number>> = {
 /** A named thing does not exist: exit code 4. */
 export class NotFoundError extends Error {
   override readonly name = 'NotFoundError'
+}
+
+/** The schema registry cannot be reached or is failing: exit code 3. */
+export class UnavailableError extends Error {
+  override readonly name = 'UnavailableError'
 }
 
 /** Permissions are missing: exit code 6. */

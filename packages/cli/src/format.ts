@@ -19,6 +19,8 @@ export interface PrintableRecord {
   readonly headers: readonly { readonly key: string; readonly value: Buffer | null }[]
   /** The transaction of the record was aborted, or was still open when the record was read. */
   readonly transaction?: 'aborted' | 'open'
+  /** Whether the key and the value have been decoded to JSON text. */
+  readonly isJson?: { readonly key: boolean; readonly value: boolean }
 }
 
 export type RecordWriter = (record: PrintableRecord, sink: ByteSink) => void
@@ -77,6 +79,14 @@ export function writeEscapedJson(record: PrintableRecord, sink: ByteSink): void 
 function jsonText(record: PrintableRecord): string {
   const headers = record.headers.map((header) => ({ key: header.key, value: jsonBytes(header.value) }))
   const { topic, partition, offset, timestampMs: timestamp, transaction } = record
+  if (record.isJson !== undefined) {
+    const { isJson } = record
+    const [key, value] = (['key', 'value'] as const).map((part) =>
+      isJson[part] ? String(record[part]) : JSON.stringify(jsonBytes(record[part])),
+    )
+    const start = JSON.stringify({ topic, partition, offset, timestamp }).slice(0, -1)
+    return `${start},"key":${key},"value":${value},${JSON.stringify({ headers, transaction }).slice(1)}\n`
+  }
   const [key, value] = [jsonBytes(record.key), jsonBytes(record.value)]
   // JSON omits members that are `undefined`.
   return `${JSON.stringify({ topic, partition, offset, timestamp, key, value, headers, transaction })}\n`

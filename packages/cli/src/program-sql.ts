@@ -1,6 +1,6 @@
 /** Owns the command `ottla sql` in the tree of commands. program.ts has the others. */
 import { type Command, Option } from 'commander'
-import { brokerCommand, type Runner } from './command-options.ts'
+import { brokerCommand, type Runner, registryOption } from './command-options.ts'
 
 const SQL_HELP = `
 Without a query, statements are read from --file, from standard input, or from a prompt. It needs the npm package
@@ -12,13 +12,12 @@ do not fit. See docs/develop/sql.md.`
 
 export function addSql(program: Command, run: Runner): void {
   const format = new Option('--format <format>', 'result format (default: by the extension of --output, or table)')
-  const registry = new Option('--registry <url>', 'schema registry (default: /registry of the bootstrap brokers)')
   brokerCommand(program, 'sql [query]', 'query topics with SQL, or export them as CSV, JSON lines or Parquet')
     .option('-f, --file <file>', 'read the statements from this file')
     .addOption(format.choices(['table', 'csv', 'jsonl', 'parquet']))
     .option('-o, --output <file>', 'write the result of the last statement to this file')
     .option('--keep-formulas', "in CSV, do not put ' before text that a spreadsheet would evaluate")
-    .addOption(registry.env('OTTLA_REGISTRY'))
+    .addOption(registryOption())
     .option('--strict', 'fail if records do not fit, or are deleted during the scan')
     .option('--full-scan', 'read whole topics, so that the columns of JSON do not depend on WHERE and LIMIT')
     .option('--memory <size>', "DuckDB's memory limit; larger sorts and joins spill to disk", '1GB')

@@ -13,6 +13,7 @@ import {
   collect,
   PARTITIONS_MAX,
   type Runner,
+  registryOption,
   takingBrokerOptions,
   takingSettings,
   wholeUpTo,
@@ -28,6 +29,7 @@ import { addBroker, addCluster, addTop } from './program-cluster.ts'
 import { addLink } from './program-link.ts'
 import { addQueue } from './program-queue.ts'
 import { addQuota } from './program-quota.ts'
+import { addSchema } from './program-schema.ts'
 import { addSql } from './program-sql.ts'
 import { addStreams } from './program-streams.ts'
 import { addTelemetry } from './program-telemetry.ts'
@@ -74,6 +76,7 @@ export function buildProgram(runner: Runner): Command {
   addTopic(program, run)
   addProduce(program, run)
   addConsume(program, run)
+  addSchema(program, run)
   addSql(program, run)
   addGroup(program, run)
   addQueue(program, run)
@@ -249,6 +252,11 @@ function addProduce(program: Command, run: Runner): void {
       'each line is a JSON object with key, value, headers, partition and timestamp, as consume --json writes it',
     )
     .option('--encoding <name>', 'encoding of the input, for example windows-1252; raw: store every byte unchanged')
+    .option('--schema <schema>', 'values are JSON; encode them with this schema: latest, an id, or SUBJECT[@VERSION]')
+    .option('--key-schema <schema>', 'the same for keys')
+    .option('--message <name>', 'the message of a Protobuf value (default: the first in the schema)')
+    .option('--key-message <name>', 'the same for keys')
+    .addOption(registryOption())
     .option('-q, --quiet', 'print no summary')
     .addHelpText('after', LINES_HELP)
     .action((topic, options) =>
@@ -290,6 +298,8 @@ function addConsume(program: Command, run: Runner): void {
         'read_committed: skip records of open and aborted transactions (default: read_uncommitted; --json then marks such records)',
       ).choices(['read_uncommitted', 'read_committed']),
     )
+    .option('-d, --decode', 'write keys and values that have a schema id as JSON, decoded with the schema registry')
+    .addOption(registryOption())
     .option('--rack <rack>', 'fetch from replicas in this rack, if replica.selector.class is set on the brokers')
     .addHelpText('after', `\nFormat:\n${FORMAT_HELP}`)
     .action((topics, options) =>

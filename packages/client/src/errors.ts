@@ -127,10 +127,13 @@ export class SchemaRegistryError extends Error {
   /** Always `environment`. */
   readonly blame?: Blame = 'environment'
   readonly code: 'away' | 'failing' | 'refused' | 'unknown' | 'incompatible' | 'invalid'
+  /** The HTTP status of the registry's response, or null if the error has another cause. */
+  readonly status: number | null
 
-  constructor(message: string, code: SchemaRegistryError['code'], options?: ErrorOptions) {
+  constructor(message: string, code: SchemaRegistryError['code'], options?: ErrorOptions & { status?: number | null }) {
     super(message, options)
     this.code = code
+    this.status = options?.status ?? null
   }
 
   /** Whether the same request may succeed later. */

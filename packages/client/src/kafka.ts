@@ -1,5 +1,6 @@
 /** The `Kafka` class: one client for a whole application, and its shutdown order. It wraps the classes and functions that take a client. */
 import * as operations from './admin.ts'
+import { parseBootstrap } from './bootstrap.ts'
 import { type Client, type ClientOptions, openClient } from './client.ts'
 import { AssignedConsumer, type AssignedConsumerOptions } from './consumer/assigned-consumer.ts'
 import { GroupConsumer } from './consumer/group-consumer.ts'
@@ -10,6 +11,8 @@ import { checkOptions } from './option-names.ts'
 import { Producer } from './producer/producer.ts'
 import type { ProducerOptions } from './producer/producer-options.ts'
 import { Queue, type QueueOptions, type QueueParts } from './queue/queue.ts'
+import type { RegistryAddress } from './registry/registry-connection.ts'
+import type { SchemaRegistry, SchemaRegistryOptions } from './registry/schema-registry.ts'
 
 export interface KafkaOptions extends Omit<ClientOptions, 'bootstrap'> {
   /** The bootstrap brokers: `['host:port', …]`, or a comma-separated string. */
@@ -27,6 +30,7 @@ export class Kafka {
   readonly #options: ClientOptions
   readonly #closing = new AbortController()
   #opening: Promise<Client> | null = null
+  #opened: Client | null = null
   #queueParts: QueueParts | null = null
 
   /** Connects lazily, on the first method call. Throws TypeError for unknown options. */
@@ -49,7 +53,8 @@ export class Kafka {
       this.#opening = null
       throw error
     })
-    return await this.#opening
+    this.#opened = await this.#opening
+    return this.#opened
   }
 
   /** Creates a producer. Throws MissingModuleError if the module for its `compression` is not installed. */
@@ -75,6 +80,26 @@ export class Kafka {
   /** Returns a job queue, which connects on first use: see Queue. Throws if the name is invalid or the format is missing. */
   queue<In, Out = In>(name: string, options: QueueOptions<In, Out>): Queue<In, Out> {
     return new Queue({ parts: () => this.#openQueueParts(), closing: this.#closing.signal }, name, options)
+  }
+
+  /**
+   * Returns the formats of a schema registry, and sends no request. Without `url` it is Ottla's built-in registry, with this client's TLS
+   * settings and credentials. Requests then fail over between the bootstrap brokers and those that the client has discovered. Rejects
+   * with TypeError for unknown options, and with TlsSettingsError.
+   */
+  async registry(options: Partial<SchemaRegistryOptions> = {}): Promise<SchemaRegistry> {
+    // Applications without schemas do not load this code.
+    const { SchemaRegistry } = await import('./registry/schema-registry.ts')
+    const { builtInAddress } = await import('./registry/built-in-address.ts')
+    const { tlsOf } = await import('./ssl.ts')
+    const { url } = options
+    if (url !== undefined) return new SchemaRegistry({ ...options, url })
+    const { bootstrap, ssl = false, sasl } = this.#options
+    const given = parseBootstrap(bootstrap!)
+    const access = { tls: ssl === false ? undefined : tlsOf(ssl), sasl: options.auth === undefined ? sasl : undefined }
+    const address = (): RegistryAddress =>
+      builtInAddress({ ...access, brokers: [...given, ...(this.#opened?.connections.brokers.values() ?? [])] })
+    return new SchemaRegistry({ ...options, url: [], address })
   }
 
   /** Reads given partitions without a group: see AssignedConsumer.open. */

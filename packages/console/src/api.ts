@@ -194,6 +194,33 @@ export type OffsetPlan = readonly {
  */
 export type OffsetChange = OffsetMove | { readonly plan: OffsetPlan }
 
+/** `GET /subjects` */
+export interface SubjectEntry {
+  readonly name: string
+  /** The topic for a subject named `TOPIC-key` or `TOPIC-value`. It need not exist. */
+  readonly topic: string | null
+}
+
+/** `GET /subjects/NAME` */
+export interface SubjectDetail {
+  readonly name: string
+  readonly topic: string | null
+  /** In ascending order. */
+  readonly versions: readonly number[]
+  /** For example `BACKWARD`. Null if the registry does not report it. */
+  readonly compatibility: string | null
+}
+
+/** `GET /subjects/NAME/versions/VERSION` */
+export interface SchemaVersion {
+  readonly version: number
+  readonly id: number
+  /** `AVRO`, `JSON` or `PROTOBUF`. */
+  readonly type: string
+  readonly schema: string
+  readonly references: readonly { readonly name: string; readonly subject: string; readonly version: number }[]
+}
+
 /** `GET /acls`, `GET /users`, `GET /quotas` */
 export interface AclEntry {
   readonly principal: string

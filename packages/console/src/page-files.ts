@@ -38,7 +38,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
 
 const ASSETS = '/assets/'
 /** The first path segment of each page; app.ts selects the page by it. */
-const SECTIONS: ReadonlySet<string> = new Set(['', 'topics', 'groups', 'brokers', 'access'])
+const SECTIONS: ReadonlySet<string> = new Set(['', 'topics', 'groups', 'schemas', 'brokers', 'access'])
 
 export class PageFiles {
   readonly #disk: Pick<Disk, 'readFile'>

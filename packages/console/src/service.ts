@@ -1,10 +1,10 @@
 /** The console as a service: its API below `/api/v1`, and the files of its pages at every other path. */
 import { NodeDisk } from '@ottla/base/disk'
-import { RegistryConnection } from '@ottla/client/registry'
-import { fieldsIn, Masks, RecordReader, Schemas, type SchemasTime } from '@ottla/insight/records'
-import { HttpError, type Service, type ServiceContext, type ServiceSettings } from '@ottla/service'
+import { fieldsIn, Masks, type SchemasTime } from '@ottla/insight/records'
+import { HttpError, type Service, type ServiceContext } from '@ottla/service'
 import { PageFiles } from './page-files.ts'
 import { addApi } from './server/api/router.ts'
+import { registrySource } from './server/registry-source.ts'
 
 export const service: Service = consoleService()
 
@@ -12,20 +12,10 @@ export const service: Service = consoleService()
 export function consoleService(registryTime?: SchemasTime): Service {
   return ({ routes, settings, traffic }) => {
     const masks = Masks.of({ hidden: fieldsIn(settings, 'masked.fields'), shown: fieldsIn(settings, 'shown.fields') })
-    const reader = new RecordReader(new Schemas(registryOf(settings), registryTime), masks)
-    addApi(routes, { reader, traffic, readOnly: settings.boolean('read.only') })
+    const registryOf = registrySource(settings, { masks, time: registryTime })
+    addApi(routes, { registryOf, traffic, readOnly: settings.boolean('read.only') })
     addPages(routes)
   }
-}
-
-function registryOf(settings: ServiceSettings): RegistryConnection | null {
-  const url = settings.text('schema.registry.url') ?? ''
-  if (url === '') return null
-  return new RegistryConnection({
-    urls: url.split(',').map((one) => one.trim()),
-    login: settings.text('schema.registry.user.info'),
-    token: settings.text('schema.registry.token'),
-  })
 }
 
 function addPages(routes: ServiceContext['routes']): void {

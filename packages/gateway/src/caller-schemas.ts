@@ -5,12 +5,11 @@
 import { systemRandom } from '@ottla/base'
 import type { HttpClient } from '@ottla/base/http'
 import { systemClock, systemTimers } from '@ottla/base/time'
-import type { AsyncFormat } from '@ottla/client'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { RegistryConnection, SchemaRegistry } from '@ottla/client/registry'
 import { jsonBytes } from '@ottla/insight/record-json'
-import { type Masks, RecordReader, Schemas } from '@ottla/insight/records'
+import { type JsonEncoder, jsonEncoder, type Masks, RecordReader, Schemas } from '@ottla/insight/records'
 import type { Content, ReasonCode } from '@ottla/insight/views'
 import { HttpError } from '@ottla/service'
 import { RecentResults } from './recent-results.ts'
@@ -25,14 +24,6 @@ export type Part = 'key' | 'value'
 
 /** Rejects if the text is not JSON, or does not match the schema. */
 export type Encode = (json: string) => Promise<Buffer>
-
-interface Format {
-  readonly format: AsyncFormat<unknown>
-  /** Represents an integer beyond 2^53 for the format. */
-  readonly integerOf: (digits: string) => unknown
-}
-
-const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => unknown }
 
 /** A new version of a schema is used after at most this time. */
 const LATEST_AGE_MS_MAX = 5_000
@@ -54,7 +45,7 @@ export class CallerSchemas {
   readonly #reader: RecordReader
   readonly #latest = new RecentResults<Encode>(systemClock, LATEST_AGE_MS_MAX)
   /** By schema id. Compiling a schema is expensive, and a schema never changes. */
-  readonly #formats = new RecentResults<Format>(systemClock, Number.POSITIVE_INFINITY)
+  readonly #formats = new RecentResults<JsonEncoder>(systemClock, Number.POSITIVE_INFINITY)
 
   constructor(access: RegistryAccess | null, masks: Masks | null) {
     this.#registry = access && {
@@ -82,12 +73,12 @@ export class CallerSchemas {
   encoderOf(topic: string, part: Part): Promise<Encode> {
     const subject = `${topic}-${part}`
     return this.#latest.get(subject, async () => {
-      const { format, integerOf } = await this.#latestFormat(subject).catch((error) => {
+      const encode = await this.#latestFormat(subject).catch((error) => {
         throw registryFailure(error, subject)
       })
       return async (json) => {
         try {
-          return Buffer.from(await format.encode(parseExactly(json, integerOf), { topic, part, headers: [] }))
+          return await encode(json, { topic, part, headers: [] })
         } catch (error) {
           throw registryFailure(error, subject)
         }
@@ -95,16 +86,13 @@ export class CallerSchemas {
     })
   }
 
-  async #latestFormat(subject: string): Promise<Format> {
+  async #latestFormat(subject: string): Promise<JsonEncoder> {
     if (this.#registry === null)
       throw new HttpError(400, 'There is no schema registry: set gateway.schema.registry.url')
     const { connection, formats } = this.#registry
     const latest = await connection.ask({ path: `/subjects/${encodeURIComponent(subject)}/versions/latest` })
     const [id, type] = [Number(latest['id']), latest['schemaType']]
-    return await this.#formats.get(String(id), async () => {
-      if (type === 'JSON') return { format: formats.json(id), integerOf: rawJSON }
-      return { format: type === 'PROTOBUF' ? formats.protobuf(id) : formats.avro(id), integerOf: BigInt }
-    })
+    return await this.#formats.get(String(id), async () => jsonEncoder(formats, { id, type }))
   }
 
   async #displayed(record: ConsumerRecord, decode: boolean): Promise<string> {
@@ -150,13 +138,6 @@ function isStructured({ as, text }: Content): boolean {
   } catch {
     return false
   }
-}
-
-function parseExactly(json: string, integerOf: Format['integerOf']): unknown {
-  if (!/\d{16}/.test(json)) return JSON.parse(json)
-  return JSON.parse(json, (_name, value: unknown, { source = '' }: { source?: string } = {}) =>
-    typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? integerOf(source) : value,
-  )
 }
 
 function registryFailure(error: unknown, subject: string): unknown {

@@ -145,7 +145,7 @@ export function isBase64(value: unknown): value is { readonly base64: string } {
   return isObject(value) && typeof value['base64'] === 'string' && Object.keys(value).length === 1
 }
 
-const BASE64 = /^[\w+/-]*={0,2}$/
+export const BASE64 = /^[\w+/-]*={0,2}$/
 
 function bytesOf(value: unknown, what: string, lineNumber: number): string | Buffer | null {
   if (value === undefined || value === null) return null

@@ -6,6 +6,7 @@
  *     await using broker = await Broker.start({ storage: 'memory', port: 0 })
  *     // broker.bootstrap is HOST:PORT for any client
  */
-export { Broker, type StartOptions } from '@ottla/broker'
-export { LocalCluster, type LocalClusterOptions } from '@ottla/broker/local-cluster'
+export type { StartOptions } from '@ottla/broker'
+export type { LocalClusterOptions } from '@ottla/broker/local-cluster'
 export { ConfigError } from '@ottla/config'
+export { Broker, LocalCluster } from '@ottla/server/embedded'

@@ -31,6 +31,11 @@ export class ByteReader {
     return this.#bytes[this.skip(1)]!
   }
 
+  /** The byte at this distance from the position, which does not advance. Undefined beyond the end. */
+  peek(distance = 0): number | undefined {
+    return this.#bytes[this.#at + distance]
+  }
+
   take(count: number): Buffer {
     const start = this.skip(count)
     return this.#bytes.subarray(start, start + count)

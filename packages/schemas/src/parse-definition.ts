@@ -13,6 +13,7 @@ export {
   type SchemaDefinition,
   type SchemaType,
 } from './definition.ts'
+export { importsToReference } from './protobuf/compiler/compiler.ts'
 
 type Parse = (text: string, references: readonly ReferencedSchema[], options: ParseOptions) => SchemaDefinition
 

@@ -1,6 +1,6 @@
 /**
  * The connection of a client, as the broker sees it: a proxy around the socket that applies the faults of a test. Responses keep the order
- * of the requests, so a delayed response also delays the later ones of its connection.
+ * of the requests, so a delayed response also delays the later ones of its connection. HTTP passes through unchanged.
  */
 import type { Connection, ConnectionHandlers } from '@ottla/base/network'
 import { systemTimers, type Timer } from '@ottla/base/time'
@@ -11,6 +11,8 @@ import { FrameSplitter, SIZE_BYTES } from './frame-splitter.ts'
 
 /** The default of `socket.request.max.bytes`. */
 const REQUEST_BYTES_MAX = 104_857_600
+/** Read as the size of a frame, each of these exceeds a gigabyte. */
+const HTTP_START = /^(GET|HEAD|POST|PUT|DELE|OPTI|PATC)/
 
 export interface ClientConnectionOptions {
   readonly broker: number
@@ -43,6 +45,8 @@ export class ClientConnection implements Connection, ConnectionIdentity {
   /** Those of `#exchanges` to which the broker has yet to respond. */
   readonly #atBroker: Exchange[] = []
   #isCut = false
+  /** Null until the client has sent something. */
+  #isHttp: boolean | null = null
   /** What the client has sent since `hold`. Null while requests pass. */
   #held: Buffer[] | null = null
 
@@ -64,6 +68,7 @@ export class ClientConnection implements Connection, ConnectionIdentity {
   }
 
   write(parts: readonly Uint8Array[], written?: () => void): void {
+    if (this.#isHttp === true) return this.#socket.write(parts, written)
     for (const response of parts.flatMap((part) => this.#responses.push(part))) {
       const exchange = this.#atBroker.shift()!
       const { effect } = exchange
@@ -117,6 +122,8 @@ export class ClientConnection implements Connection, ConnectionIdentity {
 
   #received(bytes: Buffer): void {
     if (this.#held !== null) return void this.#held.push(Buffer.from(bytes))
+    this.#isHttp ??= HTTP_START.test(bytes.toString('latin1', 0, SIZE_BYTES))
+    if (this.#isHttp) return this.handlers.onData(bytes)
     try {
       for (const request of this.#requests.push(bytes)) if (!this.#isCut) this.#forward(request)
     } catch (error) {

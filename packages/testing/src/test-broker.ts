@@ -11,6 +11,7 @@ import { ClientConnection } from './client-connection.ts'
 import { type ConnectionFilter, type Faults, matches } from './faults.ts'
 import { SIZE_BYTES } from './frame-splitter.ts'
 import type { TestClock } from './test-clock.ts'
+import type { TestRegistry } from './test-registry.ts'
 
 const HOST = '127.0.0.1'
 
@@ -21,6 +22,7 @@ export interface ClusterParts {
   readonly clock: TestClock
   readonly faults: Faults
   readonly internalNetwork: Network
+  readonly registry: TestRegistry
 }
 
 export class TestBroker implements AsyncDisposable {
@@ -102,13 +104,14 @@ export class TestBroker implements AsyncDisposable {
   }
 
   #startBroker(): Promise<Broker> {
-    const { settings, store, clock, internalNetwork } = this.#parts
+    const { settings, store, clock, internalNetwork, registry } = this.#parts
     const network: Network = {
       listen: (options) => (options.port === this.id ? internalNetwork.listen(options) : this.#listen(options)),
       connect: (options) => internalNetwork.connect(options),
     }
     return Broker.start({
       storage: 'memory',
+      services: registry,
       settings: {
         ...settings,
         'node.id': String(this.id),

@@ -23,12 +23,13 @@ import { poll } from './poll.ts'
 import { type ClusterParts, TestBroker } from './test-broker.ts'
 import { TestClock } from './test-clock.ts'
 import { checkNames, settingsFor, type TestClusterOptions } from './test-cluster-options.ts'
+import { SCHEMAS_TOPIC, TestRegistry } from './test-registry.ts'
 
 const BACKOFF = { firstMs: 5, maxMs: 100 }
 
 /**
  * Brokers in the process of a test, without a disk, on free ports of 127.0.0.1. Any Kafka client can connect. The test injects faults,
- * restarts brokers and advances their clock. Groups rebalance without Kafka's delays.
+ * restarts brokers and advances their clock. Groups rebalance without Kafka's delays. Each broker serves the schema registry.
  */
 export class TestCluster implements AsyncDisposable {
   readonly #parts: ClusterParts
@@ -45,6 +46,7 @@ export class TestCluster implements AsyncDisposable {
         cluster.#brokers.push(broker)
         await broker.start()
       }
+      cluster.#stack.use(cluster.#parts.registry)
       await cluster.#withClient((client) => createAll(client, cluster.#topics))
       return cluster
     } catch (error) {
@@ -61,12 +63,21 @@ export class TestCluster implements AsyncDisposable {
       clock: new TestClock(),
       faults: new Faults(),
       internalNetwork: new MemoryNetwork({ timers: systemTimers }).join('cluster'),
+      registry: new TestRegistry({
+        bootstrap: () => this.bootstrap,
+        openClient: () => this.#openClient(this.#brokers),
+      }),
     }
   }
 
   /** HOST:PORT of every broker, separated by commas. A broker keeps its port when it is restarted. */
   get bootstrap(): string {
     return this.#brokers.map(({ address }) => address).join(',')
+  }
+
+  /** The URL of the schema registry at the first broker, for other registry clients. `kafka.registry()` does not need it. */
+  get registryUrl(): string {
+    return `http://${this.#brokers[0]!.address}/registry`
   }
 
   /**
@@ -157,7 +168,8 @@ export class TestCluster implements AsyncDisposable {
   /**
    * Prepares the next test: clears the faults, starts stopped brokers, sets the clock back, aborts open transactions, deletes all topics
    * and groups, and creates the topics of `start` again. Clients may stay connected, and their requests wait meanwhile. A group with
-   * members remains, without its offsets. ACLs, quotas and dynamic broker settings remain, too.
+   * members remains, without its offsets. ACLs, quotas and dynamic broker settings remain, too. So do registered schemas,
+   * because clients cache their ids.
    */
   async reset(): Promise<void> {
     this.#parts.faults.clear()
@@ -167,7 +179,7 @@ export class TestCluster implements AsyncDisposable {
     await using held = new AsyncDisposableStack()
     for (const broker of this.#brokers) held.use(broker.holdClients())
     await this.#withClient(async (client) => {
-      await deleteAll(client)
+      await deleteAll(client, this.#parts.registry.isUsed ? [SCHEMAS_TOPIC] : [])
       await createAll(client, this.#topics)
     })
   }
@@ -204,13 +216,17 @@ export class TestCluster implements AsyncDisposable {
   async #withClient<Result>(use: (client: Client) => Promise<Result>): Promise<Result> {
     const running = this.#brokers.filter(({ isRunning }) => isRunning)
     if (running.length === 0) throw new Error('No broker of the test cluster is running')
-    await using client = await openClient({
-      bootstrap: running.map(({ internalAddress }) => internalAddress).join(','),
+    await using client = await this.#openClient(running)
+    return await use(client)
+  }
+
+  #openClient(brokers: readonly TestBroker[]): Promise<Client> {
+    return openClient({
+      bootstrap: brokers.map(({ internalAddress }) => internalAddress).join(','),
       clientId: 'ottla-testing',
       backoff: BACKOFF,
       ports: { network: this.#parts.internalNetwork },
     })
-    return await use(client)
   }
 }
 
@@ -254,13 +270,15 @@ async function readAll(client: Client, topic: string, isolation: Isolation): Pro
 }
 
 /** A group with members cannot be deleted. It loses its offsets with the topics. */
-async function deleteAll(client: Client): Promise<void> {
+async function deleteAll(client: Client, retained: readonly string[]): Promise<void> {
   for (const { transactionalId } of await listTransactions(client, { states: ['Ongoing'] })) {
     // A new producer with the same id aborts the open transaction.
     await using successor = new Producer(client, { transactionalId })
     await successor.transaction(async () => {})
   }
-  const topics = (await listTopics(client)).filter(({ isInternal }) => !isInternal).map(({ name }) => name)
+  const topics = (await listTopics(client))
+    .filter(({ name, isInternal }) => !isInternal && !retained.includes(name))
+    .map(({ name }) => name)
   if (topics.length > 0) throwFirst(await deleteTopics(client, topics))
   const groups = (await listGroups(client)).map(({ groupId }) => groupId)
   if (groups.length > 0) throwFirst(await deleteGroups(client, groups), ['NON_EMPTY_GROUP', 'GROUP_ID_NOT_FOUND'])

@@ -9,6 +9,8 @@ export interface SchemaCase {
   /** The Protobuf message name. */
   readonly message?: string
   readonly value: object
+  /** The schemas that this one refers to, by the name that it uses. */
+  readonly imports?: readonly { readonly name: string; readonly text: string }[]
 }
 
 const AVRO = {
@@ -86,6 +88,73 @@ export const SCHEMA_CASES: readonly SchemaCase[] = [
     schema: PROTOBUF,
     message: 'shop.Order.Buyer',
     value: { name: 'Anna' },
+  },
+]
+
+/** Cases with references and well-known imports. They are not recorded, because they need more than one response of a registry. */
+export const REFERRING_CASES: readonly SchemaCase[] = [
+  {
+    name: 'avro-reference',
+    type: 'AVRO',
+    schema: JSON.stringify({
+      type: 'record',
+      name: 'Invoice',
+      namespace: 'shop',
+      fields: [{ name: 'total', type: 'shop.Money' }],
+    }),
+    imports: [
+      {
+        name: 'shop.Money',
+        text: JSON.stringify({
+          type: 'record',
+          name: 'Money',
+          namespace: 'shop',
+          fields: [
+            { name: 'cents', type: 'int' },
+            { name: 'currency', type: 'string' },
+          ],
+        }),
+      },
+    ],
+    value: { total: { cents: 1250, currency: 'EUR' } },
+  },
+  {
+    name: 'json-reference',
+    type: 'JSON',
+    schema: JSON.stringify({
+      title: 'Invoice',
+      type: 'object',
+      properties: { total: { $ref: 'money.json' } },
+      required: ['total'],
+    }),
+    imports: [
+      {
+        name: 'money.json',
+        text: JSON.stringify({ $id: 'money.json', type: 'object', properties: { cents: { type: 'integer' } } }),
+      },
+    ],
+    value: { total: { cents: 1250, currency: 'EUR' } },
+  },
+  {
+    name: 'protobuf-reference',
+    type: 'PROTOBUF',
+    schema: 'syntax = "proto3"; package shop; import "shop/money.proto"; message Invoice { Money total = 1; }',
+    imports: [
+      {
+        name: 'shop/money.proto',
+        text: 'syntax = "proto3"; package shop; message Money { int32 cents = 1; string currency = 2; }',
+      },
+    ],
+    message: 'shop.Invoice',
+    value: { total: { cents: 1250, currency: 'EUR' } },
+  },
+  {
+    name: 'protobuf-well-known',
+    type: 'PROTOBUF',
+    schema:
+      'syntax = "proto3"; package shop; import "google/protobuf/timestamp.proto"; message Visit { google.protobuf.Timestamp at = 1; }',
+    message: 'shop.Visit',
+    value: { at: '2026-05-01T12:00:00.123456789Z' },
   },
 ]
 

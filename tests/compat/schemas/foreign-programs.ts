@@ -1,12 +1,9 @@
-/**
- * Runs the programs that write and read records with third-party serializers (tests/compat/foreign/python/schemas.py,
- * foreign/schemaregistry/).
- */
+/** Runs the programs in tests/compat/foreign that write and read records with third-party serializers. */
 
 import { parseDefinition } from '@ottla/schemas/definition'
 import { succeed } from '../../support/processes.ts'
 import type { Step } from '../../support/transcript.ts'
-import { npmProgram, pythonProgram } from '../foreign/toolchains.ts'
+import { type Command, goProgram, npmProgram, pythonProgram } from '../foreign/toolchains.ts'
 import type { SchemaCase } from './cases.ts'
 
 /** In hexadecimal digits. */
@@ -26,13 +23,31 @@ export interface ForeignResult {
   readonly read: readonly unknown[]
 }
 
-export const FOREIGN_SERIALIZERS = [
-  { name: 'python confluent-kafka', ready: (steps: Step[]) => pythonProgram('schemas.py', steps) },
+export interface ForeignSerializer {
+  readonly name: string
+  readonly ready: (steps: Step[]) => Promise<Command>
+  /** Confluent's packages also support a schema id in a header, and their bytes are recorded. */
+  readonly isConfluent: boolean
+  /** The cases that the package does not support with any registry. */
+  readonly skips?: readonly string[]
+}
+
+export const FOREIGN_SERIALIZERS: readonly ForeignSerializer[] = [
+  { name: 'python confluent-kafka', isConfluent: true, ready: (steps) => pythonProgram('schemas.py', steps) },
   {
     name: 'javascript @confluentinc/schemaregistry',
-    ready: (steps: Step[]) => npmProgram('schemaregistry', 'schemas.js', { steps, env: {} }),
+    isConfluent: true,
+    ready: (steps) => npmProgram('schemaregistry', 'schemas.js', { steps, env: {} }),
   },
-] as const
+  {
+    name: 'kafkajs @kafkajs/confluent-schema-registry',
+    isConfluent: false,
+    // It accepts only named Avro schemas, uses only the first message of a file, and cannot resolve a well-known import.
+    skips: ['avro-text', 'protobuf', 'protobuf-nested', 'protobuf-well-known'],
+    ready: (steps) => npmProgram('kafkajs-registry', 'schemas.js', { steps, env: {} }),
+  },
+  { name: 'go franz-go/pkg/sr', isConfluent: false, ready: (steps) => goProgram('go-sr', steps) },
+]
 
 export async function runForeign(
   [program, ...args]: readonly [string, ...string[]],
@@ -40,9 +55,11 @@ export async function runForeign(
   { write, read }: ForeignWork,
 ): Promise<ForeignResult> {
   const flat = <T extends { readonly of: SchemaCase }>({ of, ...rest }: T): object => {
-    const descriptor =
-      of.type === 'PROTOBUF' ? { descriptor: parseDefinition('PROTOBUF', of.schema).format('serialized') } : {}
-    return { ...of, ...descriptor, ...rest }
+    const { imports = [] } = of
+    const descriptorOf = (text: string, references: typeof imports): string | null =>
+      of.type === 'PROTOBUF' ? parseDefinition('PROTOBUF', text, references).format('serialized') : null
+    const described = imports.map((one) => ({ ...one, descriptor: descriptorOf(one.text, []) }))
+    return { ...of, descriptor: descriptorOf(of.schema, imports), imports: described, ...rest }
   }
   const input = JSON.stringify({ write: write.map(flat), read: read.map(flat) })
   const { output } = await succeed(program, [...args, url], { input })

@@ -1,19 +1,19 @@
 /** Records that Confluent's serializers have written (run.ts). The test needs none of them. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { after, test } from 'node:test'
+import { test } from 'node:test'
+import { systemRandom } from '@ottla/base'
+import { systemClock, systemTimers } from '@ottla/base/time'
 import { TypedTopic } from '@ottla/client'
 import { SchemaRegistry } from '@ottla/client/registry'
 import { FakeRegistry } from '@ottla/client/testing/fake-registry.ts'
 import { formatOf, SCHEMA_CASES } from './cases.ts'
 import { decodedBytes, type Recording, recordedBytes } from './recording.ts'
-import { serveRegistry } from './registry-server.ts'
 
 const recordings = JSON.parse(readFileSync(new URL('./recorded.json', import.meta.url), 'utf8')) as Recording[]
 const fake = new FakeRegistry()
-const server = await serveRegistry(fake)
-const url = `http://127.0.0.1:${server.port}`
-after(async () => await server[Symbol.asyncDispose]())
+const ports = { clock: systemClock, timers: systemTimers, random: systemRandom, request: fake.request }
+const registry = new SchemaRegistry({ url: 'http://recorded', ports })
 
 for (const recording of recordings) {
   const { by, name, header } = recording
@@ -21,13 +21,13 @@ for (const recording of recordings) {
     const one = SCHEMA_CASES.find((candidate) => candidate.name === name)!
     fake.intercept = (question) => (question.startsWith('GET') ? { status: 200, body: recording.schema } : null)
     for (const schema of [one.schema, 'latest']) {
-      const topic = new TypedTopic('t', { value: formatOf(new SchemaRegistry({ url }), { ...one, schema }) })
+      const topic = new TypedTopic('t', { value: formatOf(registry, { ...one, schema }) })
       const { error, value } = await decodedBytes(topic, recording)
       assert.deepEqual(error ?? value, one.value)
     }
     // JSON may differ in whitespace.
     if (one.type === 'JSON') return
-    const bare = new TypedTopic('t', { value: formatOf(new SchemaRegistry({ url }), one, { idIn: 'headers' }) })
+    const bare = new TypedTopic('t', { value: formatOf(registry, one, { idIn: 'headers' }) })
     const { bytes } = recordedBytes(await bare.encode({ value: one.value }))
     assert.ok(recording.bytes.endsWith(bytes), `${recording.bytes} ends with ${bytes}`)
   })

@@ -1,5 +1,5 @@
 /**
- * A minimal HTTP client for identity providers: one request and its buffered response. It follows no redirects and uses no proxy, so data
+ * A minimal HTTP client for identity providers and schema registries: one request and its buffered response. It follows no redirects and uses no proxy, so data
  * goes only to the server that the operator has configured.
  */
 import type { IncomingMessage } from 'node:http'
@@ -14,6 +14,10 @@ export interface OutgoingRequest {
   readonly headers?: Readonly<Record<string, string>>
   /** If present, the request is a POST. */
   readonly body?: string
+  /** Default: GET, or POST with a body. */
+  readonly method?: 'DELETE'
+  /** Default: 1 MiB. */
+  readonly replyBytesMax?: number
   /** For https. Default: trust the public CAs. */
   readonly tls?: ClientTls
 }
@@ -31,11 +35,11 @@ const TIMEOUT_MS = 10_000
 const REPLY_BYTES_MAX = 1_048_576
 
 export const httpRequest: HttpClient = async (request) => {
-  const { url, headers = {}, body, tls } = request
+  const { url, headers = {}, body, tls, replyBytesMax: bytesMax = REPLY_BYTES_MAX } = request
   const isSecure = url.protocol === 'https:'
   const { request: open } = await (isSecure ? import('node:https') : import('node:http'))
   const options: RequestOptions = {
-    method: body === undefined ? 'GET' : 'POST',
+    method: request.method ?? (body === undefined ? 'GET' : 'POST'),
     headers: { ...headers, ...(body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }) },
     signal: AbortSignal.timeout(TIMEOUT_MS),
     ...(isSecure ? { rejectUnauthorized: true } : {}),
@@ -46,7 +50,7 @@ export const httpRequest: HttpClient = async (request) => {
   const { promise, resolve, reject } = deferred<HttpReply>()
   try {
     // Throws synchronously for a URL that Node cannot use.
-    const sent = open(url, options, (reply) => read(reply, resolve, reject))
+    const sent = open(url, options, (reply) => read(reply, { bytesMax, resolve, reject }))
     sent.once('error', reject)
     sent.end(body)
     return await promise
@@ -65,13 +69,20 @@ function hostOf({ hostname }: URL): string {
   return hostname.replace(/^\[(.*)\]$/, '$1')
 }
 
-function read(reply: IncomingMessage, resolve: (reply: HttpReply) => void, reject: (error: Error) => void): void {
+function read(
+  reply: IncomingMessage,
+  {
+    bytesMax,
+    resolve,
+    reject,
+  }: { bytesMax: number; resolve: (reply: HttpReply) => void; reject: (error: Error) => void },
+): void {
   const parts: Buffer[] = []
   let bytes = 0
   reply.on('data', (part: Buffer) => {
     bytes += part.length
-    if (bytes <= REPLY_BYTES_MAX) parts.push(part)
-    else reply.destroy(new NetworkError(`the response exceeds ${REPLY_BYTES_MAX} bytes`, 'EMSGSIZE'))
+    if (bytes <= bytesMax) parts.push(part)
+    else reply.destroy(new NetworkError(`the response exceeds ${bytesMax} bytes`, 'EMSGSIZE'))
   })
   reply.once('error', reject)
   reply.once('end', () => resolve({ status: reply.statusCode!, body: Buffer.concat(parts).toString('utf8') }))

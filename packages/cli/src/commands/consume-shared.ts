@@ -3,7 +3,7 @@ import { ShareConsumer } from '@ottla/client/consumer'
 import { UsageError } from '../arguments.ts'
 import { ByteSink } from '../byte-sink.ts'
 import type { CommandContext } from '../context.ts'
-import { type ConsumeOptions, untilInterrupted, writeOut, writerOf } from './consume.ts'
+import { type ConsumeOptions, decoderOf, untilInterrupted, writeOut, writerOf } from './consume.ts'
 
 /** The options that the group determines. `from` has a default, so it is not possible to detect here whether it was given. */
 const OF_THE_GROUP = {
@@ -30,6 +30,7 @@ export async function consumeShared(
     )
   const { share: group, count: countMax = Number.POSITIVE_INFINITY } = options
   if (countMax === 0) return
+  const decoder = await decoderOf(context, options)
   await using client = await context.openClient(options.bootstrap)
   await untilInterrupted(context, async () => {
     const { signal } = context
@@ -38,7 +39,7 @@ export async function consumeShared(
     const sink = new ByteSink()
     let count = 0
     for await (const record of consumer.records({ signal })) {
-      write(record, sink)
+      write(decoder === null ? record : await decoder.decode(record), sink)
       await writeOut(context, sink)
       record.accept()
       count++

@@ -16,15 +16,18 @@ import {
 } from '@ottla/client/consumer'
 import { parsePartitions, parsePosition, UsageError } from '../arguments.ts'
 import { ByteSink } from '../byte-sink.ts'
-import { type BrokerOptions, type CommandContext, print } from '../context.ts'
+import { type CommandContext, print } from '../context.ts'
 import { compileFormat, type RecordWriter, writeEscapedJson, writeJson } from '../format.ts'
 import { Progress } from '../output.ts'
 import { readerOf } from '../reading/last-records.ts'
 import { type ReadRange, rangesOf } from '../reading/ranges.ts'
+import type { RecordDecoder } from '../schemas/record-decoding.ts'
+import type { RegistryOptions } from '../schemas/registry-access.ts'
 
 const LOOK_INTERVAL_MS = 5_000
 
-export interface ConsumeOptions extends BrokerOptions {
+export interface ConsumeOptions extends RegistryOptions {
+  readonly decode?: boolean
   readonly from: string
   readonly until?: string
   readonly partitions?: string
@@ -79,7 +82,8 @@ async function readPartitions(
     const { count: countMax = Number.POSITIVE_INFINITY } = options
     const added = options.follow === true && partitions === null ? topics : []
     const batches = batchesOf(context, client, { ranges, options, progress, added })
-    await writeAll(context, batches, { write, countMax, atOnce: options.follow === true, progress })
+    const decoder = await decoderOf(context, options)
+    await writeAll(context, batches, { write, decoder, countMax, atOnce: options.follow === true, progress })
   })
 }
 
@@ -145,7 +149,8 @@ async function readAsMember(
     await using consumer = await GroupConsumer.join(client, { ...reading, ...autoCommit }, { signal })
     const progress = new Progress(context.streams, context.clock)
     const batches = unmarked(consumer.batches({ signal }))
-    const last = await writeAll(context, batches, { write, countMax, atOnce: true, progress })
+    const decoder = await decoderOf(context, options)
+    const last = await writeAll(context, batches, { write, decoder, countMax, atOnce: true, progress })
     // Reading may stop in the middle of a batch. Commit the records of this batch that were written.
     if (last !== null) await consumer.commit([last])
   })
@@ -169,8 +174,15 @@ export function writerOf(options: ConsumeOptions, { streams }: CommandContext): 
   return compileFormat(options.format ?? '%v\\n', { escapes })
 }
 
+/** Null without --decode. */
+export async function decoderOf(context: CommandContext, options: ConsumeOptions): Promise<RecordDecoder | null> {
+  if (options.decode !== true) return null
+  return await (await import('../schemas/record-decoding.ts')).RecordDecoder.open(context, options)
+}
+
 interface WriteOptions {
   readonly write: RecordWriter
+  readonly decoder: RecordDecoder | null
   readonly countMax: number
   /** Write each batch when it arrives: a user may be watching, and a group commits only records that are written. */
   readonly atOnce: boolean
@@ -215,12 +227,13 @@ async function writeBatch(
   { batch, transaction }: MarkedBatch,
   options: WriteOptions & { sink: ByteSink },
 ): Promise<{ count: number; nextOffset: number }> {
-  const { sink, write, countMax, atOnce } = options
+  const { sink, write, decoder, countMax, atOnce } = options
   let count = 0
   let nextOffset = batch.nextOffset
   for (const record of batch.records()) {
     if (count >= countMax) break
-    write(transaction === null ? record : { ...record, transaction }, sink)
+    const marked = transaction === null ? record : { ...record, transaction }
+    write(decoder === null ? marked : await decoder.decode(marked), sink)
     count++
     nextOffset = record.offset + 1
     if (sink.isFull) await context.streams.write(sink.take())

@@ -5,17 +5,18 @@ import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
 import { Producer, type ProducerOptions, type ProducerRecord } from '@ottla/client/producer'
 import { jsonLines, type LeftOut } from '@ottla/insight/record-json'
-import { parseEscapes } from '../arguments.ts'
-import type { BrokerOptions, CommandContext } from '../context.ts'
+import { parseEscapes, UsageError } from '../arguments.ts'
+import type { CommandContext } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
 import { type LineParser, parseHeaders, plainLines } from '../input-records.ts'
 import { inputLines } from '../input-text.ts'
 import { untilAborted } from '../interruption.ts'
 import { LINE_BYTES_MAX } from '../lines.ts'
 import { countOf, countText, Progress } from '../output.ts'
+import type { EncodingOptions, RecordEncoder } from '../schemas/record-encoding.ts'
 import { resolvePartitions } from '../topic-partitions.ts'
 
-export interface ProduceOptions extends BrokerOptions {
+export interface ProduceOptions extends EncodingOptions {
   readonly file?: string
   readonly json?: boolean
   readonly encoding?: string
@@ -30,14 +31,19 @@ export interface ProduceOptions extends BrokerOptions {
 
 /** How long an interrupted command waits until the records that it has read are stored, in ms. */
 const LAST_WAIT_MS_MAX = 10_000
+const SPACE = 32
 
 /** If the input fails or the user interrupts, the records that were read before are still stored. */
 export async function produce(context: CommandContext, topic: string, options: ProduceOptions): Promise<void> {
   const { streams, signal } = context
   const leftOut = new LeftOutRecords()
   const parse = parserOf(options, leftOut)
+  const encode = await encoderOf(context, topic, options)
   const { file = '-', encoding, json = false, quiet = false } = options
-  const lines = inputLines(file === '-' ? streams.input() : streams.file(file), { encoding, isText: json })
+  const lines = inputLines(file === '-' ? streams.input() : streams.file(file), {
+    encoding,
+    isText: json || encode !== null,
+  })
   await using client = await context.openClient(options.bootstrap)
   await checkTopic(context, client, { topic, partition: options.partition, quiet })
   await using producer = new Producer(client, producerOptions(options))
@@ -49,7 +55,7 @@ export async function produce(context: CommandContext, topic: string, options: P
   let bytes = 0
   let ended: unknown = null
   try {
-    for await (const input of recordsOf(untilAborted(lines, signal), parse)) {
+    for await (const input of recordsOf(untilAborted(lines, signal), { parse, encode })) {
       delivery.add(producer.sendBatch(topic, input.records), input.records.length)
       if (delivery.error !== null) break
       bytes += input.bytes
@@ -86,7 +92,7 @@ async function checkTopic(
 /** Yields the records of each chunk. On an invalid line it first yields the preceding records, then throws. */
 async function* recordsOf(
   chunks: AsyncIterable<readonly Buffer[]>,
-  parse: LineParser,
+  { parse, encode }: { readonly parse: LineParser; readonly encode: RecordEncoder | null },
 ): AsyncGenerator<{ readonly records: readonly ProducerRecord[]; readonly bytes: number }> {
   let read = 0
   for await (const lines of chunks) {
@@ -96,8 +102,9 @@ async function* recordsOf(
     try {
       for (const line of lines) {
         read++
-        const record = parse(line, read)
-        if (record !== null) records.push(record)
+        const isSkipped = encode !== null && line.every((byte) => byte <= SPACE)
+        const record = isSkipped ? null : parse(line, read)
+        if (record !== null) records.push(encode === null ? record : await encode(record, read))
         bytes += line.length
       }
     } catch (error) {
@@ -188,7 +195,11 @@ class LeftOutRecords {
 function parserOf(options: ProduceOptions, leftOut: LeftOutRecords): LineParser {
   const headers = parseHeaders(options.header ?? [])
   const partition = options.partition ?? null
-  if (options.json === true) return jsonLines({ headers, partition, onLeftOut: leftOut.add })
+  const schemas = { key: options.keySchema, value: options.schema }
+  const hasSchema = (schemas.key ?? schemas.value) !== undefined
+  const isJson = (part: 'key' | 'value'): boolean => schemas[part] !== undefined
+  if (options.json === true)
+    return jsonLines({ headers, partition, onLeftOut: leftOut.add, ...(hasSchema && { isJson }) })
   const bytesOf = (text: string | undefined): Buffer | null => (text === undefined ? null : parseEscapes(text))
   return plainLines({
     headers,
@@ -196,6 +207,19 @@ function parserOf(options: ProduceOptions, leftOut: LeftOutRecords): LineParser 
     keySeparator: bytesOf(options.keySeparator),
     nullMarker: bytesOf(options.nullMarker),
   })
+}
+
+/** Null if neither keys nor values have a schema. */
+async function encoderOf(
+  context: CommandContext,
+  topic: string,
+  options: ProduceOptions,
+): Promise<RecordEncoder | null> {
+  const { schema, keySchema, message, keyMessage } = options
+  if (message !== undefined && schema === undefined) throw new UsageError('--message needs --schema')
+  if (keyMessage !== undefined && keySchema === undefined) throw new UsageError('--key-message needs --key-schema')
+  if ((schema ?? keySchema) === undefined) return null
+  return await (await import('../schemas/record-encoding.ts')).recordEncoder(context, topic, options)
 }
 
 function producerOptions(options: ProduceOptions): ProducerOptions {

@@ -8,7 +8,7 @@ import { type CommandContext, print } from '../context.ts'
 import { errorText } from '../exit-codes.ts'
 import { untilAborted } from '../interruption.ts'
 import { countOf, Progress } from '../output.ts'
-import { type RegistryOptions, registryOf } from '../sql/registry.ts'
+import { type RegistryOptions, registryOf } from '../schemas/registry-access.ts'
 import { resultText, type TextFormat } from '../sql/result-text.ts'
 
 interface SqlOptions extends RegistryOptions {
@@ -44,7 +44,7 @@ export async function sql(context: CommandContext, query: string | undefined, op
   const runner = new StatementRunner(context, { format, keepsFormulas: options.keepFormulas === true })
   using session = await SqlSession.open({
     client,
-    registry: await registryOf(context, client, options),
+    registry: await registryOf(context, options),
     memory: options.memory,
     tempDirectory: options.tempDir,
     isStrict: options.strict === true,

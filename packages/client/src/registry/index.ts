@@ -1,6 +1,7 @@
 /** The client of a schema registry. */
-export { type SchemaReference, schemaOf } from './registered-schema.ts'
-export { RegistryConnection } from './registry-connection.ts'
+export { builtInAddress } from './built-in-address.ts'
+export { referencedSchemas, type SchemaReference, schemaOf } from './registered-schema.ts'
+export { type RegistryAddress, RegistryConnection, subjectSegment } from './registry-connection.ts'
 export { type RegistryFormatOptions, type SubjectOf, snapshot } from './registry-format.ts'
 export {
   type AvroOptions,

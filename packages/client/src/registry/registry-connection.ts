@@ -15,69 +15,96 @@ export interface RegistryAddress {
   readonly token?: string | (() => string | Promise<string>) | null
   /** TLS settings for https. By default, the public CAs are trusted. */
   readonly tls?: ClientTls
+  /** Appended to the error if the registry requires authentication. */
+  readonly loginAdvice?: string
 }
 
 export interface Question {
   readonly path: string
   /** Sent as JSON, with POST. */
   readonly body?: object
+  /** A deletion is not idempotent, so it is sent only to the address that responded last. */
+  readonly method?: 'DELETE'
 }
 
 const MEDIA_TYPE = 'application/vnd.schemaregistry.v1+json'
 /** Other status codes of servers that are merely overloaded or starting. */
 const BUSY: readonly number[] = [408, 425, 429]
+/** Enough for the names of several hundred thousand subjects. */
+const REPLY_BYTES_MAX = 32 * 1024 * 1024
+
+type JsonObject = Readonly<Record<string, unknown>>
 
 export class RegistryConnection {
-  readonly #address: RegistryAddress
+  readonly #address: () => RegistryAddress
   readonly #request: HttpClient
   /** The index of the address that responded last. */
   #current = 0
 
-  constructor(address: RegistryAddress, request: HttpClient = httpRequest) {
-    this.#address = address
+  /** A function is called for each request, so that the URLs can change. */
+  constructor(address: RegistryAddress | (() => RegistryAddress), request: HttpClient = httpRequest) {
+    this.#address = typeof address === 'function' ? address : () => address
     this.#request = request
   }
 
-  /** Returns the parsed JSON response. Rejects with SchemaRegistryError. */
-  async ask(question: Question): Promise<Readonly<Record<string, unknown>>> {
-    const { urls } = this.#address
+  /** Returns the JSON object of the response. Rejects with SchemaRegistryError. */
+  async ask(question: Question): Promise<JsonObject> {
+    const answer = await this.askAny(question)
+    if (isObject(answer)) return answer
+    throw new SchemaRegistryError('The registry responded with 200, but not with a JSON object', 'refused')
+  }
+
+  /** For the routes that respond with an array or a number. */
+  async askAny(question: Question): Promise<unknown> {
+    const address = this.#address()
+    const { urls } = address
     const first = this.#current
     for (let attempt = 0; ; attempt++) {
       const index = (first + attempt) % urls.length
       try {
-        const answer = await this.#askOne(urls[index]!, question)
+        const answer = await this.#askOne(urls[index]!, question, address)
         this.#current = index
         return answer
       } catch (error) {
-        const isLast = attempt + 1 >= urls.length
+        const isLast = attempt + 1 >= urls.length || question.method === 'DELETE'
         if (isLast || !(error instanceof SchemaRegistryError && error.isTemporary)) throw error
       }
     }
   }
 
-  async #askOne(base: string, { path, body }: Question): Promise<Readonly<Record<string, unknown>>> {
+  async #askOne(base: string, { path, body, method }: Question, address: RegistryAddress): Promise<unknown> {
     const text = `${base.replace(/\/+$/, '')}${path}`
     if (!/^https?:/i.test(text) || !URL.canParse(text))
       throw new SchemaRegistryError('Its address is not a URL', 'refused')
-    const { tls } = this.#address
-    const headers = await this.#headers(body !== undefined)
-    const request = { url: new URL(text), headers, ...(tls === undefined ? {} : { tls }) }
-    const reply = await this.#request(body === undefined ? request : { ...request, body: JSON.stringify(body) }).catch(
-      (cause: Error) => {
-        throw new SchemaRegistryError(cause.message, 'away', { cause })
-      },
-    )
-    return answerOf(reply)
+    const { tls } = address
+    const request = {
+      url: new URL(text),
+      headers: await headersOf(address, body !== undefined),
+      replyBytesMax: REPLY_BYTES_MAX,
+      ...(tls && { tls }),
+      ...(method && { method }),
+      ...(body && { body: JSON.stringify(body) }),
+    }
+    const reply = await this.#request(request).catch((cause: Error) => {
+      throw new SchemaRegistryError(cause.message, 'away', { cause })
+    })
+    return answerOf(reply, address)
   }
+}
 
-  async #headers(hasBody: boolean): Promise<Record<string, string>> {
-    const { login, token = null } = this.#address
-    const headers: Record<string, string> = { accept: `${MEDIA_TYPE}, application/json` }
-    if (hasBody) headers['content-type'] = MEDIA_TYPE
-    if (token !== null) headers['authorization'] = `Bearer ${await tokenOf(token)}`
-    else if (login !== null) headers['authorization'] = `Basic ${Buffer.from(login).toString('base64')}`
-    return headers
-  }
+/** Throws SchemaRegistryError for a name that a URL cannot carry: it would address another resource. */
+export function subjectSegment(subject: string): string {
+  if (/^\.{0,2}$/.test(subject) || !subject.isWellFormed())
+    throw new SchemaRegistryError(`${JSON.stringify(subject)} is not a valid name of a subject`, 'invalid')
+  return encodeURIComponent(subject)
+}
+
+async function headersOf({ login, token = null }: RegistryAddress, hasBody: boolean): Promise<Record<string, string>> {
+  const headers: Record<string, string> = { accept: `${MEDIA_TYPE}, application/json` }
+  if (hasBody) headers['content-type'] = MEDIA_TYPE
+  if (token !== null) headers['authorization'] = `Bearer ${await tokenOf(token)}`
+  else if (login !== null) headers['authorization'] = `Basic ${Buffer.from(login).toString('base64')}`
+  return headers
 }
 
 async function tokenOf(token: string | (() => string | Promise<string>)): Promise<string> {
@@ -89,26 +116,31 @@ async function tokenOf(token: string | (() => string | Promise<string>)): Promis
   }
 }
 
-function answerOf({ status, body }: HttpReply): Readonly<Record<string, unknown>> {
-  const answer = jsonObject(body)
+function answerOf({ status, body }: HttpReply, { loginAdvice }: RegistryAddress): unknown {
+  const answer = jsonOf(body)
   if (status === 200 && answer !== null) return answer
-  const reason = typeof answer?.['message'] === 'string' ? `: ${answer['message']}` : ''
-  const text = `The registry responded with ${status}${reason}`
+  const { message, error_code: errorCode }: JsonObject = isObject(answer) ? answer : {}
+  const reason = typeof message === 'string' ? `: ${message}` : ''
+  const advice = status === 401 && loginAdvice !== undefined ? `. ${loginAdvice}` : ''
+  const text = `The registry responded with ${status}${reason}${advice}`
   // A server that is not a registry responds with 404 to everything. A registry includes an error code, even for an impossible id, or for a
   // GUID if it predates GUIDs.
-  const isUnknown = status === 404 && Number.isInteger(answer?.['error_code'])
-  if (isUnknown) throw new SchemaRegistryError(`Not found in the registry${reason}`, 'unknown')
-  if (status === 409) throw new SchemaRegistryError(text, 'incompatible')
-  if (status === 422) throw new SchemaRegistryError(text, 'invalid')
-  throw new SchemaRegistryError(text, status >= 500 || BUSY.includes(status) ? 'failing' : 'refused')
+  const isUnknown = status === 404 && Number.isInteger(errorCode)
+  if (isUnknown) throw new SchemaRegistryError(`Not found in the registry${reason}`, 'unknown', { status })
+  if (status === 409) throw new SchemaRegistryError(text, 'incompatible', { status })
+  if (status === 422) throw new SchemaRegistryError(text, 'invalid', { status })
+  throw new SchemaRegistryError(text, status >= 500 || BUSY.includes(status) ? 'failing' : 'refused', { status })
 }
 
-/** Returns null if the body is not a JSON object. */
-function jsonObject(body: string): Readonly<Record<string, unknown>> | null {
+/** Returns null if the body is not JSON. */
+function jsonOf(body: string): unknown {
   try {
-    const answer: unknown = JSON.parse(body)
-    return typeof answer === 'object' && answer !== null && !Array.isArray(answer) ? { ...answer } : null
+    return JSON.parse(body)
   } catch {
     return null
   }
+}
+
+function isObject(value: unknown): value is JsonObject {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -41,7 +41,7 @@ export class RetryingRegistry {
       if (!(cause instanceof SchemaRegistryError)) throw cause
       const advice = ADVICE[cause.code]
       const text = `${what}: ${cause.message}${advice === undefined ? '' : `. ${advice}`}`
-      throw new SchemaRegistryError(text, cause.code, { cause })
+      throw new SchemaRegistryError(text, cause.code, { cause, status: cause.status })
     }
   }
 }

@@ -9,7 +9,7 @@ import type { Longs, SchemaType } from '@ottla/schemas'
 import type { AsyncFormat, LateFormat } from '../formats.ts'
 import { checkOptions } from '../option-names.ts'
 import { type SslOptions, tlsOf } from '../ssl.ts'
-import { RegistryConnection } from './registry-connection.ts'
+import { type RegistryAddress, RegistryConnection } from './registry-connection.ts'
 import { RegistryFormat, type RegistryFormatOptions } from './registry-format.ts'
 import { type RegistryPorts, RetryingRegistry } from './retrying-registry.ts'
 
@@ -24,6 +24,8 @@ export interface SchemaRegistryOptions {
   readonly ssl?: SslOptions
   /** How long to retry while the registry is unavailable, in ms. Default: 30,000. */
   readonly timeoutMs?: number
+  /** Replaces `url`, and supplies the defaults of `auth` and `ssl`. @internal */
+  readonly address?: () => RegistryAddress
   /** @internal */
   readonly ports?: RegistryPorts & { readonly request: HttpClient }
 }
@@ -52,6 +54,7 @@ const NAMES: Readonly<Record<keyof SchemaRegistryOptions, true>> = {
   auth: true,
   ssl: true,
   timeoutMs: true,
+  address: true,
   ports: true,
 }
 /** What other libraries call the address. */
@@ -66,7 +69,7 @@ export class SchemaRegistry {
   /** Sends no request before the first record. Throws TypeError for unknown options, and TlsSettingsError. */
   constructor(options: SchemaRegistryOptions) {
     checkNames(options)
-    const { url, auth, ssl, timeoutMs = TIMEOUT_MS } = options
+    const { url, auth, ssl, address, timeoutMs = TIMEOUT_MS } = options
     const ports = options.ports ?? SYSTEM
     if (ssl !== undefined) checkOptions('ssl', ssl)
     const urls = [url].flat().flatMap((text) => text.split(',').map((one) => one.trim()))
@@ -77,7 +80,8 @@ export class SchemaRegistry {
     const login = auth !== undefined && 'username' in auth ? `${auth.username}:${auth.password}` : null
     const token = auth !== undefined && 'token' in auth ? auth.token : null
     const tls = ssl === undefined ? {} : { tls: tlsOf(ssl) }
-    const connection = new RegistryConnection({ urls, login, token, ...tls }, ports.request)
+    const given = { ...(auth && { login, token }), ...tls }
+    const connection = new RegistryConnection(() => ({ ...(address?.() ?? { urls, login }), ...given }), ports.request)
     this.#registry = new RetryingRegistry(connection, { ports, timeoutMs })
   }
 
@@ -118,10 +122,13 @@ export class SchemaRegistry {
 function checkNames(options: SchemaRegistryOptions): void {
   for (const name of Object.keys(options)) {
     if (Object.hasOwn(NAMES, name)) continue
-    const known = Object.keys(NAMES).filter((one) => one !== 'ports')
+    const known = Object.keys(NAMES).filter((one) => one !== 'ports' && one !== 'address')
     const meant = ADDRESSES.includes(name) ? 'url' : nearest(name, known)
     const advice = meant === null ? `its options are ${known.join(', ')}` : `did you mean "${meant}"?`
     throw new TypeError(`SchemaRegistry has no option "${name}": ${advice}`)
   }
-  if (options.url === undefined) throw new TypeError("SchemaRegistry needs an address: url: 'http://registry:8081'")
+  if (options.url === undefined)
+    throw new TypeError(
+      "SchemaRegistry needs an address: url: 'http://registry:8081'. For Ottla's own, use kafka.registry()",
+    )
 }

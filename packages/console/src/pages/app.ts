@@ -13,6 +13,7 @@ import { GroupsPage } from './groups.ts'
 import { OverviewPage } from './overview.ts'
 import { failureText, Icon, type IconName } from './parts.ts'
 import { missingBrokers } from './problem-text.ts'
+import { SubjectPage, SubjectsPage } from './schemas.ts'
 import { type Language, languageOf, type Preferences, TEXTS, TopBar } from './top-bar.ts'
 import { TopicPage } from './topic.ts'
 import { TopicsPage } from './topics.ts'
@@ -103,6 +104,7 @@ function Menu({ section }: { section: string }): JSX.Element {
     item('overview', t.overview),
     item('topics', t.topics, cluster?.topics),
     item('groups', t.groups, cluster?.groups),
+    item('schemas', t.schemas),
     item('brokers', t.brokers, cluster === null ? undefined : cluster.brokers.length + missingBrokers(cluster).length),
     item('access', t.access),
     cluster === null
@@ -117,6 +119,7 @@ function Page(): JSX.Element {
   if (section === undefined) return h(OverviewPage, {})
   if (section === 'topics') return name === undefined ? h(TopicsPage, {}) : h(TopicPage, { name })
   if (section === 'groups') return name === undefined ? h(GroupsPage, {}) : h(GroupPage, { name })
+  if (section === 'schemas') return name === undefined ? h(SubjectsPage, {}) : h(SubjectPage, { name })
   if (section === 'brokers') return name === undefined ? h(BrokersPage, {}) : h(BrokerPage, { id: name })
   if (section === 'access') return h(AccessPage, {})
   return h('div', { class: 'page' }, h('h1', null, t.noPage), h('a', { href: './' }, t.overview))

@@ -402,6 +402,24 @@ export const english = {
   leads: 'Leaders',
   partitionsInTrouble: 'Unhealthy partitions',
 
+  // Schemas
+  schemas: 'Schemas',
+  subject: 'Subject',
+  filterSubjects: 'Filter subjects',
+  noSubjects:
+    'No schemas are registered. Producers register theirs with the first record, or you can run this command:',
+  noSubjectLike: (text: string) => `No subject contains "${text}".`,
+  schemaVersion: 'Version',
+  schemaId: 'Schema ID',
+  schemaType: 'Type',
+  compatibility: 'Compatibility',
+  compareWith: 'Compare with',
+  noComparison: 'None',
+  schemaReferences: 'References',
+  changedLines: (added: number, removed: number) => `${many(added, 'line', 'lines')} added, ${removed} removed`,
+  linesOmitted: (count: string) => `${count} more lines are not shown. Copy the schema to see them.`,
+  copySchema: 'Copy the schema',
+
   // Access
   noLogin: 'Authentication is disabled on this cluster: every client is User:ANONYMOUS.',
   loggedInAs: (user: string) => `Authenticated as ${user}.`,

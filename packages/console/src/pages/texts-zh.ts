@@ -428,6 +428,23 @@ export const chinese: Texts = {
   leads: 'Leader 分区',
   partitionsInTrouble: '有问题的分区',
 
+  // Schemas
+  schemas: 'Schema',
+  subject: 'Subject',
+  filterSubjects: '筛选 subject',
+  noSubjects: '尚未注册任何 schema。生产者会在发送第一条记录时注册，也可以运行以下命令：',
+  noSubjectLike: (text) => `没有名称包含“${text}”的 subject。`,
+  schemaVersion: '版本',
+  schemaId: 'Schema ID',
+  schemaType: '类型',
+  compatibility: '兼容性',
+  compareWith: '对比版本',
+  noComparison: '无',
+  schemaReferences: '引用',
+  changedLines: (added, removed) => `新增 ${added} 行，删除 ${removed} 行`,
+  linesOmitted: (count) => `另有 ${count} 行未显示。复制 schema 即可查看。`,
+  copySchema: '复制 schema',
+
   // Access
   noLogin: '此集群未启用身份认证：每个客户端都是 User:ANONYMOUS。',
   loggedInAs: (user) => `你的身份是 ${user}。`,

@@ -90,12 +90,18 @@ interface Asked {
 export interface SchemasTime {
   readonly clock: Clock
   readonly timers: Pick<Timers, 'after'>
+  /** Default: WAIT_MS_MAX. */
+  readonly waitMsMax?: number
 }
+
+/** A lookup was not sent, because the cluster does not use its built-in registry. */
+export class NoRegistryError extends Error {}
 
 export class Schemas {
   readonly #registry: Pick<RegistryConnection, 'ask'> | null
   readonly #clock: Clock
   readonly #timers: Pick<Timers, 'after'>
+  readonly #waitMsMax: number
   /** Keyed by the end of the schema's path in the registry, such as `ids/17`. */
   readonly #entries = new Map<string, Entry>()
   readonly #asked = new Map<string, Asked>()
@@ -109,15 +115,12 @@ export class Schemas {
     this.#registry = registry
     this.#clock = time.clock
     this.#timers = time.timers
+    this.#waitMsMax = time.waitMsMax ?? WAIT_MS_MAX
   }
 
   /** Returns undefined if the schema has not been loaded; call `load` first. */
   known(path: string): SchemaDecoder | Unreadable | undefined {
-    if (this.#registry === null)
-      return unreadable(
-        'no-registry',
-        `This may be encoded with registry schema ${schemaName(path)}: set console.schema.registry.url to decode it`,
-      )
+    if (this.#registry === null) return withoutRegistry(path)
     const entry = this.#entries.get(path)
     const nowMs = this.#clock.monotonicMs()
     if (entry !== undefined && nowMs < entry.untilMs) return entry.found
@@ -139,13 +142,13 @@ export class Schemas {
       this.#rest(unreadable('registry-slow', 'The schema registry is slow to respond'))
   }
 
-  /** Whether the response arrives within WAIT_MS_MAX. */
+  /** Whether the response arrives before the timeout. */
   async #isInTime(answered: Promise<unknown>): Promise<boolean> {
     const { promise: late, resolve } = deferred<boolean>()
     let timer: Timer
     const wait = (steps: number): void => {
       if (steps === 0) resolve(false)
-      else timer = this.#timers.after(WAIT_MS_MAX / WAIT_STEPS, () => wait(steps - 1))
+      else timer = this.#timers.after(this.#waitMsMax / WAIT_STEPS, () => wait(steps - 1))
     }
     wait(WAIT_STEPS)
     const isInTime = await Promise.race([answered.then(() => true), late])
@@ -159,7 +162,7 @@ export class Schemas {
   }
 
   async #read(path: string, schema: Promise<RegisteredSchema>): Promise<void> {
-    const found = await schema.then(decoderOf).catch((error: Error) => this.#failure(error))
+    const found = await schema.then(decoderOf).catch((error: Error) => this.#failure(path, error))
     this.#asked.delete(path)
     if (found === null) return
     const untilMs = 'read' in found ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs() + PAUSE_MS
@@ -173,7 +176,16 @@ export class Schemas {
   }
 
   /** Null if the failure concerns the registry rather than this schema. */
-  #failure(error: Error): Unreadable | null {
+  #failure(path: string, error: Error): Unreadable | null {
+    if (error instanceof NoRegistryError) {
+      this.#countUnknown()
+      return withoutRegistry(path)
+    }
+    // ACLs apply to each subject, so the caller may still read other schemas.
+    if (error instanceof SchemaRegistryError && error.status === 403) {
+      this.#countUnknown()
+      return unreadable('registry-refuses', `Cannot fetch the schema from the registry: ${error.message}`)
+    }
     const code = error instanceof SchemaRegistryError ? REASONS[error.code] : 'schema-unreadable'
     if (code === 'schema-unknown') this.#countUnknown()
     if (code === 'schema-unknown' || code === 'schema-unreadable') return unreadable(code, error.message)
@@ -192,6 +204,11 @@ export class Schemas {
   }
 }
 
+function withoutRegistry(path: string): Unreadable {
+  const advice = 'set console.schema.registry.url to decode it'
+  return unreadable('no-registry', `This may be encoded with registry schema ${schemaName(path)}: ${advice}`)
+}
+
 /** `17`, or the GUID. */
 export function schemaName(path: string): string {
   return path.slice(path.indexOf('/') + 1)
@@ -201,12 +218,12 @@ export function unreadable(reasonCode: ReasonCode, reason: string): Unreadable {
   return { reasonCode, reason }
 }
 
-async function decoderOf({ type, text, references }: RegisteredSchema): Promise<SchemaDecoder | Unreadable> {
+export async function decoderOf({ type, text, references }: RegisteredSchema): Promise<SchemaDecoder | Unreadable> {
   try {
     if (type === 'JSON') return { as: 'json', read: jsonOf }
     if (type === 'AVRO') return { as: 'avro', read: await avroDecoder(text, references) }
     if (type === 'PROTOBUF') return { as: 'protobuf', read: await protobufDecoder(text, references) }
-    return unreadable('schema-unreadable', `The console does not support schemas of type ${type}`)
+    return unreadable('schema-unreadable', `Schemas of type ${type} are not supported`)
   } catch (error) {
     return unreadable('schema-unreadable', `The schema cannot be parsed: ${(error as Error).message}`)
   }
@@ -239,13 +256,13 @@ export async function protobufDecoder(
   schema: string,
   references: readonly ReferencedSchema[],
 ): Promise<SchemaDecoder['read']> {
-  const { messageAt, parseProtobuf, readPlace } = await import('@ottla/schemas/protobuf')
+  const { parseProtobuf, readMessageType } = await import('@ottla/schemas/protobuf')
   const { MessageReader } = await import('@ottla/schemas/protobuf')
   const parsed = parseProtobuf(schema, references)
   const reader = new MessageReader(jsonMaker, { names: 'proto', showsEmpty: false })
   return (bytes, head) => {
-    const from = new ByteReader(head ?? bytes)
-    const type = messageAt(parsed, readPlace(from))
-    return reader.read(type, head === undefined ? from.take(from.left) : bytes)
+    const body = new ByteReader(bytes)
+    const type = readMessageType(parsed, head === undefined ? body : new ByteReader(head), body)
+    return reader.read(type, body.take(body.left))
   }
 }

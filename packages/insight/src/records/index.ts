@@ -1,5 +1,6 @@
 /** The entry point for records: search, live view, decoding by schema, and masked fields. */
-export { Schemas, type SchemasTime } from '../formats/schemas.ts'
+export { type JsonEncoder, jsonEncoder } from '../formats/json-encoder.ts'
+export { decoderOf, NoRegistryError, type SchemaDecoder, Schemas, type SchemasTime } from '../formats/schemas.ts'
 export { liveLines } from './live-view.ts'
 export { fieldsIn, type MaskRules, Masks } from './masks.ts'
 export { NewestRecords } from './newest-records.ts'

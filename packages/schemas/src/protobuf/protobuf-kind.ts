@@ -8,7 +8,7 @@ import type { RegisteredSchema } from '../schema-kind.ts'
 import { compiled, type Decode, type KindOptions, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
 import { type Check, resolutionCheck } from './protobuf-match.ts'
 import { isMapEntry, MessageReader } from './protobuf-reader.ts'
-import { messageAt, type NamedMessage, namedMessage, parseProtobuf, readPlace } from './protobuf-schema.ts'
+import { type NamedMessage, namedMessage, parseProtobuf, readMessageType } from './protobuf-schema.ts'
 import { encodeMessage } from './protobuf-writer.ts'
 
 export class ProtobufKind implements SchemaKind {
@@ -38,7 +38,7 @@ export class ProtobufKind implements SchemaKind {
     const checks = new Map<protobuf.Type, Check>()
     const wanted = this.#wanted
     return (head: ByteReader, body: ByteReader) => {
-      const type = messageAt(schema, readPlace(head))
+      const type = readMessageType(schema, head, body)
       if (wanted !== null && wanted.fullName !== type.fullName) {
         throw new FormatError(
           `the message is ${type.fullName.slice(1)}, but the reader schema has ${wanted.fullName.slice(1)}`,

@@ -50,9 +50,34 @@ function messagesOf(namespace: protobuf.NamespaceBase): protobuf.Type[] {
 }
 
 /** Reads the message indexes: the path to a message in its schema. A single 0 denotes the first message. */
-export function readPlace(from: ByteReader): readonly number[] {
+function readPlace(from: ByteReader): readonly number[] {
   const count = from.expect(Math.abs(Number(from.zigzag())))
   return count === 0 ? [0] : Array.from({ length: count }, () => Number(from.zigzag()))
+}
+
+/**
+ * Reads the message indexes of a record, and returns its message. `head` and `body` are the same reader unless the id is in a header.
+ * `@kafkajs/confluent-schema-registry` writes the first message without indexes, so that is assumed if a field's tag stands in their place.
+ */
+export function readMessageType(schema: ProtobufSchema, head: ByteReader, body: ByteReader): protobuf.Type {
+  return messageAt(schema, head === body && lacksIndexes(schema, head) ? [0] : readPlace(head))
+}
+
+/** The smallest tag is 8. As a count of indexes, that means a message at depth 4, and such a message takes precedence if it exists. */
+function lacksIndexes({ messages }: ProtobufSchema, from: ByteReader): boolean {
+  const first = from.peek() ?? 0
+  if (first < 8) return false
+  if (first % 2 === 1) return true
+  let candidates = messages
+  for (let depth = 1; depth <= first / 2; depth++) {
+    const byte = from.peek(depth)
+    // An index from 64 on has several bytes, and is left to `readPlace`.
+    if (byte !== undefined && byte >= 128 && candidates.length > 64) return false
+    const type = byte === undefined ? undefined : candidates[byte / 2]
+    if (type === undefined) return true
+    candidates = messagesOf(type)
+  }
+  return false
 }
 
 export function messageAt({ messages }: ProtobufSchema, place: readonly number[]): protobuf.Type {

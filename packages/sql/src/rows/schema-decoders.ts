@@ -102,7 +102,7 @@ export class SchemaDecoders {
   }
 
   async #protobuf({ text, references }: RegisteredSchema, declaresFirstMessage: boolean): Promise<Decoder> {
-    const { MessageReader, messageAt, parseProtobuf, readPlace } = await import('@ottla/schemas/protobuf')
+    const { MessageReader, messageAt, parseProtobuf, readMessageType } = await import('@ottla/schemas/protobuf')
     const schema = parseProtobuf(text, references)
     const reader = new MessageReader(this.#make, { names: 'proto', showsEmpty: true })
     type Message = ReturnType<typeof messageAt>
@@ -113,7 +113,7 @@ export class SchemaDecoders {
       )
     if (declaresFirstMessage) declare(messageAt(schema, [0]))
     return (head, body) => {
-      const type = messageAt(schema, readPlace(head))
+      const type = readMessageType(schema, head, body)
       const json = reader.read(type, body.take(body.left))
       return getOrInsert(declared, type, () => declare(type))(json)
     }

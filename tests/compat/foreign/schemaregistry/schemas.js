@@ -4,31 +4,41 @@
  */
 const { readFileSync } = require('node:fs')
 const { create, createFileRegistry, fromBinary, fromJson, toJson } = require('@bufbuild/protobuf')
-const { FileDescriptorProtoSchema } = require('@bufbuild/protobuf/wkt')
+const { FileDescriptorProtoSchema, file_google_protobuf_timestamp } = require('@bufbuild/protobuf/wkt')
 const confluent = require('@confluentinc/schemaregistry')
 
 const client = new confluent.SchemaRegistryClient({ baseURLs: [process.argv[2]] })
 const { write, read } = JSON.parse(readFileSync(0, 'utf8'))
 const KINDS = { AVRO: 'Avro', JSON: 'Json', PROTOBUF: 'Protobuf' }
 
-function optionsOf({ inHeaders }) {
+function optionsOf({ inHeaders, type }) {
   const place = inHeaders ? { schemaIdSerializer: confluent.HeaderSchemaIdSerializer } : {}
-  return { useLatestVersion: true, validate: true, subjectNameStrategyType: 'TOPIC', ...place }
+  // The other serializers can register only a schema that they derive from a value.
+  const source = type === 'PROTOBUF' ? { autoRegisterSchemas: true } : { useLatestVersion: true }
+  return { ...source, validate: true, subjectNameStrategyType: 'TOPIC', ...place }
 }
 
-function messageOf(descriptor, name) {
-  const file = fromBinary(FileDescriptorProtoSchema, Buffer.from(descriptor, 'base64'))
-  return createFileRegistry(file, () => undefined).getMessage(name)
+function messageOf({ descriptor, imports, message }) {
+  const fileOf = (text, name) => ({ ...fromBinary(FileDescriptorProtoSchema, Buffer.from(text, 'base64')), name })
+  const files = new Map(imports.map((one) => [one.name, fileOf(one.descriptor, one.name)]))
+  const resolve = (name) => files.get(name) ?? file_google_protobuf_timestamp
+  return createFileRegistry(fileOf(descriptor, 'main.proto'), resolve).getMessage(message)
+}
+
+async function register({ topic, type: schemaType, schema, imports }) {
+  const references = imports.map(({ name }) => ({ name, subject: `${topic}.${name}`, version: 1 }))
+  for (const { name, text } of imports) await client.register(`${topic}.${name}`, { schemaType, schema: text })
+  await client.register(`${topic}-value`, { schemaType, schema, references })
 }
 
 async function written(one) {
   const serializer = new confluent[`${KINDS[one.type]}Serializer`](client, 'VALUE', optionsOf(one))
   let { value } = one
   if (one.type === 'PROTOBUF') {
-    const message = messageOf(one.descriptor, one.message)
+    const message = messageOf(one)
     serializer.registry.add(message)
     value = create(message, fromJson(message, value))
-  }
+  } else await register(one)
   const headers = {}
   const bytes = await serializer.serialize(one.topic, value, headers)
   const header = headers.__value_schema_id
@@ -41,7 +51,7 @@ async function readValue(one) {
   })
   const headers = one.header === null ? {} : { __value_schema_id: Buffer.from(one.header, 'hex') }
   const value = await deserializer.deserialize(one.topic, Buffer.from(one.bytes, 'hex'), headers)
-  return one.type === 'PROTOBUF' ? toJson(messageOf(one.descriptor, one.message), value) : value
+  return one.type === 'PROTOBUF' ? toJson(messageOf(one), value) : value
 }
 
 async function main() {

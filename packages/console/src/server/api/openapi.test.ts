@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '@ottla/broker'
+import { Kafka } from '@ottla/client/kafka'
+import { TestCluster } from '@ottla/testing'
 import { TestConsole } from '../../testing/console-fixture.ts'
 import { openApi } from './openapi.ts'
 import { ROUTES } from './router.ts'
@@ -97,7 +99,11 @@ test('the responses match the description', async () => {
       'super.users': 'User:ANONYMOUS',
     },
   })
-  await using console = new TestConsole(broker.bootstrap)
+  await using cluster = await TestCluster.start()
+  await using kafka = new Kafka({ brokers: cluster.bootstrap })
+  const registry = await kafka.registry()
+  await registry.avro('string', { subject: () => 'orders' }).encode('', { topic: 'orders', part: 'value', headers: [] })
+  await using console = new TestConsole(broker.bootstrap, { settings: { 'schema.registry.url': cluster.registryUrl } })
   await console.get('/topics', { body: { name: 'orders' } })
   const headers = [{ name: 'trace', value: { base64: 'AP8=' } }]
   await console.get('/topics/orders/records', { body: { key: { text: 'a' }, value: { text: '{}' }, headers } })
@@ -106,6 +112,7 @@ test('the responses match the description', async () => {
   const examples: Readonly<Record<string, string>> = {
     '{name}': 'orders',
     '{id}': '1',
+    '{version}': '1',
     '{partition}': '0',
     '{offset}': '0',
   }

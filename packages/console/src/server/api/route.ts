@@ -2,16 +2,15 @@
 import type { Semaphore } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import type { ClusterMemory } from '@ottla/insight/cluster'
-import type { RecordReader } from '@ottla/insight/records'
 import { HttpError, type ServiceContext } from '@ottla/service'
+import type { CallerRegistry } from '../registry-source.ts'
 
-export interface ApiContext {
+export interface ApiContext extends CallerRegistry {
   /** Authenticated as the caller, so the brokers authorize each operation. */
   readonly client: Client
   readonly memory: ClusterMemory
   readonly user: string | null
   readonly readOnly: boolean
-  readonly reader: RecordReader
   /** For records that are opened individually. */
   readonly opening: Semaphore
   readonly traffic: ServiceContext['traffic']

@@ -3,12 +3,14 @@ import { Semaphore } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { ClusterMemory } from '@ottla/insight/cluster'
 import { HttpError, type ServiceContext, streamResponse } from '@ottla/service'
+import type { RegistrySource } from '../registry-source.ts'
 import { ACCESS_ROUTES } from './access-routes.ts'
 import { CLUSTER_ROUTES } from './cluster-routes.ts'
 import { GROUP_ROUTES } from './group-routes.ts'
 import { openApi } from './openapi.ts'
 import { RECORD_ROUTES } from './record-routes.ts'
 import type { ApiCall, ApiContext, Route } from './route.ts'
+import { SCHEMA_ROUTES } from './schema-routes.ts'
 import { TOPIC_ROUTES } from './topic-routes.ts'
 
 export const API = '/api/v1'
@@ -27,12 +29,13 @@ export const ROUTES: readonly Route[] = [
   ...TOPIC_ROUTES,
   ...RECORD_ROUTES,
   ...GROUP_ROUTES,
+  ...SCHEMA_ROUTES,
   ...ACCESS_ROUTES,
 ]
 
 export function addApi(
   routes: ServiceContext['routes'],
-  shared: Pick<ApiContext, 'reader' | 'readOnly' | 'traffic'>,
+  { registryOf, ...shared }: Pick<ApiContext, 'readOnly' | 'traffic'> & { readonly registryOf: RegistrySource },
 ): void {
   const opening = new Semaphore({ permitsMax: OPENED_RECORDS_MAX })
   // Each user has a separate client, so no user gets what was cached for another.
@@ -46,7 +49,14 @@ export function addApi(
       if (!memories.has(client)) memories.set(client, new ClusterMemory())
       const part = (name: string): string => req.param(name) ?? ''
       const call = { part, query: new URL(req.url).searchParams, body: jsonOf(await req.text()) }
-      return await respond(route, call, { ...shared, ...env, client, memory: memories.get(client)!, opening })
+      return await respond(route, call, {
+        ...shared,
+        ...env,
+        ...registryOf(client, env),
+        client,
+        memory: memories.get(client)!,
+        opening,
+      })
     })
   }
   routes.all(`${API}/*`, ({ req }) => {

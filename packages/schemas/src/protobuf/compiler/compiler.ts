@@ -198,3 +198,8 @@ function standardSymbols(): Symbols {
   symbols.declare(sourceFile(DESCRIPTOR.proto), [])
   return symbols
 }
+
+/** Returns the imports of `.proto` text that need a reference, because they are not built in. Throws InvalidSchemaError. */
+export function importsToReference(text: string): string[] {
+  return parseProto(text).proto.dependency.filter((name) => !GOOGLE_FILES.has(name) && wellKnownText(name) === null)
+}

@@ -1,0 +1,162 @@
+/** Owns `ottla schema`. It uses only the registry's REST API, so it works with any registry and needs no Kafka connection. */
+import { printable } from '@ottla/base'
+import { UsageError } from '../arguments.ts'
+import { type CommandContext, print } from '../context.ts'
+import { CommandError } from '../exit-codes.ts'
+import { countOf, json, table } from '../output.ts'
+import type { Verdict } from '../schemas/compatibility-check.ts'
+import { type RegistryAccess, type RegistryOptions, registryOf } from '../schemas/registry-access.ts'
+import type { FileOptions, SchemaFile } from '../schemas/schema-files.ts'
+import { idPath, subjectPath, throwWithExitCode, versionPath } from '../schemas/subjects.ts'
+
+interface Options extends RegistryOptions {
+  readonly json?: boolean
+  readonly deleted?: boolean
+}
+
+interface FileArguments {
+  readonly subject: string
+  readonly file: string
+}
+
+const RESULTS: Readonly<Record<Verdict['result'], string>> = {
+  new: 'valid; the subject has no versions to compare with',
+  registered: 'already registered',
+  compatible: 'compatible',
+  incompatible: 'incompatible',
+  invalid: 'invalid',
+}
+
+export async function list(context: CommandContext, subject: string | undefined, options: Options): Promise<void> {
+  await withRegistry(context, options, async (registry) => {
+    const query = deletedQuery(options)
+    if (subject === undefined) {
+      const names = (await registry.askAny({ path: `/subjects${query}` })) as string[]
+      return options.json === true ? json(names) : names.map((name) => `${printable(name)}\n`).join('')
+    }
+    const path = `${subjectPath(subject)}/versions`
+    const rows = []
+    for (const version of (await registry.askAny({ path: path + query })) as number[]) {
+      const { id, schemaType = 'AVRO' } = await registry.ask({ path: `${path}/${version}${query}` })
+      rows.push({ version, id: Number(id), type: String(schemaType) })
+    }
+    return options.json === true ? json(rows) : table(['VERSION', 'ID', 'TYPE'], rows.map(Object.values))
+  })
+}
+
+export async function get(
+  context: CommandContext,
+  { subject, version = 'latest' }: { readonly subject?: string; readonly version?: string },
+  options: Options & { readonly id?: string },
+): Promise<void> {
+  const { id } = options
+  if ((subject === undefined) === (id === undefined)) throw new UsageError('Specify either a subject or --id')
+  await withRegistry(context, options, async (registry) => {
+    const path = subject === undefined ? idPath(id!) : versionPath({ subject, version }) + deletedQuery(options)
+    const found = await registry.ask({ path })
+    if (options.json === true) return json(found)
+    const text = `${String(found['schema']).trimEnd()}\n`
+    return context.streams.outputIsTerminal ? printable(text, { lines: true }) : text
+  })
+}
+
+/** Registering is idempotent, so the command can be repeated after a failure. */
+export async function register(
+  context: CommandContext,
+  given: FileArguments,
+  options: Options & FileOptions,
+): Promise<void> {
+  const { readSchemaFiles, requestOf } = await import('../schemas/schema-files.ts')
+  await withRegistry(context, options, async (registry) => {
+    const files = await readSchemaFiles(context, given, { ...options, registry })
+    // Otherwise a rejected file would leave its imports registered.
+    if (files.length > 1) {
+      const rejected = (await verdictsOf(registry, files, options)).filter(isRejection)
+      if (rejected.length > 0) throw new CommandError(`Nothing was registered.\n${verdictsText(rejected).trimEnd()}`)
+    }
+    const query = options.normalize === true ? '?normalize=true' : ''
+    const versions = new Map<SchemaFile, number>()
+    const rows = []
+    for (const file of files) {
+      const [path, body] = [subjectPath(file.subject), requestOf(file, versions)]
+      const stored = await registry.ask({ path: `${path}/versions${query}`, body })
+      // Some registries respond with the id alone.
+      const { id, version } = 'version' in stored ? stored : await registry.ask({ path: path + query, body })
+      versions.set(file, Number(version))
+      rows.push({ subject: file.subject, version: Number(version), id: Number(id) })
+    }
+    if (options.json !== true) return table(['SUBJECT', 'VERSION', 'ID'], rows.map(Object.values))
+    return json({ ...rows.at(-1), imports: rows.slice(0, -1) })
+  })
+}
+
+export async function check(
+  context: CommandContext,
+  given: FileArguments,
+  options: Options & FileOptions,
+): Promise<void> {
+  const { readSchemaFiles } = await import('../schemas/schema-files.ts')
+  let isCompatible = false
+  await withRegistry(context, options, async (registry) => {
+    const verdicts = await verdictsOf(
+      registry,
+      await readSchemaFiles(context, given, { ...options, registry }),
+      options,
+    )
+    isCompatible = !verdicts.some(isRejection)
+    return options.json === true ? json({ compatible: isCompatible, subjects: verdicts }) : verdictsText(verdicts)
+  })
+  if (!isCompatible) throw new CommandError(`The registry would reject this schema for "${given.subject}"`)
+}
+
+export async function remove(
+  context: CommandContext,
+  { subject, version }: { readonly subject: string; readonly version?: string },
+  options: Options & { readonly permanent?: boolean },
+): Promise<void> {
+  const { permanent = false } = options
+  await withRegistry(context, options, async (registry) => {
+    const path = version === undefined ? subjectPath(subject) : versionPath({ subject, version })
+    const versions = [await registry.deleteOnce(`${path}?permanent=${permanent}`)].flat()
+    if (options.json === true) return json({ subject, versions, permanent })
+    const what = `${countOf(versions.length, 'version')} of ${subject}: ${versions.join(', ')}`
+    return `${permanent ? 'Permanently deleted' : 'Soft-deleted'} ${printable(what)}\n`
+  })
+}
+
+/** Prints the result of `act`. */
+async function withRegistry(
+  context: CommandContext,
+  options: Options,
+  act: (registry: RegistryAccess) => Promise<string>,
+): Promise<void> {
+  await print(context, await act(await registryOf(context, options)).catch(throwWithExitCode))
+}
+
+async function verdictsOf(
+  registry: RegistryAccess,
+  files: readonly SchemaFile[],
+  options: FileOptions,
+): Promise<Verdict[]> {
+  const { CompatibilityCheck } = await import('../schemas/compatibility-check.ts')
+  const checking = new CompatibilityCheck(registry, options)
+  const verdicts = []
+  for (const file of files) verdicts.push(await checking.verdictOf(file))
+  return verdicts
+}
+
+function isRejection({ result }: Verdict): boolean {
+  return result === 'incompatible' || result === 'invalid'
+}
+
+function verdictsText(verdicts: readonly Verdict[]): string {
+  const lines = verdicts.flatMap(({ subject, result, messages }) => [
+    `${subject}: ${RESULTS[result]}`,
+    ...messages.map((message) => `  ${message}`),
+  ])
+  return lines.map((line) => `${printable(line)}\n`).join('')
+}
+
+function deletedQuery({ deleted }: Options): string {
+  return deleted === true ? '?deleted=true' : ''
+}

@@ -1,0 +1,103 @@
+/**
+ * Tests whether the registry would accept a schema and its imports, and changes nothing. The registry gives the verdict, unless an import
+ * is new or changed: a request cannot refer to an unregistered schema, so that verdict is computed here, with the registry's level.
+ */
+import { SchemaRegistryError } from '@ottla/client/errors'
+import { referencedSchemas, schemaOf, subjectSegment } from '@ottla/client/registry'
+import { InvalidSchemaError, parseDefinition, type ReferencedSchema } from '@ottla/schemas/definition'
+import type { RegistryAccess } from './registry-access.ts'
+import { requestOf, type SchemaFile } from './schema-files.ts'
+import { ifFound, subjectPath } from './subjects.ts'
+
+export interface Verdict {
+  readonly subject: string
+  /** `new`: the subject has no versions. `registered`: it already has this schema. */
+  readonly result: 'new' | 'registered' | 'compatible' | 'incompatible' | 'invalid'
+  readonly messages: readonly string[]
+}
+
+type Findings = { readonly isCompatible: boolean; readonly messages: readonly string[] }
+
+export class CompatibilityCheck {
+  readonly #registry: RegistryAccess
+  readonly #normalize: boolean
+  readonly #registered = new Map<SchemaFile, number>()
+
+  constructor(registry: RegistryAccess, { normalize = false }: { readonly normalize?: boolean }) {
+    this.#registry = registry
+    this.#normalize = normalize
+  }
+
+  /** The imports of the file must have been checked before. */
+  async verdictOf(file: SchemaFile): Promise<Verdict> {
+    try {
+      return { subject: file.subject, ...(await this.#check(file)) }
+    } catch (error) {
+      const isRejected = error instanceof SchemaRegistryError && error.code === 'invalid'
+      if (!isRejected && !(error instanceof InvalidSchemaError)) throw error
+      return { subject: file.subject, result: 'invalid', messages: [error.message] }
+    }
+  }
+
+  async #check(file: SchemaFile): Promise<Omit<Verdict, 'subject'>> {
+    const path = subjectPath(file.subject)
+    const isResolved = file.imports.every((one) => this.#registered.has(one))
+    const versions = ((await ifFound(this.#registry.askAny({ path: `${path}/versions` }))) ?? []) as number[]
+    if (isResolved && versions.length > 0) {
+      const body = requestOf(file, this.#registered)
+      const found = await ifFound(this.#registry.ask({ path: `${path}?normalize=${this.#normalize}`, body }))
+      if (found !== null) {
+        this.#registered.set(file, Number(found['version']))
+        return { result: 'registered', messages: [] }
+      }
+    }
+    // Some registries do not validate a schema that they have nothing to compare with.
+    const isRemote = isResolved && versions.length > 0
+    const { isCompatible, messages } = isRemote ? await this.#ask(file) : await this.#compare(file, versions)
+    return { result: versions.length === 0 ? 'new' : isCompatible ? 'compatible' : 'incompatible', messages }
+  }
+
+  async #ask(file: SchemaFile): Promise<Findings> {
+    const path = `/compatibility${subjectPath(file.subject)}/versions?verbose=true&normalize=${this.#normalize}`
+    const { is_compatible: verdict, messages } = await this.#registry.ask({
+      path,
+      body: requestOf(file, this.#registered),
+    })
+    return { isCompatible: verdict === true, messages: Array.isArray(messages) ? messages.map(String) : [] }
+  }
+
+  async #compare(file: SchemaFile, versions: readonly number[]): Promise<Findings> {
+    const schema = parseDefinition(file.type, file.text, await this.#dependenciesOf(file))
+    const level = versions.length === 0 ? 'NONE' : await this.#levelOf(file.subject)
+    const earlier = level === 'NONE' ? [] : level.endsWith('_TRANSITIVE') ? versions : versions.slice(-1)
+    const findings = []
+    for (const version of earlier) {
+      const path = `${subjectPath(file.subject)}/versions/${version}`
+      const { type, text, references } = await schemaOf(this.#registry, await this.#registry.ask({ path }))
+      if (type !== file.type) return { isCompatible: false, messages: [`Version ${version} has the type ${type}`] }
+      const old = parseDefinition(file.type, text, references, { isStored: true })
+      const backward = level.startsWith('FORWARD') ? [] : schema.checkCanRead(old, { policy: 'STRICT' })
+      const forward = level.startsWith('BACKWARD') ? [] : old.checkCanRead(schema, { policy: 'STRICT' })
+      findings.push(...[...backward, ...forward].map((finding) => ({ ...finding, version })))
+    }
+    return {
+      isCompatible: findings.every(({ severity }) => severity !== 'error'),
+      messages: findings.map(
+        ({ version, rule, path, message }) => `Version ${version}: ${rule} at ${path}: ${message}`,
+      ),
+    }
+  }
+
+  async #levelOf(subject: string): Promise<string> {
+    const own = await ifFound(this.#registry.ask({ path: `/config/${subjectSegment(subject)}?defaultToGlobal=true` }))
+    return String((own ?? (await this.#registry.ask({ path: '/config' })))['compatibilityLevel'])
+  }
+
+  async #dependenciesOf(file: SchemaFile): Promise<ReferencedSchema[]> {
+    const files = new Set([file])
+    for (const { imports } of files) for (const one of imports) files.add(one)
+    const references = [...files].flatMap((one) => one.references)
+    const imported = [...files].slice(1).map(({ subject: name, text }) => ({ name, text }))
+    return [...(await referencedSchemas(this.#registry, references)), ...imported.toReversed()]
+  }
+}

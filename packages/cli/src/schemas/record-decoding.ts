@@ -1,0 +1,84 @@
+/** Decodes the keys and values of `ottla consume --decode` to JSON text. Bytes without a usable schema stay as they are. */
+import { printable } from '@ottla/base'
+import { schemaOf } from '@ottla/client/registry'
+import { decoderOf, type SchemaDecoder } from '@ottla/insight/records'
+import { FormatError, readMark } from '@ottla/schemas'
+import type { CommandContext } from '../context.ts'
+import type { PrintableRecord } from '../format.ts'
+import { type RegistryAccess, type RegistryOptions, registryOf } from './registry-access.ts'
+import { ifFound, throwWithExitCode } from './subjects.ts'
+
+const SCHEMAS_MAX = 10_000
+const WARNINGS_MAX = 10
+
+export class RecordDecoder {
+  readonly #registry: RegistryAccess
+  readonly #warn: (text: string) => void
+  /** The decoder, or the reason why there is none, by the end of the schema's path. */
+  readonly #decoders = new Map<string, SchemaDecoder | string>()
+  #warnings = 0
+
+  static async open(context: CommandContext, options: RegistryOptions): Promise<RecordDecoder> {
+    return new RecordDecoder(await registryOf(context, options), (text) => context.streams.writeError(text))
+  }
+
+  private constructor(registry: RegistryAccess, warn: (text: string) => void) {
+    this.#registry = registry
+    this.#warn = warn
+  }
+
+  /** Rejects if the registry is unavailable or denies access, because the record may be valid. */
+  async decode(record: PrintableRecord): Promise<PrintableRecord> {
+    const [key, value] = [await this.#json(record, 'key'), await this.#json(record, 'value')]
+    const isJson = { key: key !== null, value: value !== null }
+    const { topic, partition, offset, timestampMs, headers, transaction } = record
+    const parts = { key: key ?? record.key, value: value ?? record.value }
+    return { topic, partition, offset, timestampMs, headers, ...parts, isJson, ...(transaction && { transaction }) }
+  }
+
+  async #json(record: PrintableRecord, part: 'key' | 'value'): Promise<Buffer | null> {
+    const mark = markOf(record, part)
+    if (mark === null) return null
+    const decoder = this.#decoders.get(mark.schema) ?? (await this.#load(mark.schema))
+    if (typeof decoder === 'string') return this.#undecoded(record, part, decoder)
+    const { head, body } = mark
+    try {
+      const json = decoder.read(body.take(body.left), head === body ? undefined : head.take(head.left))
+      // Line breaks in valid JSON are whitespace.
+      return Buffer.from(json.replaceAll(/[\r\n]/g, ' '))
+    } catch (error) {
+      return this.#undecoded(record, part, `it does not match the schema ${mark.schema}: ${(error as Error).message}`)
+    }
+  }
+
+  async #load(path: string): Promise<SchemaDecoder | string> {
+    const registry = this.#registry
+    const stored = await ifFound(registry.ask({ path: `/schemas/${path}` })).catch(throwWithExitCode)
+    const found = stored && (await decoderOf(await schemaOf(registry, stored).catch(throwWithExitCode)))
+    const decoder = found === null ? `the registry has no schema ${path}` : 'read' in found ? found : found.reason
+    if (this.#decoders.size >= SCHEMAS_MAX) this.#decoders.clear()
+    this.#decoders.set(path, decoder)
+    return decoder
+  }
+
+  #undecoded({ topic, partition, offset }: PrintableRecord, part: string, reason: string): null {
+    this.#warnings++
+    const text = `The ${part} at offset ${offset} of ${topic}:${partition} is written undecoded: ${reason}`
+    if (this.#warnings <= WARNINGS_MAX) this.#warn(`${printable(text)}\n`)
+    if (this.#warnings === WARNINGS_MAX) this.#warn('Further undecoded keys and values are not reported.\n')
+    return null
+  }
+}
+
+/** Null if the key or value has no schema id. */
+function markOf(record: PrintableRecord, part: 'key' | 'value'): ReturnType<typeof readMark> | null {
+  const bytes = record[part]
+  // This test avoids an exception for each plain record.
+  if (bytes === null || (bytes[0]! > 1 && record.headers.length === 0)) return null
+  try {
+    return readMark(bytes, { part, headers: record.headers })
+  } catch (error) {
+    if (error instanceof FormatError) return null
+    throw error
+  }
+}

@@ -1,0 +1,62 @@
+/** Encodes the JSON keys and values of `ottla produce` with the schemas that its options name. */
+import { isUtf8 } from 'node:buffer'
+import { SchemaRegistryError } from '@ottla/client/errors'
+import type { ProducerRecord } from '@ottla/client/producer'
+import { SchemaRegistry } from '@ottla/client/registry'
+import { InputError } from '@ottla/insight/record-json'
+import { type JsonEncoder, jsonEncoder } from '@ottla/insight/records'
+import { UsageError } from '../arguments.ts'
+import type { CommandContext } from '../context.ts'
+import { type RegistryOptions, registryOf } from './registry-access.ts'
+import { idPath, parseSubjectVersion, throwWithExitCode, versionPath } from './subjects.ts'
+
+export interface EncodingOptions extends RegistryOptions {
+  readonly schema?: string
+  readonly keySchema?: string
+  readonly message?: string
+  readonly keyMessage?: string
+}
+
+/** Rejects with InputError. A null key or value stays null. */
+export type RecordEncoder = (record: ProducerRecord, lineNumber: number) => Promise<ProducerRecord>
+
+/** The version of each schema is fixed here, so all records of a run have the same one. */
+export async function recordEncoder(
+  context: CommandContext,
+  topic: string,
+  options: EncodingOptions,
+): Promise<RecordEncoder> {
+  const registry = await registryOf(context, options)
+  const formats = new SchemaRegistry({ url: [], address: () => registry.address })
+  const encoders = new Map<'key' | 'value', JsonEncoder>()
+  for (const [part, schema, message] of [
+    ['key', options.keySchema, options.keyMessage],
+    ['value', options.schema, options.message],
+  ] as const) {
+    if (schema === undefined) continue
+    const isId = /^\d+$/.test(schema)
+    const path = isId
+      ? idPath(schema)
+      : versionPath(parseSubjectVersion(schema === 'latest' ? `${topic}-${part}` : schema))
+    const { id, schemaType: type } = await registry.ask({ path }).catch(throwWithExitCode)
+    if (message !== undefined && type !== 'PROTOBUF')
+      throw new UsageError(`The ${part} schema is not Protobuf, so it has no messages`)
+    encoders.set(part, jsonEncoder(formats, { id: Number(isId ? schema : id), type, message }))
+  }
+  return async (record, lineNumber) => {
+    const headers = [...(record.headers ?? [])]
+    const encoded = { ...record, headers }
+    for (const [part, encode] of encoders) {
+      const json = record[part]
+      if (json == null) continue
+      if (typeof json !== 'string' && !isUtf8(json))
+        throw new InputError(lineNumber, `the ${part} is not UTF-8: specify --encoding`)
+      encoded[part] = await encode(json.toString(), { topic, part, headers }).catch((error: Error) => {
+        if (error instanceof SchemaRegistryError) throwWithExitCode(error)
+        const problem = error instanceof SyntaxError ? 'is not JSON' : 'does not match its schema'
+        throw new InputError(lineNumber, `the ${part} ${problem}: ${error.message}`)
+      })
+    }
+    return encoded
+  }
+}

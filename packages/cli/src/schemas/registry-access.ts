@@ -1,0 +1,87 @@
+/** Chooses the schema registry of a command, and its credentials. The settings have the names that Confluent's clients use. */
+import { systemRandom } from '@ottla/base'
+import { systemTimers } from '@ottla/base/time'
+import { parseBootstrap, retryRequest } from '@ottla/client'
+import { SchemaRegistryError } from '@ottla/client/errors'
+import { builtInAddress, type RegistryAddress, RegistryConnection } from '@ottla/client/registry'
+import { UsageError } from '../arguments.ts'
+import { clientProperties } from '../client-properties.ts'
+import type { BrokerOptions, CommandContext } from '../context.ts'
+import { resolveBootstrap } from '../named-clusters.ts'
+
+export interface RegistryOptions extends BrokerOptions {
+  readonly registry?: string
+  readonly commandConfig?: string
+}
+
+export interface RegistryAccess extends Pick<RegistryConnection, 'ask' | 'askAny'> {
+  readonly address: RegistryAddress
+  /** Whether the user has named no registry. */
+  readonly isAssumed: boolean
+  readonly advice: string
+  /** Sends DELETE to the first address that responds. It is never retried: a second deletion of `latest` would remove another version. */
+  deleteOnce(path: string): Promise<unknown>
+}
+
+const PREFIX = 'schema.registry.'
+const RETRY_TIMEOUT_MS = 10_000
+const BACKOFF = { firstMs: 100, maxMs: 1_000 }
+export const REGISTRY_ADVICE =
+  'Set the registry with --registry URL, and its credentials with basic.auth.user.info in --command-config'
+
+/** Sends no request. */
+export async function registryOf(context: CommandContext, options: RegistryOptions): Promise<RegistryAccess> {
+  const { address, isAssumed } = await addressOf(context, options)
+  const connection = new RegistryConnection(address)
+  // Apache Kafka closes a connection that speaks HTTP, and a retry would not change that.
+  const canRetry = (error: unknown): boolean =>
+    error instanceof SchemaRegistryError && (isAssumed ? error.code === 'failing' : error.isTemporary)
+  const requester = { backoff: BACKOFF, ports: { clock: context.clock, timers: systemTimers, random: systemRandom } }
+  const retries = { timeoutMs: RETRY_TIMEOUT_MS, canRetry, signal: context.signal }
+  return {
+    address,
+    isAssumed,
+    advice: REGISTRY_ADVICE,
+    ask: (question) => retryRequest(requester, () => connection.ask(question), retries),
+    async deleteOnce(path) {
+      await retryRequest(requester, () => connection.askAny({ path: '/config' }), retries)
+      return await connection.askAny({ path, method: 'DELETE' })
+    },
+    askAny: (question) => retryRequest(requester, () => connection.askAny(question), retries),
+  }
+}
+
+async function addressOf(
+  context: CommandContext,
+  options: RegistryOptions,
+): Promise<Pick<RegistryAccess, 'address' | 'isAssumed'>> {
+  const { commandConfig, bootstrap } = options
+  const values =
+    commandConfig === undefined ? new Map<string, string>() : await clientProperties(context, commandConfig)
+  const setting = (name: string): string | null => values.get(PREFIX + name) ?? values.get(name) ?? null
+  const url = options.registry ?? values.get(`${PREFIX}url`)
+  const [login, token] = [setting('basic.auth.user.info'), setting('bearer.auth.token')]
+  const hasTls = [...values.keys()].some((name) => name.startsWith(`${PREFIX}ssl.`))
+  const sources = {
+    setting: (name: string) => values.get(PREFIX + name) ?? null,
+    readFile: (path: string) => context.disk.readFile(path),
+  }
+  const brokers = () => parseBootstrap(resolveBootstrap(bootstrap, context.clustersFile ?? (() => null)))
+  const address = {
+    ...(url === undefined ? builtInAddress({ ...context.clientSettings, brokers: brokers() }) : namedAddress(url)),
+    ...(login === null && token === null ? {} : { login, token }),
+    ...(hasTls ? { tls: (await import('@ottla/base/tls')).clientTls(sources) } : {}),
+  }
+  return { address, isAssumed: url === undefined }
+}
+
+function namedAddress(list: string): RegistryAddress {
+  const texts = list.split(',').map((text) => text.trim())
+  if (!texts.every((text) => /^https?:\/\//i.test(text) && URL.canParse(text))) {
+    throw new UsageError('The registry must be a URL such as http://registry:8081')
+  }
+  const urls = texts.map((text) => new URL(text))
+  const { username, password } = urls[0]!
+  const login = username === '' ? null : decodeURIComponent(`${username}:${password}`)
+  return { urls: urls.map(({ origin, pathname }) => origin + pathname), login }
+}

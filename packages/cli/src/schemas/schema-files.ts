@@ -1,0 +1,142 @@
+/** Reads a schema file, with the files that it imports. */
+import { dirname, extname, join } from 'node:path'
+import { decodeText } from '@ottla/base'
+import type { SchemaReference } from '@ottla/client/registry'
+import { importsToReference, type SchemaType } from '@ottla/schemas/definition'
+import { UsageError } from '../arguments.ts'
+import type { CommandContext } from '../context.ts'
+import { CommandError, NotFoundError } from '../exit-codes.ts'
+import type { RegistryAccess } from './registry-access.ts'
+import { parseSubjectVersion, versionPath } from './subjects.ts'
+
+export interface FileOptions {
+  readonly type?: 'avro' | 'json' | 'protobuf'
+  readonly reference?: readonly string[]
+  readonly protoPath?: readonly string[]
+  readonly normalize?: boolean
+}
+
+export interface SchemaFile {
+  /** The subject of an imported file is its import path. */
+  readonly subject: string
+  readonly type: SchemaType
+  readonly text: string
+  /** The registered schemas that the file uses. */
+  readonly references: readonly SchemaReference[]
+  /** The files that it imports directly. */
+  readonly imports: readonly SchemaFile[]
+}
+
+const TYPES: ReadonlyMap<string, SchemaType> = new Map([
+  ['.avsc', 'AVRO'],
+  ['.avro', 'AVRO'],
+  ['.json', 'JSON'],
+  ['.proto', 'PROTOBUF'],
+])
+/** The Avro types that are not types of JSON Schema, and can be the type of a whole schema. */
+const AVRO_TYPES: readonly unknown[] = ['record', 'enum', 'fixed', 'map']
+
+/** Returns each file once, after its imports. So the given file is the last. */
+export async function readSchemaFiles(
+  context: CommandContext,
+  { subject, file }: { readonly subject: string; readonly file: string },
+  options: FileOptions & { readonly registry: RegistryAccess },
+): Promise<SchemaFile[]> {
+  const text = await readText(context, file)
+  const type = typeOf(file, text, options)
+  const references = await Promise.all((options.reference ?? []).map((one) => referenceOf(one, options.registry)))
+  if (type !== 'PROTOBUF') return [{ subject, type, text, references, imports: [] }]
+  const directories = options.protoPath ?? [...new Set([dirname(file), '.'])]
+  const files = new Map<string, SchemaFile>()
+  const visit = async (name: string, source: string, importers: readonly string[]): Promise<SchemaFile> => {
+    const names = importsOf(name, source)
+    const imports: SchemaFile[] = []
+    for (const imported of names.filter((one) => !references.some((given) => given.name === one))) {
+      const path = [...importers, name]
+      if (path.includes(imported))
+        throw new CommandError(`The imports form a cycle: ${[...path, imported].join(' → ')}`)
+      if (!files.has(imported))
+        files.set(imported, await visit(imported, await readImport(context, imported, directories), path))
+      imports.push(files.get(imported)!)
+    }
+    return {
+      subject: name,
+      type,
+      text: source,
+      references: references.filter((one) => names.includes(one.name)),
+      imports,
+    }
+  }
+  const main = await visit(file, text, [])
+  return [...files.values(), { ...main, subject }]
+}
+
+/** Line endings are converted, so that a checkout on Windows has the same schema. */
+async function readText({ streams }: CommandContext, path: string): Promise<string> {
+  const bytes = path === '-' ? Buffer.concat(await Array.fromAsync(streams.input())) : await streams.wholeFile(path)
+  const text = decodeText(bytes).text.replaceAll('\r\n', '\n')
+  if (text.trim() === '') throw new CommandError(`${path === '-' ? 'The input' : path} is empty`)
+  return text
+}
+
+function typeOf(file: string, text: string, { type }: FileOptions): SchemaType {
+  if (type !== undefined) return type.toUpperCase() as SchemaType
+  const found = TYPES.get(extname(file).toLowerCase())
+  if (found === undefined)
+    throw new UsageError(`The schema type of "${file}" is unknown: specify --type avro, json or protobuf`)
+  return found === 'JSON' && isAvro(text) ? 'AVRO' : found
+}
+
+/** Avro schemas are often stored as `.json`. The registry reports a syntax error. */
+function isAvro(text: string): boolean {
+  try {
+    const schema = JSON.parse(text)
+    return Array.isArray(schema) || AVRO_TYPES.includes(schema?.type)
+  } catch {
+    return false
+  }
+}
+
+async function referenceOf(text: string, registry: RegistryAccess): Promise<SchemaReference> {
+  const [, name, target] = /^([^=]+)=(.+)$/s.exec(text) ?? []
+  if (name === undefined) throw new UsageError(`--reference "${text}" is not NAME=SUBJECT or NAME=SUBJECT@VERSION`)
+  const wanted = parseSubjectVersion(target!)
+  const { version } = await registry.ask({ path: versionPath(wanted) })
+  return { name, subject: wanted.subject, version: Number(version) }
+}
+
+function importsOf(name: string, text: string): string[] {
+  try {
+    return importsToReference(text)
+  } catch (cause) {
+    throw new CommandError(`${name}: ${(cause as Error).message}`, { cause })
+  }
+}
+
+async function readImport(context: CommandContext, name: string, directories: readonly string[]): Promise<string> {
+  // As in protoc. Otherwise a schema could have any file of this machine sent to the registry.
+  if (name.split(/[\\/]/).some((part) => /^\.{0,2}$/.test(part)))
+    throw new CommandError(`The import "${name}" must be a relative path without "." and ".."`)
+  for (const directory of directories) {
+    try {
+      return await readText(context, join(directory, name))
+    } catch (error) {
+      if ((error as { code?: string }).code !== 'ENOENT') throw error
+    }
+  }
+  throw new NotFoundError(
+    `Cannot find the import "${name}" in ${directories.join(', ')}: specify --proto-path DIRECTORY, or --reference ${name}=SUBJECT`,
+  )
+}
+
+/** The body of a request. `versions` has the registered version of each import. */
+export function requestOf(file: SchemaFile, versions: ReadonlyMap<SchemaFile, number>): object {
+  const imported = file.imports.map((one) => ({ name: one.subject, subject: one.subject, version: versions.get(one) }))
+  const references = [...file.references, ...imported]
+  // Old registries know only Avro, and neither of these fields.
+  return {
+    schema: file.text,
+    ...(file.type !== 'AVRO' && { schemaType: file.type }),
+    ...(references.length > 0 && { references }),
+  }
+}

@@ -1,0 +1,55 @@
+/** The arguments that name versions of subjects, and the exit codes of a registry's errors. */
+import { SchemaRegistryError } from '@ottla/client/errors'
+import { subjectSegment } from '@ottla/client/registry'
+import { UsageError } from '../arguments.ts'
+import { DeniedError, NotFoundError, UnavailableError } from '../exit-codes.ts'
+import { REGISTRY_ADVICE } from './registry-access.ts'
+
+export interface SubjectVersion {
+  readonly subject: string
+  /** A number, or `latest`. */
+  readonly version: string
+}
+
+/** Parses `SUBJECT[@VERSION]`. */
+export function parseSubjectVersion(text: string): SubjectVersion {
+  const [, subject = text, version = 'latest'] = /^(.+)@(\d+|latest)$/s.exec(text) ?? []
+  return { subject, version }
+}
+
+export function subjectPath(subject: string): string {
+  return `/subjects/${subjectSegment(subject)}`
+}
+
+export function versionPath({ subject, version }: SubjectVersion): string {
+  if (!/^([1-9]\d{0,9}|latest)$/.test(version))
+    throw new UsageError(`"${version}" is not a version: expected a number from 1, or latest`)
+  return `${subjectPath(subject)}/versions/${version}`
+}
+
+export function idPath(id: string): string {
+  if (!/^[1-9]\d{0,9}$/.test(id)) throw new UsageError(`"${id}" is not a schema id: expected a number from 1`)
+  return `/schemas/ids/${id}`
+}
+
+/** Resolves with null if the registry does not have what was requested. */
+export async function ifFound<T>(request: Promise<T>): Promise<T | null> {
+  try {
+    return await request
+  } catch (error) {
+    if (error instanceof SchemaRegistryError && error.code === 'unknown') return null
+    throw error
+  }
+}
+
+/** Throws the error, or a replacement that has the exit code of the registry's failure. */
+export function throwWithExitCode(cause: unknown): never {
+  if (!(cause instanceof SchemaRegistryError)) throw cause
+  const { code, status, message } = cause
+  if (code === 'unknown') throw new NotFoundError(message, { cause })
+  if (status === 403) throw new DeniedError(message, { cause })
+  if (status === 401) throw new DeniedError(`${message}\n${REGISTRY_ADVICE}`, { cause })
+  // A server that is not a registry responds with 404, and without an error code.
+  if (cause.isTemporary || status === 404) throw new UnavailableError(`${message}\n${REGISTRY_ADVICE}`, { cause })
+  throw cause
+}

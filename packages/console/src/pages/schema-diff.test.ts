@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { diffLines, schemaLines } from './schema-diff.ts'
+
+test('JSON is indented with its digits, order and strings unchanged', () => {
+  const schema = '{"b":9223372036854775807,"1":[1.0,{}],"doc":"a,\\"{:"}'
+  assert.deepEqual(schemaLines({ type: 'AVRO', schema }), [
+    ...['{', '  "b": 9223372036854775807,', '  "1": [', '    1.0,', '    {}', '  ],'],
+    ...['  "doc": "a,\\"{:"', '}'],
+  ])
+})
+
+test('a diff marks the fewest lines, and ignores a trailing comma', () => {
+  const lines = diffLines(['a', 'x', 'b', 'c'], ['a', 'b', 'c,', 'y'])
+  assert.deepEqual(
+    lines.map(({ change, text }) => `${change} ${text}`),
+    ['same a', 'removed x', 'same b', 'same c,', 'added y'],
+  )
+})
+
+test('the diff of large unrelated schemas is complete', () => {
+  const [before, after] = ['a', 'b'].map((name) => Array.from({ length: 30_000 }, (_, i) => name + i))
+  assert.deepEqual(
+    diffLines(before!, after!).map(({ text }) => text),
+    [...before!, ...after!],
+  )
+})

@@ -1,0 +1,71 @@
+/** Chooses the schema registry of each caller: the one in the settings, or else the built-in one, with the caller's own permissions. */
+import { systemClock, systemTimers } from '@ottla/base/time'
+import type { Client } from '@ottla/client'
+import { describeTopics } from '@ottla/client/admin'
+import { RegistryConnection } from '@ottla/client/registry'
+import { type Masks, NoRegistryError, RecordReader, Schemas, type SchemasTime } from '@ottla/insight/records'
+import type { Caller, ServiceSettings } from '@ottla/service'
+
+export interface CallerRegistry {
+  /** Null if there is no registry. Its requests reject with NoRegistryError while the cluster does not use the built-in one. */
+  readonly registry: Pick<RegistryConnection, 'ask' | 'askAny'> | null
+  /** Whether requests carry the console's credentials instead of the caller's. */
+  readonly isShared: boolean
+  readonly reader: RecordReader
+}
+
+export type RegistrySource = (client: Client, caller: Caller) => CallerRegistry
+
+/** `callService` ignores the host. */
+const BUILT_IN = { urls: ['http://listener/registry'], login: null }
+/** The first request starts the registry's thread, which then reads all schemas. */
+const BUILT_IN_WAIT_MS_MAX = 5_000
+
+export function registrySource(
+  settings: ServiceSettings,
+  {
+    masks,
+    time = { clock: systemClock, timers: systemTimers },
+  }: { masks: Masks | null; time: SchemasTime | undefined },
+): RegistrySource {
+  const registry = configuredRegistry(settings)
+  const shared = { registry, isShared: true, reader: new RecordReader(new Schemas(registry, time), masks) }
+  // Each user has a separate client, so no user gets a schema that was cached for another.
+  const known = new WeakMap<Client, CallerRegistry>()
+  return (client, { callService }) => {
+    if (registry !== null || callService === null) return shared
+    if (!known.has(client)) {
+      const own = ifUsed(new RegistryConnection(BUILT_IN, callService), client)
+      const schemas = new Schemas(own, { ...time, waitMsMax: BUILT_IN_WAIT_MS_MAX })
+      known.set(client, { registry: own, isShared: false, reader: new RecordReader(schemas, masks) })
+    }
+    return known.get(client)!
+  }
+}
+
+function configuredRegistry(settings: ServiceSettings): RegistryConnection | null {
+  const url = settings.text('schema.registry.url') ?? ''
+  if (url === '') return null
+  return new RegistryConnection({
+    urls: url.split(',').map((one) => one.trim()),
+    login: settings.text('schema.registry.user.info'),
+    token: settings.text('schema.registry.token'),
+  })
+}
+
+/** Sends no request while the topic `_schemas` is known to be absent, because a request would start the registry's thread. */
+function ifUsed(connection: RegistryConnection, client: Client): NonNullable<CallerRegistry['registry']> {
+  let isUsed = false
+  const requireUse = async (): Promise<void> => {
+    if (!isUsed) {
+      // If the brokers do not respond, or the caller may not describe the topic, the registry decides.
+      const [topic] = await describeTopics(client, ['_schemas']).catch(() => [])
+      isUsed = topic?.error?.error !== 'UNKNOWN_TOPIC_OR_PARTITION'
+    }
+    if (!isUsed) throw new NoRegistryError('The registry has no schemas')
+  }
+  return {
+    ask: (question) => requireUse().then(() => connection.ask(question)),
+    askAny: (question) => requireUse().then(() => connection.askAny(question)),
+  }
+}

@@ -1,0 +1,68 @@
+/** The services of a broker that an application embeds: only the schema registry. No other code is loaded before the first request. */
+import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
+import type { Broker } from '@ottla/broker'
+import type { HttpServices, SchemaIds, StartOptions } from '@ottla/broker/options'
+import type { ServiceHost } from './host/service-host.ts'
+
+const NOT_SERVING: HttpAnswer = { status: 503, contentType: 'text/plain', body: 'The broker is starting or stopping\n' }
+
+export class EmbeddedServices implements HttpServices, AsyncDisposable {
+  readonly #options: StartOptions
+  #broker: Broker | null = null
+  #host: Promise<ServiceHost> | null = null
+  #opened: ServiceHost | null = null
+  readonly schemaIds: SchemaIds = {
+    check: (use, rules) => {
+      if (this.#opened !== null) return this.#opened.schemaIds!.check(use, rules)
+      const verdict = this.#load().then((host) => host.schemaIds!.check(use, rules))
+      verdict.catch(() => {})
+      return verdict
+    },
+  }
+
+  constructor(options: StartOptions) {
+    this.#options = options
+  }
+
+  /** Called once the broker is serving. */
+  serve(broker: Broker): void {
+    this.#broker = broker
+  }
+
+  async answer(request: HttpRequest, listener?: string): Promise<HttpAnswer> {
+    if (this.#broker === null) return NOT_SERVING
+    return await (await this.#load()).answer(request, listener)
+  }
+
+  async metrics(): Promise<string> {
+    return (await (await this.#host?.catch(() => null))?.metrics()) ?? ''
+  }
+
+  async #load(): Promise<ServiceHost> {
+    if (this.#broker === null) throw new Error('The broker is starting or stopping')
+    this.#host ??= this.#open(this.#broker)
+    this.#opened = await this.#host
+    return this.#opened
+  }
+
+  async #open(broker: Broker): Promise<ServiceHost> {
+    const { ServiceHost } = await import('./host/service-host.ts')
+    const { SERVICES } = await import('./services.ts')
+    const host = new ServiceHost(
+      this.#options,
+      SERVICES.filter(({ name }) => name === 'registry'),
+    )
+    host.serve({
+      bootstrap: broker.bootstrap,
+      port: broker.port,
+      traffic: async () => (await import('./supervisor/traffic-counts.ts')).trafficOf([broker]),
+      signPrincipal: (caller) => broker.signPrincipal(caller),
+    })
+    return host
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#broker = null
+    await (await this.#host?.catch(() => null))?.[Symbol.asyncDispose]()
+  }
+}

@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { httpRequest } from '@ottla/base/http'
+import { TypedTopic } from '@ottla/client'
+import { Kafka } from '@ottla/client/kafka'
+import { TestCluster } from './test-cluster.ts'
+
+const order = (...names: string[]): object => {
+  return { type: 'record', name: 'Order', fields: names.map((name) => ({ name, type: 'string' })) }
+}
+
+test('kafka.registry() uses the registry of a test cluster, and fails over to a discovered broker', async () => {
+  await using cluster = await TestCluster.start({ brokers: 3 })
+  await using kafka = new Kafka({ brokers: cluster.bootstrap.split(',')[0]! })
+  const registry = await kafka.registry()
+  const producer = await kafka.producer()
+  const orders = new TypedTopic('orders', { value: registry.avro(order('book')) })
+  await orders.send(producer, { value: { book: 'Emma' } })
+  assert.equal((await httpRequest({ url: new URL(`${cluster.registryUrl}/subjects`) })).body, '["orders-value"]')
+
+  await cluster.stopBroker(1)
+  const [record] = await cluster.records('orders')
+  const { value } = await new TypedTopic('orders', { value: registry.avro() }).decode(record!)
+  assert.deepEqual(value, { book: 'Emma' })
+  const changed = new TypedTopic('orders', { value: registry.avro(order('book', 'buyer')) })
+  await assert.rejects(changed.send(producer, { value: { book: '', buyer: '' } }), {
+    code: 'incompatible',
+    status: 409,
+  })
+})
+
+test('injected faults do not affect the registry, and its schemas outlast a reset and a jump of the clock', async () => {
+  await using cluster = await TestCluster.start()
+  await using kafka = new Kafka({ brokers: cluster.bootstrap })
+  const registry = await kafka.registry()
+  const encode = (topic: string, schema: object | 'latest'): Promise<unknown> =>
+    new TypedTopic(topic, { value: registry.avro(schema) }).encode({ value: { book: 'Emma' } })
+  cluster.failRequests('Produce', { error: 'INVALID_RECORD' })
+  const first = await encode('orders', order('book'))
+  await cluster.advanceClock(30 * 86_400_000)
+  await cluster.reset()
+  assert.deepEqual(await encode('orders', 'latest'), first)
+  assert.deepEqual(await encode('refunds', order('book')), first)
+})
+
+test('a topic can require the id of a registered schema', async () => {
+  const configs = { 'confluent.value.schema.validation': 'true' }
+  await using cluster = await TestCluster.start({ topics: [{ name: 'orders', configs }] })
+  await using kafka = new Kafka({ brokers: cluster.bootstrap })
+  const registry = await kafka.registry()
+  const producer = await kafka.producer()
+  await new TypedTopic('orders', { value: registry.avro('string') }).send(producer, { value: 'Emma' })
+  await assert.rejects(producer.send('orders', { value: Buffer.from([0, 0, 0, 0, 9, 0]) }), /not registered/)
+})

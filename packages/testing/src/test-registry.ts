@@ -1,0 +1,100 @@
+/**
+ * The schema registry of a test cluster, which all its brokers serve. It runs in the test's thread, and reaches the brokers over the
+ * in-memory network, so the faults of a test do not apply to its own requests. Its code is loaded at the first request.
+ */
+import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
+import type { Logger } from '@ottla/base/logging'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import type { HttpServices, SchemaIds } from '@ottla/broker/options'
+import type { Client } from '@ottla/client'
+import type { RegistryPorts } from '@ottla/registry'
+import { RegisteredIds } from '@ottla/server/registered-ids'
+import type { Service } from '@ottla/service'
+import type { ServiceRuntime } from '@ottla/service/runtime'
+
+export const SCHEMAS_TOPIC = '_schemas'
+const PATH = /^\/registry(?:\/|(?=\?)|$)/
+const BODY_BYTES_MAX = 4 * 1024 * 1024
+const SILENT: Logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => SILENT }
+
+export interface RegistryHost {
+  readonly bootstrap: () => string
+  readonly openClient: () => Promise<Client>
+}
+
+export class TestRegistry implements HttpServices, AsyncDisposable {
+  readonly schemaIds: SchemaIds = new RegisteredIds({
+    query: (url) => this.#query(url),
+    clock: systemClock,
+    logger: SILENT,
+  })
+  readonly #host: RegistryHost
+  #runtime: Promise<ServiceRuntime> | null = null
+  #client: Promise<Client> | null = null
+
+  constructor(host: RegistryHost) {
+    this.#host = host
+  }
+
+  get isUsed(): boolean {
+    return this.#runtime !== null
+  }
+
+  async answer(request: HttpRequest): Promise<HttpAnswer> {
+    const { method, url, headers, isLocal, gone } = request
+    if (!PATH.test(url)) return failure(404, 'A test cluster serves only /registry')
+    const body = await request.body(BODY_BYTES_MAX)
+    if (body === null) return failure(413, `The body exceeds ${BODY_BYTES_MAX} bytes`)
+    this.#runtime ??= this.#open()
+    const whole = { method, url: url.replace(PATH, '/'), headers, isLocal, body: new Uint8Array(body) }
+    return await (await this.#runtime).answer(whole, gone)
+  }
+
+  async metrics(): Promise<string> {
+    return ''
+  }
+
+  /** Resolves with null for the status 404. */
+  async #query(url: string): Promise<unknown> {
+    this.#runtime ??= this.#open()
+    const done = new AbortController()
+    const request = { method: 'GET', url, headers: {}, isLocal: true, body: new Uint8Array() }
+    const { status, body } = await (await this.#runtime).answer(request, done.signal).finally(() => done.abort())
+    if (status === 404) return null
+    if (status !== 200) throw new Error(`The registry responded with ${status}`)
+    return JSON.parse(Buffer.from(body as Uint8Array).toString())
+  }
+
+  async #open(): Promise<ServiceRuntime> {
+    const { serveRegistry } = await import('@ottla/registry')
+    const { runCheck: check } = await import('@ottla/registry/checks')
+    const { SERVICES } = await import('@ottla/server/services')
+    const { ServiceRuntime } = await import('@ottla/service/runtime')
+    const runCheck = (async (one: Parameters<typeof check>[0]) => check(one)) as RegistryPorts['runCheck']
+    const service: Service = (context) =>
+      serveRegistry({ ...context, ownClient: () => this.#ownClient() }, { runCheck, timers: systemTimers })
+    const { name, access } = SERVICES.find((entry) => entry.name === 'registry')!
+    const cluster = { bootstrap: this.#host.bootstrap(), mechanisms: [], tls: null, shortcuts: [] }
+    const ports = { logger: SILENT, traffic: async () => null }
+    return await ServiceRuntime.open(service, { name, access, settings: {}, cluster }, ports)
+  }
+
+  #ownClient(): Promise<Client> {
+    this.#client ??= this.#host.openClient().catch((error) => {
+      this.#client = null
+      throw error
+    })
+    return this.#client
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await (await this.#runtime)?.[Symbol.asyncDispose]()
+    const client = await this.#client?.catch(() => null)
+    for (const part of client?.parts ?? []) await part[Symbol.asyncDispose]()
+    await client?.[Symbol.asyncDispose]()
+  }
+}
+
+function failure(status: number, message: string): HttpAnswer {
+  return { status, contentType: 'application/json', body: JSON.stringify({ message }) }
+}
