@@ -36,6 +36,8 @@ const FAULT_PAUSE_MS = 3_000
 /** Longer than the instances' session timeout. */
 const PAUSE_MS = 5_000
 const RECOVERY_MS_MAX = 120_000
+/** The output has the event times of the input, which are years old. */
+const OUTPUT_CONFIGS = { 'retention.ms': '-1' }
 const SETTINGS = {
   'group.min.session.timeout.ms': '3000',
   'group.initial.rebalance.delay.ms': '0',
@@ -138,7 +140,7 @@ try {
   const admin = await kafka.admin()
   await admin.createTopics([
     { name: INPUT, partitions: INPUT_PARTITIONS },
-    ...OUTPUTS.map((name) => ({ name, partitions: 1 })),
+    ...OUTPUTS.map((name) => ({ name, partitions: 1, configs: OUTPUT_CONFIGS })),
   ])
   for (let slot = 0; slot < INSTANCE_COUNT; slot++) instances.push(startInstance(slot, 'plain'))
   await check(kafka)

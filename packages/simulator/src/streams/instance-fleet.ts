@@ -42,7 +42,7 @@ export class InstanceFleet {
     this.#options = {
       sessionTimeoutMs: SESSION_TIMEOUT_MS,
       transactionTimeoutMs: trial.pick('long-transactions', [2_000, 6_000]),
-      commitIntervalMs: trial.pick('rare-commits', [100, 500]),
+      commitIntervalMs: trial.pick('frequent-commits', [400, 400, 100]),
       standbys: trial.pick('standbys', [0, 1]),
       cacheBytesMax: trial.pick('small-cache', [1_000_000, 1_000]),
       replicationFactor: cluster.ids.length,

@@ -33,8 +33,8 @@ const SETTINGS = {
   'log.cleaner.backoff.ms': '500',
   'log.initial.task.delay.ms': '1000',
 }
-const BURST_RECORDS_MAX = 6
-const BURST_PAUSE_MS_MAX = 300
+const BURST_RECORDS_MAX = 10
+const BURST_PAUSE_MS_MAX = 500
 /** After the faults, the output must be complete within this time. */
 const RECOVERY_MS_MAX = 90_000
 const CHECK_INTERVAL_MS = 1_000
@@ -42,7 +42,7 @@ const CHECK_INTERVAL_MS = 1_000
 export const STREAMS_SCENARIO: Scenario = {
   name: 'streams',
   summary: 'stream processing: instances that are killed, paused, rolled out and lose their state',
-  faultsMs: 8_000,
+  faultsMs: 7_000,
   expected: [
     ...['instance kill', 'instance pause', 'instance stop', 'instance lost-directory'],
     ...['streams rolled-back', 'streams restored', 'streams waiting'],

@@ -76,6 +76,16 @@ test('a deleted or recreated changelog is rejected until its state is reset', ()
     assert.deepEqual(await fixture.output(), ['a=1', 'a=1'])
   }))
 
+test('a deleted repartition topic is reported', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const { app, words } = counting()
+    words.groupBy(() => 'all').count('all')
+    await run(fixture, app)
+    await deleteTopics(fixture.client, app.compile().repartitionTopics)
+    await run(fixture, app)
+    assert.equal(fixture.events.filter(({ type }) => type === 'recreated-topic').length, 1)
+  }))
+
 test('state without the offsets of its group is rejected', () =>
   afterFirstRun(async (fixture) => {
     await deleteGroups(fixture.client, ['app'])

@@ -105,6 +105,7 @@ class Preparation {
     checkPartitionCounts(topology, { needed: partitionCounts, existing: this.#counts })
     if (catalog.has(COMMITTED) && topology.stores.length > 0) await this.#checkOffsets(partitionCounts)
     const internal = this.#internalTopics(partitionCounts)
+    this.#reportDeleted(catalog)
     await this.#create(internal)
     // Another instance may have created the topics meanwhile.
     checkPartitionCounts(topology, { needed: partitionCounts, existing: this.#counts })
@@ -259,6 +260,15 @@ class Preparation {
     const { ports, metadata } = this.#context.client
     const { topicId } = this.#topics.get(changelogTopic)!
     return { type: 'state', name, descriptor, id: randomUuid(ports.random), clusterId: metadata.clusterId, topicId }
+  }
+
+  /** Whether the topic had unprocessed records is unknown, because its offsets were deleted with it. */
+  #reportDeleted(catalog: Catalog): void {
+    for (const topic of this.#context.topology.repartitionTopics) {
+      if (!catalog.has(topic) || this.#topics.has(topic)) continue
+      const message = `The repartition topic "${topic}" was deleted, and is created again. Its unprocessed records are lost`
+      this.#context.emit({ type: 'recreated-topic', topic, level: 'warn', message })
+    }
   }
 
   /** Reports the unused topics, and omits them from the layout. */

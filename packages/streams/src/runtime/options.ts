@@ -80,8 +80,8 @@ export type StreamsEventData =
   | { readonly type: 'retrying'; readonly error: Error }
   /** The local copy of a store partition was outdated, and is restored from the beginning. */
   | { readonly type: 'copy-discarded'; readonly state: string; readonly partition: number }
-  /** An internal topic exists that the topology does not use. */
-  | { readonly type: 'unused-topic'; readonly topic: string }
+  /** An internal topic exists that the topology does not use, or a deleted repartition topic was created again. */
+  | { readonly type: 'unused-topic' | 'recreated-topic'; readonly topic: string }
   /** This instance has no tasks, because most instances run another topology, or a bounded run is in progress. */
   | { readonly type: 'waiting' }
   /** The first record of this kind at an operator or topic. The metrics count all of them. */

@@ -18,6 +18,10 @@ const SLICE_ROUNDS_MAX = 100
 const ROUND_RECORDS_MAX = 500
 /** Uncommitted outputs and changes wait in memory. At this size they are committed before the interval has passed. */
 const PENDING_BYTES_MAX = 16 * 1024 * 1024
+/** Each failed commit halves that size, down to this one, so that a slow or throttled cluster can complete a commit in time. */
+const PENDING_BYTES_MIN = 64 * 1024
+/** Each successful commit raises it again by this factor. */
+const PENDING_GROWTH = 1.05
 /** Without records, tasks run this often, in ms, to detect idle inputs. */
 const IDLE_WAIT_MS_MAX = 100
 /** Local copies are saved this often, in ms. After a crash, the changes since then are read from the changelogs. */
@@ -47,6 +51,7 @@ export class ProcessingLoop {
   #identity: MemberIdentity | null = null
   #pausing: Deferred<void> | null = null
   #committedMs = 0
+  #pendingBytesMax = PENDING_BYTES_MAX
   #savedMs: number
   /** Ends the wait for asynchronous handlers. */
   #draining: Deferred<unknown> | null = null
@@ -123,7 +128,7 @@ export class ProcessingLoop {
         count += task.process(options)
         pendingBytes += task.pendingBytes
       }
-      if (pendingBytes >= PENDING_BYTES_MAX || tasks.cacheBytes > settings.cacheBytesMax) return 'full'
+      if (pendingBytes >= this.#pendingBytesMax || tasks.cacheBytes > settings.cacheBytesMax) return 'full'
       if (count === 0) return 'idle'
     }
     return 'busy'
@@ -158,6 +163,7 @@ export class ProcessingLoop {
       return true
     }
     this.#context.counters.commits++
+    this.#pendingBytesMax = Math.min(PENDING_BYTES_MAX, this.#pendingBytesMax * PENDING_GROWTH)
     this.#host.onCommitted(commits)
     return true
   }
@@ -181,6 +187,7 @@ export class ProcessingLoop {
     const tasks = this.#host.tasks()
     tasks.closeActive()
     counters.rollbacks++
+    this.#pendingBytesMax = Math.max(PENDING_BYTES_MIN, this.#pendingBytesMax / 2)
     const message = `A commit has failed, and processing continues from the last committed offsets: ${error.message}`
     this.#context.emit({ type: 'rolled-back', error, level: 'warn', message })
     if (stopping.aborted) return

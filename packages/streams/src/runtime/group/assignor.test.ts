@@ -77,10 +77,10 @@ test('after random joins and leaves, each task is active once, and the assignmen
   }
 })
 
-function statuses(...members: { store?: string; isBounded?: boolean }[]): string[] {
-  const reports = members.map(({ store = 'old', isBounded = false }, startedMs): ReportedMember => {
+function statuses(...members: { store?: string; isBounded?: boolean; active?: string[] }[]): string[] {
+  const reports = members.map(({ store = 'old', isBounded = false, active = [] }, startedMs): ReportedMember => {
     const structure = [{ id: 'in', inputs: [['in', 4] as const], outputs: [], stores: [store] }]
-    const none = { active: [], warm: [], offsets: [] }
+    const none = { active, warm: [], offsets: [] }
     return { memberId: `member ${startedMs}`, joinCount: 1, startedMs, isBounded, standbys: 0, structure, ...none }
   })
   return Array.from(assignGroup(reports).values(), ({ status, active }) => `${status} ${active.length}`)
@@ -94,4 +94,5 @@ test('a changed topology gets all tasks once half of the instances run it, and n
 test('a bounded run has all tasks, and is rejected if the application was running', () => {
   assert.deepEqual(statuses({ isBounded: true }, { isBounded: true }, {}), ['accepted 4', 'waiting 0', 'waiting 0'])
   assert.deepEqual(statuses({}, { isBounded: true }), ['accepted 4', 'rejected 0'])
+  assert.deepEqual(statuses({ isBounded: true }, { active: ['in-0'] }), ['rejected 0', 'accepted 4'])
 })

@@ -58,8 +58,11 @@ export function taskCount({ inputs }: Structure[number]): number {
  */
 export function assignGroup(members: readonly ReportedMember[]): Map<string, MemberAssignment> {
   const byAge = members.toSorted((a, b) => a.startedMs - b.startedMs || (a.memberId < b.memberId ? -1 : 1))
-  const isBounded = byAge[0]!.isBounded
-  const peers = isBounded ? byAge.slice(0, 1) : byAge.filter((member) => !member.isBounded)
+  // A bounded run never displaces a running application, whatever the clocks say.
+  const owners = byAge.filter(({ active }) => active.length > 0)
+  const first = owners.find((member) => !member.isBounded) ?? owners[0] ?? byAge[0]!
+  const { isBounded } = first
+  const peers = isBounded ? [first] : byAge.filter((member) => !member.isBounded)
   const versions = [...Map.groupBy(peers.toReversed(), ({ structure }) => JSON.stringify(structure)).values()]
   const chosen = versions.reduce((best, version) => (version.length > best.length ? version : best))
   const { structure, standbys } = chosen[0]!
