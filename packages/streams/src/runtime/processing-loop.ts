@@ -107,6 +107,8 @@ export class ProcessingLoop {
     if (outcome === 'full' || untilCommitMs <= 0 || isAtEnd) {
       const hasCommitted = await this.#commit()
       this.#maintainState()
+      // The interval begins after the commit. Otherwise a slow commit would be followed by the next after one slice.
+      this.#committedMs = this.#nowMs
       if (isAtEnd && !stopping.aborted)
         this.isComplete = await boundedRun.isComplete(this.#host.tasks(), this.#host.aborting)
       if (hasCommitted || this.isComplete) return
@@ -152,7 +154,6 @@ export class ProcessingLoop {
     const { running } = this.#host.tasks()
     await this.#drain(running)
     const commits = running.flatMap((task) => task.takeCommit() ?? [])
-    this.#committedMs = this.#nowMs
     if (commits.length === 0) return false
     boundedRun?.committing(commits)
     try {
