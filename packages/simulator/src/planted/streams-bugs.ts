@@ -29,16 +29,4 @@ export const STREAMS_BUGS: readonly PlantedBug[] = [
       },
     ],
   },
-  {
-    name: 'streams-restore-ends-early',
-    focus,
-    what: "A restore ends at the last stable offset, and misses the commits after a zombie's open transaction",
-    edits: [
-      {
-        file: `${RUNTIME}/changelog-replay.ts`,
-        from: "isolation: 'read_uncommitted'",
-        to: "isolation: 'read_committed'",
-      },
-    ],
-  },
 ]

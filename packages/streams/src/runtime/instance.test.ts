@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { listOffsets } from '@ottla/client'
 import { createPartitions, deleteRecords, describeGroups } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { type RunningStreams, StreamsApp, tumbling } from '../index.ts'
 import { COUNTS, counting, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
 import { progressLine } from './run.ts'
@@ -38,6 +39,31 @@ test('a copy that is older than the tombstones of its changelog is restored from
       return fixture.events.splice(0).filter(({ type }) => type === 'copy-discarded').length
     }
     assert.deepEqual([await discardsOf('second'), await discardsOf('first')], [0, 1])
+  }))
+
+test("a restore includes the commits that follow a zombie's open transaction", () =>
+  RuntimeFixture.run(async (fixture) => {
+    const { app } = counting()
+    await using first = await app.start(fixture.options('first'))
+    await fixture.until(() => statusesOf(first).every((status) => status === 'running'))
+    await using zombie = new Producer(fixture.client, { transactionalId: 'zombie' })
+    const written = deferred<void>()
+    const aborting = zombie.transaction(async (transaction) => {
+      const records = [0, 1].map((partition) => ({ partition, key: 'zombie', value: 'uncommitted' }))
+      await transaction.sendBatch(app.compile().stores[0]!.changelogTopic, records)
+      written.resolve()
+      await fixture.broker.time.sleep(3_000)
+      throw new Error('The zombie is fenced')
+    })
+    const aborted = assert.rejects(aborting, /fenced/)
+    await written.promise
+    await fixture.send(['a'])
+    await fixture.untilOutput(1)
+    await first.close()
+    await fixture.send(['a'])
+    await app.run({ ...fixture.options('second'), until })
+    await aborted
+    assert.deepEqual(await fixture.output(), ['a=1', 'a=2'])
   }))
 
 test('state that is larger than the cache gives the same results', () =>
