@@ -332,3 +332,36 @@ for (const way of ['a handler', 'a loop'] as const) {
     assert.deepEqual([id.committed.length, id.offsets.get('g 0')], [2, 2])
   })
 }
+
+for (const way of ['a transaction', 'consumer.commit()'] as const) {
+  for (const first of ['a handler', 'other code'] as const) {
+    test(`${way} in onRevoked includes all concurrent handlers that await leave, if ${first} calls leave first`, async () => {
+      const it = await collecting((flush) => (way === 'a transaction' ? flush() : it.consumer.commit()))
+      const { time, consumer, collected } = it
+      const handle = async ({ partition, offset }: { partition: number; offset: number }): Promise<void> => {
+        if (offset === 2) await time.sleep(2000 + 1000 * partition)
+        collected.push(`${partition}:${offset}`)
+        if (offset === 2) await consumer.leave()
+      }
+      const reading = consumer.forEach(handle, { concurrency: 2 })
+      await time.run(1000)
+      if (first === 'other code') void consumer.leave()
+      await settled(time, reading, 20_000)
+      if (way === 'a transaction') assert.deepEqual([it.id.committed.length, ...it.id.offsets.values()], [6, 3, 3])
+      else assert.deepEqual([...it.committed.values()], [3, 3])
+    })
+  }
+}
+
+test('the context of a handler that has returned sends no offset of records that onRevoked has discarded', async () => {
+  const { time, consumer, producer, id } = await collecting(async () => await time.sleep(3000))
+  const contexts: HandlerContext[] = []
+  const reading = consumer.forEach((_, context) => void contexts.push(context))
+  await time.run(1000)
+  void consumer.leave()
+  await time.run(1000)
+  const committing = producer.transaction((transaction) => transaction.sendOffsets(contexts.at(-1)!))
+  await assert.rejects(settled(time, committing, 1000), /has lost "t-/)
+  assert.equal(id.offsets.size, 0)
+  await settled(time, reading, 10_000)
+})

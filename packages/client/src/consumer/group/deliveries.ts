@@ -47,6 +47,8 @@ export class Deliveries {
   #elsewhere = new Work()
   /** The partition of a batch that a loop did not finish. */
   #left: OwnedPartition | null = null
+  /** The handler calls that have called `leave`. */
+  readonly #leavingCalls = new Set<HandlerCall>()
   readonly callers = new AsyncValue<Caller>()
   /** The application has called `consumer.commit()`, whose result depends on its caller. */
   needsCallers = false
@@ -108,10 +110,20 @@ export class Deliveries {
     return this.callers.value?.call ?? null
   }
 
-  /** The running handler call to which the caller belongs, or null. */
-  get callOfCaller(): HandlerCall | null {
+  /**
+   * The running handler calls whose records the caller's commit includes: its own call or, for a rebalance callback, all calls that have
+   * called `leave`. The async context of a callback has no meaning, because it belongs to whichever code called `leave` first.
+   */
+  callsToCommit({ isInCallback }: { readonly isInCallback: boolean }): HandlerCall[] {
+    if (isInCallback) return [...this.#leavingCalls].filter(({ isRunning }) => isRunning)
     const caller = this.callers.value
-    return caller?.isExact === true && caller.call?.isRunning === true ? caller.call : null
+    return caller?.isExact === true && caller.call?.isRunning === true ? [caller.call] : []
+  }
+
+  /** Records that the caller has called `leave`, if it is a handler. */
+  callerLeaves(): void {
+    this.ofCaller?.leaves()
+    for (const call of this.callsToCommit({ isInCallback: false })) this.#leavingCalls.add(call)
   }
 
   /** Deliveries end after the records in progress. */

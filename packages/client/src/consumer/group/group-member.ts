@@ -160,8 +160,8 @@ export class GroupMember implements CallHost {
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
     if (offsets !== undefined) return await this.#commitOrDoubt(offsets, 'given')
     this.deliveries.needsCallers = true
-    const call = this.deliveries.callOfCaller
-    if (call?.isKeyed === false) call.markProcessed()
+    const calls = this.deliveries.callsToCommit({ isInCallback: this.#callbacks.isInside })
+    for (const call of calls) if (!call.isKeyed) call.markProcessed()
     for (const { progress } of this.partitions.all) progress.confirmHanded()
     await this.#commitOrDoubt(this.partitions.uncommitted(), 'processed')
   }
@@ -180,7 +180,7 @@ export class GroupMember implements CallHost {
    * starts this.
    */
   async leave(): Promise<void> {
-    this.deliveries.ofCaller?.leaves()
+    this.deliveries.callerLeaves()
     const awaited = this.#callbacks.isInside ? [] : this.deliveries.handled
     this.#leaving ??= this.#leave(new DisposedError('consumer'), awaited)
     if (!this.#callbacks.isInside) await this.#leaving
@@ -332,7 +332,6 @@ export class GroupMember implements CallHost {
       if (this.#options.autoCommit !== false) await this.#autoCommit(going, signal)
       await this.#commits.underWay
     })
-    // If a handler has called `leave`, the callbacks run in its async context, so their commit includes its record.
     await this.#beforeCallbacks()
     // The application still works on a record. Other members get it too.
     const late = new Set(awaited.filter((one) => !one.hasEnded && !one.isBlockedByLeave).map(({ owned }) => owned))

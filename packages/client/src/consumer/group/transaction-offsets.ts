@@ -13,6 +13,7 @@ import type { HandlerCall } from './handler-call.ts'
 import { type GroupPartition, groupError, type MemberIdentity } from './membership.ts'
 import type { OffsetCommits } from './offset-commits.ts'
 import type { NewOffset } from './offset-requests.ts'
+import type { OwnedPartition } from './owned-partition.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
 import { PendingCommit, type SendOffsets } from './pending-commit.ts'
 
@@ -46,6 +47,7 @@ export class TransactionOffsets {
   async ofCall(call: HandlerCall, sending: SendOffsets): Promise<PendingCommit> {
     const { owned } = call.delivery
     this.#checkUsage({ isKeyed: call.isKeyed, ...sending })
+    if (sending.given === undefined) this.#checkNoneIsDiscarded([owned])
     return await this.#commit(sending, () => {
       if (!this.#options.partitions.has(owned)) throw this.#lost(owned)
       return [this.#offsetOf(call, sending)]
@@ -55,13 +57,16 @@ export class TransactionOffsets {
   /** The offsets of everything that is processed or that a loop has received, and of the caller's own record or batch. */
   async ofMember(sending: SendOffsets): Promise<PendingCommit> {
     const { partitions, deliveries, isInCallback } = this.#options
-    const { callOfCaller: call, reader } = deliveries
-    if (call !== null && reader.concurrency > 1) return await this.ofCall(call, sending)
+    const { reader } = deliveries
+    const calls = deliveries.callsToCommit({ isInCallback: isInCallback() })
+    const handler = isInCallback() ? undefined : calls[0]
+    if (handler !== undefined && reader.concurrency > 1) return await this.ofCall(handler, sending)
     this.#checkUsage({ isKeyed: reader.isKeyed, ...sending })
-    if (call === null && sending.given === undefined && reader.concurrency === 1) this.#checkNoHandlerRuns()
-    if (sending.given === undefined) this.#checkNoneIsDiscarded()
+    if (handler === undefined && sending.given === undefined && reader.concurrency === 1) this.#checkNoHandlerRuns()
+    if (sending.given === undefined) this.#checkNoneIsDiscarded(partitions.all)
     // A rebalance callback may run concurrently with a loop body, as with a handler.
     const inProgress = isInCallback() ? deliveries.inProgress : []
+    const callOf = new Map(calls.map((call) => [call.delivery.owned, call]))
     // Handlers may continue between two attempts. The transaction lacks the output of their records.
     const atCall = partitions.all.map((owned) => ({
       owned,
@@ -78,7 +83,8 @@ export class TransactionOffsets {
       if (gone !== null) throw this.#lost(gone)
       return atCall.map(({ owned, offset, generation, hasRecords }) => {
         if (!partitions.has(owned)) return null
-        if (owned === call?.delivery.owned) return this.#offsetOf(call, sending)
+        const call = callOf.get(owned)
+        if (call !== undefined) return this.#offsetOf(call, sending)
         if (owned.progress.generation === generation) return hasAllTopics || hasRecords ? offset : null
         if (hasRecords && sending.given === undefined) throw this.#moved(owned)
         return null
@@ -120,10 +126,9 @@ export class TransactionOffsets {
    * The member keeps a partition until `onRevoked` has ended, and the callback may have discarded the output of its records. Only
    * the callback knows that it has not.
    */
-  #checkNoneIsDiscarded(): void {
-    const { partitions, isInCallback } = this.#options
-    if (isInCallback()) return
-    for (const owned of partitions.all)
+  #checkNoneIsDiscarded(partitions: readonly OwnedPartition[]): void {
+    if (this.#options.isInCallback()) return
+    for (const owned of partitions)
       if (owned.isNotified && owned.progress.hasUncommittedRecords) throw this.#lost(owned)
   }
 
