@@ -1,10 +1,10 @@
 /** Two starts from one backup use the same leader epochs for different records. The first start's uploads never replace the second's. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { incrementalAlterConfigs } from '@ottla/client/admin'
+import { deleteRecords, incrementalAlterConfigs } from '@ottla/client/admin'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
-import { TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 
 type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
@@ -80,3 +80,21 @@ for (const replicas of [[2], [2, 3]]) {
     await assertNewRecords(w, 3)
   })
 }
+
+test('a restore during an outage keeps its new records, although the manifest starts after them', async () => {
+  await using w = await tieredFixture({ replicas: [2] })
+  const { cluster, client } = w
+  const restoreCluster = await backUp(w)
+  await restoreCluster()
+  await w.put(OLD_COUNT, 'old')
+  await cluster.time.run(10_000)
+  await cluster.time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 6 }]))
+  await cluster.time.run(3000)
+  assert.deepEqual(await w.objects(), [6])
+  cluster.objects.isDown = true
+  await restoreCluster()
+  await w.put(3, 'new')
+  cluster.objects.isDown = false
+  await cluster.time.run(20_000)
+  assert.deepEqual((await w.read()).slice(-3), ['new8', 'new9', 'new10'])
+})

@@ -1,7 +1,13 @@
 /** Tiered topics on several brokers: new replicas whose older records are only in the object store, and leader changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { alterPartitionReassignments, createTopics, deleteTopics, electLeaders } from '@ottla/client/admin'
+import {
+  alterPartitionReassignments,
+  createTopics,
+  deleteRecords,
+  deleteTopics,
+  electLeaders,
+} from '@ottla/client/admin'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
@@ -53,12 +59,16 @@ test('successive leaders upload each record once', async () => {
   for (const id of [1, 2, 3]) assert.equal(w.held(id).log.logStartOffset, 29)
 })
 
-/** Broker 2 is elected with 4 of 10 records, of which 9 are uploaded. */
-async function electUncleanly(w: Awaited<ReturnType<typeof tieredFixture>>, { isStoreDown }: { isStoreDown: boolean }) {
+/** Broker 2 is elected with 4 of 10 records, of which 9 are uploaded. Broker 1 has deleted those below `beforeOffset`. */
+async function electUncleanly(
+  w: Awaited<ReturnType<typeof tieredFixture>>,
+  { isStoreDown, beforeOffset = 0 }: { isStoreDown: boolean; beforeOffset?: number },
+) {
   const { cluster } = w
   await w.put(4)
   await cluster.stopBroker(2)
   await w.put(6, 'old')
+  await cluster.time.until(deleteRecords(w.client, [{ ...PLACE, beforeOffset }]))
   await cluster.time.run(10_000)
   assert.equal(w.held(1).log.logStartOffset, 9)
   await cluster.stopBroker(1)
@@ -118,6 +128,23 @@ test('uploaded records that an unclean leader has replaced during an outage of t
     values.map((value) => value.split(' ')[0]),
     named('old', 4, 9),
   )
+})
+
+test('an unclean leader keeps the records that it has acknowledged below the start of the manifest', async () => {
+  await using w = await tieredFixture({ replicas: [1, 2] })
+  const { cluster } = w
+  const { time } = cluster
+  await electUncleanly(w, { isStoreDown: true, beforeOffset: 8 })
+  await w.put(3, 'new')
+  cluster.objects.isDown = false
+  await time.run(20_000)
+  const acknowledged = async () => (await w.read()).filter((value) => value.startsWith('new'))
+  assert.deepEqual(await acknowledged(), named('new', 10, 13))
+  // The former leader's start offset is beyond the end of the new leader's log.
+  await cluster.startBroker(1)
+  await time.untilTrue(() => w.state().isr.length === 2)
+  await cluster.stopBroker(2)
+  assert.deepEqual(await acknowledged(), named('new', 10, 13))
 })
 
 test('a cluster that is restored from a backup continues after the uploaded records, even if a producer is waiting', async () => {

@@ -14,14 +14,14 @@ const UPLOADED = {
 } as unknown as RemoteSegment
 
 /** Elects a replica whose high watermark lags, as after a crash. `epochs` are the leader epochs of its records. */
-async function compare(epochs: readonly number[]) {
+async function compare(epochs: readonly number[], uploaded = UPLOADED) {
   const fixture = new LogFixture({})
   const log = await fixture.finished(fixture.open())
   for (const leaderEpoch of epochs) fixture.append(log, { leaderEpoch })
   const parts = { clock: { monotonicMs: () => 0 } } as RemoteParts
   const comparison = new LogComparison({ log, highWatermark: 0 } as TieredPartition, parts)
   comparison.elected()
-  return comparison.compare([UPLOADED])
+  return comparison.compare([uploaded])
 }
 
 test('records that a later leader has replaced yield to the manifest', async () => {
@@ -31,4 +31,12 @@ test('records that a later leader has replaced yield to the manifest', async () 
 test('records of a later leader are kept, even if they follow records of an earlier one', async () => {
   assert.deepEqual(await compare([0, 2]), { kind: 'conflict', offset: 1 })
   assert.deepEqual(await compare([0, 0, 0, 2]), { kind: 'conflict', offset: 1 })
+})
+
+test('a log that ends below the start of the manifest is kept only if it has records of a later leader', async () => {
+  const uploaded = { ...UPLOADED, startOffset: 5, endOffset: 7, epochs: [{ epoch: 1, startOffset: 5 }] }
+  assert.deepEqual(await compare([], uploaded), { kind: 'manifest ahead' })
+  assert.deepEqual(await compare([0, 1], uploaded), { kind: 'manifest ahead' })
+  assert.deepEqual(await compare([0, 1], { ...uploaded, epochs: [] }), { kind: 'manifest ahead' })
+  assert.deepEqual(await compare([0, 2], uploaded), { kind: 'conflict', offset: 5 })
 })

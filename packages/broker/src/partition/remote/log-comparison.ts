@@ -2,7 +2,7 @@
  * Decides what a leader does if its log and the manifest differ, and blocks appends until it has compared them.
  *
  * The manifest contains only committed records. If it is ahead of the log, as after a restore or an unclean election, the log continues
- * after it. The log takes precedence only if it has different records at these offsets that may have been acknowledged.
+ * after it. The log takes precedence only if it has records that may have been acknowledged, and that are not in the manifest's history.
  */
 import { type RemoteSegment, segmentFrom, sharedEndOffset } from '@ottla/storage/remote'
 import type { RemoteParts } from './remote-parts.ts'
@@ -124,12 +124,13 @@ export class LogComparison implements LogDoubt {
     if (differing === undefined) return { kind: 'contained' }
     // This broker has led ever since the two agreed, so the difference did not originate in this cluster.
     if (elected === null) return { kind: 'conflict', offset }
-    if (log.logEndOffset <= offset) return { kind: 'manifest ahead' }
-    // A follower's high watermark lags, so the records of a later leader are also treated as committed.
-    const epoch = differing.epochs.findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? -1
-    const lastEpoch = segments.at(-1)!.epochs.at(-1)?.epoch ?? -1
+    // A follower's high watermark lags, so the records of a later leader are also treated as committed. The log may end below `offset`,
+    // if the start of the manifest has been deleted. Epochs never decrease, so a later epoch there also belongs to another history.
+    const lastOffset = log.logEndOffset - 1
+    const epoch = differing.epochs.findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? Infinity
+    const lastEpoch = segments.at(-1)!.epochs.at(-1)?.epoch ?? Infinity
     const isLater =
-      log.leaderEpochs.epochAt(offset) > epoch || log.leaderEpochs.epochAt(log.logEndOffset - 1) > lastEpoch
+      log.leaderEpochs.epochAt(Math.min(offset, lastOffset)) > epoch || log.leaderEpochs.epochAt(lastOffset) > lastEpoch
     const mayBeCommitted = isLater || elected.highWatermark > offset || log.logEndOffset > elected.logEndOffset
     return mayBeCommitted ? { kind: 'conflict', offset } : { kind: 'manifest ahead' }
   }
