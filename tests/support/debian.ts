@@ -42,12 +42,17 @@ const TOOLS = {
     package: 'librdkafka-dev gcc libc6-dev',
     works: async () => existsSync('/usr/include/librdkafka/rdkafka.h') && existsSync('/usr/bin/cc'),
   },
+  /** The benchmark's floors and its TLS generators. */
+  'libssl-dev': {
+    package: 'libssl-dev liblz4-dev',
+    works: async () => existsSync('/usr/include/openssl/ssl.h') && existsSync('/usr/include/lz4frame.h'),
+  },
 } as const satisfies Readonly<Record<string, Tool>>
 
 export type ToolName = keyof typeof TOOLS
 
-/** Only manual tests need these. */
-const NOT_FOR_TESTS: readonly ToolName[] = ['iptables']
+/** Only manual tests and benchmarks need these. */
+const NOT_FOR_TESTS: readonly ToolName[] = ['iptables', 'libssl-dev']
 const TEST_TOOLS = (Object.keys(TOOLS) as ToolName[]).filter((name) => !NOT_FOR_TESTS.includes(name))
 
 /** What `npm test` installs. The README has the same list. */

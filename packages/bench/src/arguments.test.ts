@@ -4,7 +4,7 @@ import { parseBenchArguments, UsageError } from './arguments.ts'
 
 test('without arguments, runs every row three times and writes no file', () => {
   const places = { json: null, markdown: null, data: null }
-  const numbers = { repeat: 3, historyGigabytes: null }
+  const numbers = { repeat: 3, historyGigabytes: null, minutes: null, page: null }
   const expected = { against: [], quick: false, only: null, ...numbers, ...places, list: false, modules: false }
   assert.deepEqual(parseBenchArguments([]), expected)
 })
@@ -16,9 +16,22 @@ test('a quick run defaults to one repetition', () => {
 
 test('parses every option', () => {
   const places = ['--json', 'a.json', '--markdown', 'a.md', '--data', '/mnt', '--history-gb', '2.5']
-  const options = parseBenchArguments(['--against', 'kafka', '--only', '^raw', ...places, '--list', '--modules'])
+  const options = parseBenchArguments([
+    'page',
+    '--minutes',
+    '9',
+    '--against',
+    'earlier',
+    '--only',
+    '^raw',
+    ...places,
+    '--list',
+    '--modules',
+  ])
   assert.deepEqual(options, {
-    against: ['kafka'],
+    page: 'measure',
+    minutes: 9,
+    against: ['kafka', 'earlier'],
     quick: false,
     only: /^raw/,
     repeat: 3,
@@ -43,6 +56,8 @@ test('rejects an invalid option with a message that names it', () => {
     [['--against', 'kafka,rabbit'], /--against "rabbit"/],
     [['--against', 'ottla'], /--against "ottla"/],
     [['--against', ''], /--against ""/],
+    [['--minutes', 'soon'], /--minutes "soon"/],
+    [['--render'], /--render/],
     [['--fast'], /--fast/],
     [['latency'], /latency/],
   ]

@@ -4,6 +4,8 @@ import { isPeer, PEERS } from './contestants/all.ts'
 import type { ContestantName } from './contestants/contestant.ts'
 
 export interface BenchOptions {
+  /** Whether the run is for results.md: `measure` its rows, or only `render` the saved samples. Null for any other run. */
+  readonly page: 'measure' | 'render' | null
   /** The other brokers that are measured. */
   readonly against: readonly ContestantName[]
   /** Short runs without repetitions, and fewer rows unless `only` names them. */
@@ -13,8 +15,10 @@ export interface BenchOptions {
   readonly repeat: number
   /** The file for the samples as JSON; null for none. */
   readonly json: string | null
-  /** The file for the comparison with the other brokers as a Markdown table; null for none. */
+  /** The file for the page; null for results.md. */
   readonly markdown: string | null
+  /** No row begins a repetition after this many minutes; null for no limit. */
+  readonly minutes: number | null
   /** How much history a full run reads, in GB; null for the plan's default. */
   readonly historyGigabytes: number | null
   /** The directory for the brokers' data; null for the default. */
@@ -31,17 +35,21 @@ export class UsageError extends Error {
 }
 
 export const USAGE = `Usage: npm run bench -- [--against NAMES] [--quick] [--only REGEX] [--repeat N] [--json FILE]
-                        [--markdown FILE] [--data DIR] [--history-gb N] [--list] [--modules]
+                        [--minutes N] [--data DIR] [--history-gb N] [--list] [--modules]
+       npm run bench:page -- [--render] [--markdown FILE] [the options above]
   --against NAMES  other brokers to measure as well, separated by commas: ${PEERS.join(', ')}
   --quick          fewer rows and short runs, once each; the figures are not exact
   --only REGEX     runs only rows whose name matches (see --list)
   --repeat N       how often each row runs, alternating with the others (default 3)
-  --json FILE      writes all samples to this file
-  --markdown FILE  writes the comparison with other brokers as the table of packages/bench/results.md
+  --json FILE      writes all samples to this file as they are measured
+  --minutes N      begins no more rows after this time
   --data DIR       directory for the brokers' data; its disk is measured
   --history-gb N   how much history a full run reads (default 10)
   --list           prints the rows' names
-  --modules        prints how much each module adds to a broker's start, in ms and MB`
+  --modules        prints how much each module adds to a broker's start, in ms and MB
+bench:page measures the rows of packages/bench/results.md and writes it. With --only, it replaces those rows in the saved samples.
+  --render         measures nothing, and writes the page from the saved samples
+  --markdown FILE  writes the page to this file instead`
 
 const REPEAT_DEFAULT = 3
 /** A row has no time to read more. */
@@ -51,10 +59,24 @@ const REPEAT_MAX = 100
 
 /** Throws UsageError. */
 export function parseBenchArguments(argv: readonly string[]): BenchOptions {
-  const { against, only, repeat, 'history-gb': history, ...flags } = parseOptions(argv)
+  const isPage = argv[0] === 'page'
+  const {
+    against,
+    only,
+    repeat,
+    minutes,
+    render,
+    'history-gb': history,
+    ...flags
+  } = parseOptions(argv.slice(isPage ? 1 : 0))
   const { quick = false, json = null, markdown = null, data = null, list = false, modules = false } = flags
+  if (!isPage && (render || markdown !== null))
+    throw new UsageError('--render and --markdown are options of bench:page')
+  const peers = against === undefined ? [] : parsePeers(against)
   return {
-    against: against === undefined ? [] : parsePeers(against),
+    page: isPage ? (render ? 'render' : 'measure') : null,
+    against: isPage ? [...new Set(['kafka' as const, ...peers])] : peers,
+    minutes: minutes === undefined ? null : parseMinutes(minutes),
     quick,
     only: only === undefined ? null : parseRegExp(only),
     historyGigabytes: history === undefined ? null : parseHistory(history),
@@ -78,6 +100,8 @@ function parseOptions(argv: readonly string[]) {
         repeat: { type: 'string' },
         json: { type: 'string' },
         markdown: { type: 'string' },
+        render: { type: 'boolean' },
+        minutes: { type: 'string' },
         data: { type: 'string' },
         'history-gb': { type: 'string' },
         list: { type: 'boolean' },
@@ -110,6 +134,11 @@ function parseHistory(text: string): number {
   const gigabytes = Number(text)
   if (gigabytes > 0 && gigabytes <= HISTORY_GIGABYTES_MAX) return gigabytes
   throw new UsageError(`--history-gb "${text}" is not a number above 0 and up to ${HISTORY_GIGABYTES_MAX}`)
+}
+
+function parseMinutes(text: string): number {
+  if (Number(text) > 0) return Number(text)
+  throw new UsageError(`--minutes "${text}" is not a number above 0`)
 }
 
 function parseRepeat(text: string): number {

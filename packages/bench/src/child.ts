@@ -16,7 +16,7 @@ export class CommandError extends Error {
 
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024
 /** The number of trailing characters shown from a failed command's output. */
-const COMPLAINT_LENGTH_MAX = 500
+export const COMPLAINT_LENGTH_MAX = 500
 
 /** Resolves with the command's standard output. Rejects with CommandError. */
 export async function runCommand(file: string, argv: readonly string[], options: CommandOptions): Promise<string> {
@@ -38,7 +38,11 @@ export async function runGenerator(
   options: CommandOptions,
 ): Promise<GeneratorResult> {
   const output = await runCommand(file, argv, options)
-  const line = output.trimEnd().split('\n').at(-1) ?? ''
+  return parseResult(file, output.trimEnd().split('\n').at(-1) ?? '')
+}
+
+/** Throws CommandError. */
+export function parseResult(file: string, line: string): GeneratorResult {
   try {
     return JSON.parse(line) as GeneratorResult
   } catch (error) {

@@ -22,7 +22,7 @@ export interface Verdict {
 }
 
 /** The units for which lower is better. The last word of a metric's name is its unit. */
-const COSTS = new Set(['ms', 'MB', 's/GB', 's/M'])
+const COSTS = new Set(['ms', 'MB', 's/GB', 's/M', 'µs/batch', 'µs/request', 'B/batch', 'B/request', '×'])
 /** The required factor by which Ottla uses less memory than other brokers. */
 const RESIDENT_REQUIRED = 2
 const MEGABYTE = 1e6

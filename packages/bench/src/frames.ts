@@ -9,7 +9,7 @@ import { assert } from '@ottla/base'
 import { encodeRequest, encodeResponse } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { BatchBuilder } from '@ottla/protocol/records'
+import { BatchBuilder, type Codec } from '@ottla/protocol/records'
 
 export interface ProduceFrameOptions {
   readonly topic: string
@@ -51,7 +51,7 @@ export function produceToEachFrame(options: {
   )
 }
 
-function encodeProduce(name: string, acks: 1 | -1, partitionData: { index: number; records: Buffer }[]): Buffer {
+export function encodeProduce(name: string, acks: 1 | -1, partitionData: { index: number; records: Buffer }[]): Buffer {
   const request = { acks, timeoutMs: REQUEST_TIMEOUT_MS, topicData: [{ name, partitionData }] }
   return Buffer.concat(encodeRequest(Produce, PRODUCE_VERSION, { correlationId: 0, clientId: 'bench' }, request))
 }
@@ -87,13 +87,20 @@ export function fetchRecordsAt(topic: string): number {
   return encodeFetched(topic, 0).length - INT32_BYTES
 }
 
+export function batchOfValues(
+  values: readonly (Buffer | string)[],
+  { timestampMs, codec }: { timestampMs: number; codec: Codec },
+): Buffer {
+  const builder = new BatchBuilder({ bytesMax: Number.POSITIVE_INFINITY, codec })
+  for (const value of values) builder.append({ timestampMs, key: null, value })
+  return builder.build()
+}
+
 type BatchOptions = Pick<ProduceFrameOptions, 'recordCount' | 'valueBytes' | 'timestampMs'>
 
 function batchOf({ recordCount, valueBytes, timestampMs }: BatchOptions): Buffer {
-  const value = Buffer.alloc(valueBytes, 'ottla ')
-  const builder = new BatchBuilder({ bytesMax: Number.POSITIVE_INFINITY })
-  for (let i = 0; i < recordCount; i++) builder.append({ timestampMs, key: null, value })
-  return builder.build()
+  const values = new Array<Buffer>(recordCount).fill(Buffer.alloc(valueBytes, 'ottla '))
+  return batchOfValues(values, { timestampMs, codec: 'none' })
 }
 
 function encodeFetch(topic: string, fetchOffset: number): Buffer {

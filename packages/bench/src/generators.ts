@@ -9,7 +9,18 @@ import { runCommand } from './child.ts'
 import { type Built, loadDirectory } from './paths.ts'
 import { type ForeignRacer, installRacers } from './race/racers.ts'
 
-type Compiled = 'librdkafka' | 'transactions' | 'mixed' | 'raw-produce' | 'paced-produce' | 'latency' | 'drop-cache'
+type Compiled =
+  | (
+      | 'librdkafka'
+      | 'transactions'
+      | 'mixed'
+      | 'raw-produce'
+      | 'paced-produce'
+      | 'latency'
+      | 'drop-cache'
+      | 'warm-pages'
+    )
+  | ('floor' | 'counted-produce' | 'production')
 
 export type Generator = Compiled | ForeignRacer
 
@@ -30,6 +41,18 @@ const PROGRAMS: readonly Program[] = [
   { name: 'paced-produce', sources: ['connection', 'times'], libraries: [] },
   { name: 'latency', sources: ['times'], libraries: [] },
   { name: 'drop-cache', sources: [], libraries: [] },
+  { name: 'warm-pages', sources: [], libraries: [] },
+]
+const OPENSSL = ['-lssl', '-lcrypto']
+/** These need more packages and x86-64, so they are compiled only if a selected row needs one of them. */
+const OPTIONAL_PROGRAMS: readonly Program[] = [
+  { name: 'floor', sources: ['crc32c'], libraries: [...OPENSSL, '-llz4'] },
+  { name: 'counted-produce', sources: ['channel'], libraries: OPENSSL },
+  {
+    name: 'production',
+    sources: ['channel', 'crc32c', 'kafka', 'times'],
+    libraries: [...OPENSSL, '-lrdkafka', '-lm', '-pthread'],
+  },
 ]
 const COMPILER_FLAGS = ['-O2', '-Wall', '-Wextra', '-Wpedantic']
 const COMPILE_MS_MAX = 60_000
@@ -40,9 +63,13 @@ export async function buildGenerators(
   directory: string,
   wanted: ReadonlySet<string> = new Set(),
 ): Promise<Generators> {
+  const isOptionalWanted = OPTIONAL_PROGRAMS.some(({ name }) => wanted.has(name))
   // Compiling shows whether the packages are there.
-  await installMissing(['librdkafka-dev'])
-  const built = PROGRAMS.map(async (program) => [program.name, await build(directory, program)] as const)
+  await installMissing(isOptionalWanted ? ['librdkafka-dev', 'libssl-dev'] : ['librdkafka-dev'])
+  const built = [...PROGRAMS, ...OPTIONAL_PROGRAMS].map(async (program): Promise<[Compiled, Built]> => {
+    const isWanted = isOptionalWanted || PROGRAMS.includes(program)
+    return [program.name, isWanted ? await build(directory, program) : { missing: 'it was not compiled' }]
+  })
   return { ...Object.fromEntries(await Promise.all(built)), ...(await installRacers(disk, wanted)) } as Generators
 }
 

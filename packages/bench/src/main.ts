@@ -1,7 +1,7 @@
 /**
- * The bench: `npm run bench`, or `npm run bench -- peers`. Handles arguments, the working directory and the exit code. Exit codes:
- * 0 all rows ran, 1 some failed, 2 wrong arguments, 130 interrupted by Ctrl-C. A missed target is not a failure, because targets are
- * for a certain machine.
+ * The bench: `npm run bench`, `npm run bench:page` or `npm run bench -- peers`. Handles arguments, the working directory and the exit
+ * code. Exit codes: 0 all rows ran, 1 some failed, 2 wrong arguments, 130 interrupted by Ctrl-C. A missed target is not a failure, because
+ * targets are for a certain machine.
  */
 import { NodeDisk } from '@ottla/base/disk'
 import { holdProcess, processStdio } from '@ottla/base/terminal'
@@ -13,27 +13,36 @@ import { buildGenerators } from './generators.ts'
 import { isGrowth, renderGrowth } from './growth/growth-report.ts'
 import { InterruptedError, interruption, listenForInterruption } from './interruption.ts'
 import { describeMachine } from './machine.ts'
-import { renderMarkdown } from './markdown.ts'
+import { renderPage } from './page/page.ts'
+import { pageGroups } from './page/page-rows.ts'
+import { checkSameSetup, mergeReports, readReport } from './page/saved-report.ts'
+import { sourceFile } from './paths.ts'
 import { peersCommand } from './peers/peers-command.ts'
 import { allGroups, selectGroups, warmUpRows } from './plan.ts'
 import { isRace, renderRace } from './race/race-report.ts'
 import { type Entry, type Report, renderReport, reportData } from './report.ts'
+import type { Group, RowResult } from './row.ts'
 import { rowTitle } from './row-title.ts'
 import { runGroups } from './run.ts'
 import { measureStartBudget, renderStartBudget } from './start-budget.ts'
 
 /** `/tmp` may be in memory. This directory survives a reboot, so it is on a disk. */
 const PARENT_DIRECTORY = '/var/tmp'
+const PAGE_SAMPLES = `${PARENT_DIRECTORY}/ottla-bench-page.json`
 
 const streams = processStdio()
 const ports = { clock: systemClock, timers: systemTimers, disk: new NodeDisk() }
 
 async function bench(options: BenchOptions): Promise<number> {
-  const groups = selectGroups(allGroups(options), options)
+  const groups = selectGroups(offeredGroups(options), options)
   const names = groups.flatMap(({ rows }) => rows.map(rowTitle))
   if (names.length === 0) throw new UsageError(`No row matches ${options.only}: see --list`)
   if (options.list) {
     streams.write(`${names.join('\n')}\n`)
+    return 0
+  }
+  if (options.page === 'render') {
+    publish(readSaved(options), options)
     return 0
   }
   const directory = `${options.data ?? PARENT_DIRECTORY}/ottla-bench-${process.pid}`
@@ -45,16 +54,33 @@ async function bench(options: BenchOptions): Promise<number> {
   }
 }
 
+function offeredGroups(options: BenchOptions): Group[] {
+  return options.page === null ? allGroups(options) : pageGroups(allGroups(options), { isTrial: options.quick })
+}
+
+function readSaved(options: BenchOptions): Report {
+  const rows = offeredGroups(options).flatMap((group) => group.rows)
+  return readReport(ports.disk, options.json ?? PAGE_SAMPLES, rows)
+}
+
 async function printModules(directory: string): Promise<number> {
   streams.write(`${renderStartBudget(await measureStartBudget(ports.disk, `${directory}/modules`))}\n`)
   return 0
 }
 
-async function runIn(directory: string, groups: ReturnType<typeof allGroups>, options: BenchOptions): Promise<number> {
-  const { quick, repeat, against } = options
+async function runIn(directory: string, groups: readonly Group[], options: BenchOptions): Promise<number> {
+  const { page, repeat, against, minutes } = options
+  if (page !== null && process.env['OTTLA'] === undefined)
+    throw new UsageError('The page describes the built package: run npm run bench:page')
+  const deadlineMs = ports.clock.monotonicMs() + (minutes ?? Number.POSITIVE_INFINITY) * 60_000
+  const quick = options.quick || page !== null
   const machine = describeMachine(ports.disk, directory)
   const contestants = (['ottla', ...against] as const).map((name) => CONTESTANTS[name])
-  const entries = await Promise.all(contestants.map(entryOf))
+  const head = { machine, contestants: await Promise.all(contestants.map(entryOf)), quick, repeat }
+  const saved = page !== null && options.only !== null ? readSaved(options) : null
+  if (saved !== null) checkSameSetup(saved, head)
+  const reportOf = (results: readonly RowResult[]): Report =>
+    saved === null ? { ...head, results } : mergeReports(saved, { ...head, results })
   const wanted = new Set(groups.flatMap(({ rows }) => rows.flatMap(({ needs }) => needs ?? [])))
   const generators = await buildGenerators(ports.disk, directory, wanted)
   const results = await runGroups(groups, {
@@ -64,22 +90,30 @@ async function runIn(directory: string, groups: ReturnType<typeof allGroups>, op
     repeat,
     directory,
     contestants,
+    deadlineMs,
     signal: interruption.signal,
     warmUp: warmUpRows(allGroups(options)),
-    progress: (line) => streams.writeError(`${line}\n`),
+    save: (soFar) => save(reportOf(soFar), options),
+    progress: (line) => streams.writeError(`${elapsedText()}  ${line}\n`),
   })
-  publish({ machine, contestants: entries, quick, repeat, results }, options)
+  publish(reportOf(results), options)
   return results.some(({ failures }) => failures.length > 0) ? 1 : 0
 }
 
-function publish(report: Report, { json, markdown, against }: BenchOptions): void {
+function elapsedText(): string {
+  return `${Math.round(process.uptime())} s`.padStart(6)
+}
+
+function save(report: Report, { json, page }: BenchOptions): void {
+  const path = json ?? (page === null ? null : PAGE_SAMPLES)
+  if (path !== null) ports.disk.replaceFile(path, Buffer.from(`${JSON.stringify(reportData(report), null, 2)}\n`))
+}
+
+function publish(report: Report, { page, markdown }: BenchOptions): void {
   const others = report.results.filter((result) => !(isGrowth(result) || isRace(result)) || result.samples.length === 0)
   const tables = renderGrowth(report.results) + renderRace(report.results)
   streams.write(`\n${renderReport({ ...report, results: others })}\n${tables}`)
-  if (json !== null) ports.disk.replaceFile(json, Buffer.from(`${JSON.stringify(reportData(report), null, 2)}\n`))
-  if (markdown !== null && against.length > 0) {
-    ports.disk.replaceFile(markdown, Buffer.from(renderMarkdown(report.results, against)))
-  }
+  if (page !== null) ports.disk.replaceFile(markdown ?? sourceFile('../results.md'), Buffer.from(renderPage(report)))
 }
 
 async function entryOf({ name, describe, settings, topicConfigs }: Contestant): Promise<Entry> {

@@ -6,17 +6,13 @@
 import { openClient } from '@ottla/client'
 import { createTopics, deleteTopics } from '@ottla/client/admin'
 import { runCommand } from './child.ts'
-import type { BenchPorts, Contestant, LiveBroker } from './contestants/contestant.ts'
-import type { Generators } from './generators.ts'
+import type { Contestant, LiveBroker } from './contestants/contestant.ts'
 import { type LoopDelay, type LoopReading, loopDelayBetween } from './loop-delay.ts'
 import { type ProcessSample, sampleProcess } from './process-sample.ts'
-import type { Outcome, Row, RowRun, Sample } from './row.ts'
+import type { Outcome, Row, RowRun, Sample, Surroundings } from './row.ts'
 
-export interface MeasureOptions {
-  readonly ports: BenchPorts
-  readonly generators: Generators
-  readonly quick: boolean
-  readonly directory: string
+export interface MeasureOptions extends Surroundings {
+  readonly progress: (line: string) => void
 }
 
 export interface Turn {

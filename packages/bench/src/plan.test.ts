@@ -30,7 +30,7 @@ test('every row with a target is in the quick table', () => {
 test('a row that writes has a durability', () => {
   for (const { hasBroker, rows } of allGroups())
     for (const { durability, name } of rows)
-      assert.equal(durability !== null, hasBroker || /^(replicated|cores|secured)/.test(name), name)
+      assert.equal(durability !== null, hasBroker || /^(floor|replicated|cores|secured)/.test(name), name)
 })
 
 test('a new broker is warmed up with rows of every kind', () => {

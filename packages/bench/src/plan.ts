@@ -5,12 +5,14 @@ import { rowTitle } from './row-title.ts'
 import { clientGroup } from './rows/client-rows.ts'
 import { connectionsGroup } from './rows/connection-rows.ts'
 import { coresGroup } from './rows/cores-rows.ts'
+import { floorGroup } from './rows/floor-rows.ts'
 import { groupsGroup } from './rows/group-rows.ts'
 import { growthGroup } from './rows/growth-rows.ts'
 import { historyGroup } from './rows/history-rows.ts'
 import { latencyGroup } from './rows/latency-rows.ts'
 import { librdkafkaGroups } from './rows/librdkafka-rows.ts'
 import { producerPerfGroup } from './rows/producer-perf-rows.ts'
+import { productionGroup } from './rows/production-row.ts'
 import { raceGroup } from './rows/race-rows.ts'
 import { rawGroup } from './rows/raw-rows.ts'
 import { replicatedGroup } from './rows/replicated-rows.ts'
@@ -54,7 +56,9 @@ export function allGroups({ historyGigabytes }: Sizes = { historyGigabytes: null
     clientGroup(),
     raceGroup(),
     groupsGroup(),
+    floorGroup(),
     replicatedGroup(),
+    productionGroup(),
     coresGroup(),
     securedGroup(),
     growthGroup(),

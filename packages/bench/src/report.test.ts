@@ -48,6 +48,16 @@ test('measurements of the broker’s process have their own lines, and are judge
   assert.deepEqual(cellsOf(against, /resident MB/), resident)
 })
 
+test('a metric is a regression only if all runs are worse than all runs of the earlier version', () => {
+  const row = rowOf('write', [{ name: 'MB/s' }, { name: 'p99 ms' }])
+  const samples = [
+    ...[90, 110].map((rate) => sampleOf('ottla', { 'MB/s': rate, 'p99 ms': 12 })),
+    ...[105, 120].map((rate) => sampleOf('earlier', { 'MB/s': rate, 'p99 ms': 6 })),
+  ]
+  const text = renderReport(reportOf(['ottla', 'earlier'], [{ row, samples, failures: [], skipped: null }]))
+  assert.deepEqual(text.match(/^Worse.*/gm), ['Worse than earlier in every run: write, p99 ms: × 0.50'])
+})
+
 test('skipped and failed rows have their reason', () => {
   const text = renderReport(against)
   assert.match(text, /^Skipped: absent: cc failed$/m)

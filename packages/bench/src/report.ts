@@ -35,14 +35,20 @@ export function renderReport(report: Report): string {
     ...(skipped === null ? [] : [`Skipped: ${rowTitle(row)}: ${skipped}`]),
     ...failures.map(({ contestant, reason }) => `Failed: ${rowTitle(row)}, ${contestant}: ${reason}`),
   ])
-  const runs = `${repeat} ${repeat === 1 ? 'run' : 'runs'} of each row, interleaved${quick ? '; quick: too short to quote' : ''}`
+  const runs = `${repeat} ${repeat === 1 ? 'run' : 'runs'} of each row, interleaved${quick && repeat === 1 ? '; quick: too short to quote' : ''}`
   const columns = columnsOf(report)
   const lines = [columns.map(({ heading }) => heading), ...ran.flatMap((result) => rowLines(result, columns))]
   const left = columns.flatMap(({ isText }, index) => (isText ? [index] : []))
   const ratios = peersOf(report.contestants).map(
     (peer) => `× ${peer}: how many times as good Ottla is; more of a rate, less of a time or of memory.`,
   )
-  return [...settingLines(report), ...ratios, runs, '', ...renderTable(lines, left), '', ...absent].join('\n')
+  const notes = [...results.flatMap(regressionLines), ...absent]
+  return [...settingLines(report), ...ratios, runs, '', ...renderTable(lines, left), '', ...notes].join('\n')
+}
+
+/** The first line holds the headings. */
+export function markdownTable([headings = [], ...lines]: readonly (readonly string[])[]): string {
+  return [headings, headings.map(() => '---'), ...lines].map((cells) => `| ${cells.join(' | ')} |\n`).join('')
 }
 
 /** Aligns columns, separated by two spaces. Columns that are not `left` are aligned to the right. */
@@ -91,18 +97,31 @@ export function reportData({ machine, contestants, quick, repeat, results }: Rep
 
 /** The machine, the contestants and their settings, without which the results are meaningless. */
 export function settingLines({ machine, contestants }: Pick<Report, 'machine' | 'contestants'>): string[] {
-  const { cpu, cores, memoryBytes, system, node, fileSystem, load } = machine
   const peers = peersOf(contestants)
   const shared =
     peers.length === 0
       ? ''
       : 'Contestants take turns; who does not run is stopped, and all are warm before they count. '
   return [
-    `${cpu}, ${cores} cores, ${numberText(memoryBytes / GIGABYTE)} GB, ${system}; data on ${fileSystem}; Node ${node}`,
+    machineLine(machine),
     ...contestants.map(entryLine),
-    `Load generators share the machine with the broker. ${shared}Load before the run: ${load.map(numberText).join(' ')}`,
+    `Load generators share the machine with the broker. ${shared}Load before the run: ${machine.load.map(numberText).join(' ')}`,
     'Durability: synced, acks=all is answered after the disk has the bytes; cached, once the operating system has them. acks=1 never waits for the disk. MB are 1,000,000 bytes of values.',
   ]
+}
+
+export function machineLine({ cpu, cores, memoryBytes, system, node, fileSystem }: Machine): string {
+  return `${cpu}, ${cores} cores, ${numberText(memoryBytes / GIGABYTE)} GB, ${system}; data on ${fileSystem}; Node ${node}`
+}
+
+function regressionLines(result: RowResult): string[] {
+  const runs = result.samples.filter(({ contestant }) => contestant === 'earlier').length
+  return figureLines(result).flatMap((line) => {
+    const verdict = judge(line, 'earlier')
+    if (verdict?.isMet !== false) return []
+    const scope = runs === 1 ? 'a single run' : 'every run'
+    return [`Worse than earlier in ${scope}: ${rowTitle(result.row)}, ${line.name}: × ${ratioText(verdict.ratio)}`]
+  })
 }
 
 interface Column {
@@ -157,7 +176,7 @@ function targetVerdict({ target, summaries }: FigureLine): string {
   return target === undefined || ours === undefined ? '' : metText(meets(ours.median, target))
 }
 
-function entryLine({ name, description, settings, topicConfigs }: Entry): string {
+export function entryLine({ name, description, settings, topicConfigs }: Entry): string {
   const topics = Object.entries(topicConfigs).map(([durability, configs]) => {
     const pairs = Object.entries(configs).map(([key, value]) => `${key}=${value}`)
     return `${durability}: ${pairs.length === 0 ? 'default' : pairs.join(' ')}`

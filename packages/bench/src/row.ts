@@ -22,7 +22,7 @@ export interface Row {
   readonly name: string
   /** In the order of the table. */
   readonly figures: readonly Figure[]
-  /** Null if the row writes nothing. */
+  /** Null if the row writes nothing, or leaves each contestant its default. */
   readonly durability: Durability | null
   /** The required factor by which Ottla beats every other contestant in each metric. Default: 1. */
   readonly required?: number
@@ -33,6 +33,8 @@ export interface Row {
   readonly contestants?: readonly ContestantName[]
   /** Whether the row is part of a quick run. */
   readonly quick: boolean
+  /** Limits the repetitions of a slow row. */
+  readonly repeatMax?: number
   /** Preparations that are not measured. */
   prepare?(run: RowRun): Promise<void>
   /** The reason why the row cannot run on this machine, besides a missing generator; null if it can. */
@@ -56,6 +58,8 @@ export interface Surroundings {
   readonly quick: boolean
   /** For frames and the brokers' data. Removed at the end of the bench. */
   readonly directory: string
+  /** Whether the results are discarded. */
+  readonly isWarmUp?: true
 }
 
 /** What a running row can use. */
@@ -65,6 +69,8 @@ export interface RowRun extends Surroundings {
   /** Empty if there is no broker. */
   readonly bootstrap: string
   readonly topic: string
+  /** Reports an intermediate result of a long row. */
+  readonly progress: (line: string) => void
   /** Starts another, cold process of the contestant, on a data directory of this name. The row has to end it. */
   startBroker(name: string, options?: Pick<StartOptions, 'keepsData'>): Promise<LiveBroker>
 }

@@ -35,6 +35,8 @@ class Fixture implements Disposable {
       warmUp: [],
       contestants: [this.contestant('ottla'), this.contestant('kafka')],
       progress: () => {},
+      save: () => {},
+      deadlineMs: Number.POSITIVE_INFINITY,
       signal: this.stop.signal,
       ...more,
     }
@@ -143,4 +145,15 @@ test('a row for one contestant does not run against others, and brokers are susp
     ...['kafka starts', 'kafka alone', 'kafka SIGSTOP'],
     ...['ottla own', 'kafka own', 'kafka ends'],
   ])
+})
+
+test('results are saved after each turn, a slow row is repeated less, and no row begins after the deadline', async () => {
+  using fixture = new Fixture()
+  const { partitions: _none, ...row } = fixture.row('a')
+  const groups = [{ name: 'bare', hasBroker: false, rows: [row, { ...row, repeatMax: 1 }] }]
+  const saved: string[] = []
+  const save: RunOptions['save'] = (results) => void saved.push(results.map(({ samples }) => samples.length).join())
+  await runGroups(groups, fixture.options({ repeat: 2, save }))
+  await runGroups(groups, fixture.options({ save, deadlineMs: -1 }))
+  assert.deepEqual(saved, ['1,0', '2,0', '2,1', '2,2', '3,2', '4,2'])
 })

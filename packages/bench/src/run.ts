@@ -6,6 +6,7 @@ import { Arena } from './contestants/arena.ts'
 import type { Contestant, LiveBroker } from './contestants/contestant.ts'
 import { type MeasureOptions, measureTurn, type Turn } from './measure.ts'
 import { missingFor, obstacleFor } from './plan.ts'
+import { numberText } from './report.ts'
 import type { Group, Row, RowResult, Sample } from './row.ts'
 import { rowTitle } from './row-title.ts'
 
@@ -15,8 +16,10 @@ export interface RunOptions extends MeasureOptions {
   /** The load that warms up a new process. */
   readonly warmUp: readonly Row[]
   readonly repeat: number
-  /** Called after each row. */
-  readonly progress: (line: string) => void
+  /** Called after each turn with all results so far. */
+  readonly save: (results: readonly RowResult[]) => void
+  /** No row begins a repetition after this time on the monotonic clock. */
+  readonly deadlineMs: number
   /** Ends the run, which then rejects with the signal's reason. */
   readonly signal: AbortSignal
 }
@@ -28,16 +31,21 @@ interface Planned {
 }
 
 export async function runGroups(groups: readonly Group[], options: RunOptions): Promise<RowResult[]> {
-  const { repeat, contestants } = options
+  const { repeat, contestants, ports, deadlineMs } = options
   const plan = planOf(groups, options)
+  const results = plan.map(({ result }) => result)
   await using arena = new Arena({ ...options, warmUp: (contestant, broker) => warmUp(contestant, broker, options) })
   for (let repetition = 1; repetition <= repeat; repetition++) {
     const order = repetition % 2 === 1 ? contestants : contestants.toReversed()
-    for (const [index, planned] of plan.entries())
-      for (const contestant of order.filter(({ name }) => planned.row.contestants?.includes(name) ?? true))
+    for (const [index, planned] of plan.entries()) {
+      if (repetition > (planned.row.repeatMax ?? repeat) || ports.clock.monotonicMs() > deadlineMs) continue
+      for (const contestant of order.filter(({ name }) => planned.row.contestants?.includes(name) ?? true)) {
         await takeTurn(planned, { contestant, repetition, name: `bench-${repetition}-${index}` }, { ...options, arena })
+        options.save(results)
+      }
+    }
   }
-  return plan.map(({ result }) => result)
+  return results
 }
 
 function planOf(groups: readonly Group[], options: RunOptions): Planned[] {
@@ -86,10 +94,12 @@ async function warmUp(contestant: Contestant, broker: LiveBroker, options: RunOp
   for (let i = 0; ports.clock.monotonicMs() < endMs && rows.length > 0; i++) {
     signal.throwIfAborted()
     const turn = { row: rows[i % rows.length]!, contestant, broker, name: `warm-up-${i}`, repetition: 0 }
-    await measureTurn(turn, { ...options, quick: true })
+    await measureTurn(turn, { ...options, quick: true, isWarmUp: true })
   }
 }
 
 function figuresText(row: Row, { figures }: Sample): string {
-  return row.figures.map(({ name }) => `${figures[name]?.toPrecision(4)} ${name}`).join(', ')
+  return row.figures
+    .flatMap(({ name }) => (name in figures ? [`${numberText(figures[name]!)} ${name}`] : []))
+    .join(', ')
 }

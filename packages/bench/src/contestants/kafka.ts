@@ -8,6 +8,14 @@ import {
 import { CommandError, runCommand } from '../child.ts'
 import type { Contestant, LiveBroker, StartOptions } from './contestant.ts'
 
+type KafkaOptions = Pick<ApacheKafkaOptions, 'settings' | 'moreListener'>
+
+interface KafkaBroker {
+  readonly broker: LiveBroker
+  /** The port of the listener `moreListener`. */
+  readonly morePort: number
+}
+
 const VERSION_MS_MAX = 10_000
 
 const SETTINGS = {
@@ -37,15 +45,20 @@ async function javaVersion(): Promise<string> {
  */
 export async function startKafkaCluster(
   ids: readonly number[],
-  { stack, ...options }: StartOptions & { readonly stack: AsyncDisposableStack },
-): Promise<LiveBroker[]> {
-  const brokers: LiveBroker[] = []
+  { stack, settings, moreListener, ...options }: StartOptions & KafkaOptions & { readonly stack: AsyncDisposableStack },
+): Promise<KafkaBroker[]> {
+  const brokers: KafkaBroker[] = []
+  const more = moreListener === undefined ? {} : { moreListener }
   let controller: ApacheKafkaOptions['controller']
   for (const id of ids) {
     const places = { ...options, dataDirectory: `${options.dataDirectory}-${id}` }
-    const kafka = await startProcess(places, { settings: { ...SETTINGS, 'node.id': `${id}` }, controller })
+    const kafka = await startProcess(places, {
+      settings: { ...SETTINGS, ...settings, 'node.id': `${id}` },
+      controller,
+      ...more,
+    })
     controller ??= { id, port: kafka.controllerPort }
-    brokers.push(stack.use(live(kafka, places)))
+    brokers.push({ broker: stack.use(live(kafka, places)), morePort: kafka.morePort })
   }
   return brokers
 }
@@ -54,11 +67,10 @@ async function startKafka(options: StartOptions): Promise<LiveBroker> {
   return (await startKafkaWith(options, {})).broker
 }
 
-/** `morePort` is the port of the listener `moreListener`. */
 export async function startKafkaWith(
   options: StartOptions,
-  { settings, moreListener }: Pick<ApacheKafkaOptions, 'settings' | 'moreListener'>,
-): Promise<{ readonly broker: LiveBroker; readonly morePort: number }> {
+  { settings, moreListener }: KafkaOptions,
+): Promise<KafkaBroker> {
   const more = moreListener === undefined ? {} : { moreListener }
   const kafka = await startProcess(options, { settings: { ...SETTINGS, ...settings }, ...more })
   return { broker: live(kafka, options), morePort: kafka.morePort }

@@ -16,6 +16,8 @@ export interface OttlaOptions extends StartOptions {
   readonly brokers?: number
   /** All brokers run in this process. */
   readonly inProcess?: boolean
+  /** Variables of the broker's environment, besides those of this process. */
+  readonly environment?: Readonly<Record<string, string>>
 }
 
 // As for Kafka: otherwise the kernel would still write the data of deleted files during the next row.
@@ -57,11 +59,13 @@ export async function startOttla(options: OttlaOptions): Promise<OttlaBroker> {
   const several = brokers === undefined ? [] : ['--brokers', `${brokers}`, ...(inProcess ? ['--in-process'] : [])]
   const pairs = Object.entries(settings).flatMap(([name, value]) => ['--set', `${name}=${value}`])
   const args = [...(watchesLoop ? ['--http', '127.0.0.1:0'] : []), '--log-level', 'warn', ...several, ...pairs]
+  const variables = Object.entries(options.environment ?? {}).map(([name, value]) => `${name}=${value}`)
   const startedMs = clock.monotonicMs()
   const process = BrokerProcess.launch({
     dataDir: dataDirectory,
     ottla: commandOf(options.version ?? 'ottla'),
     args,
+    wrapper: variables.length === 0 ? [] : ['env', ...variables],
     ...('listeners' in settings ? { listen: null } : {}),
   })
   try {

@@ -1,6 +1,6 @@
 /** Writes the results of the growth rows as Markdown: a table for each dimension, with a column for each size. */
 import { figureLines } from '../comparison.ts'
-import { numberText } from '../report.ts'
+import { markdownTable, numberText } from '../report.ts'
 import type { RowResult } from '../row.ts'
 
 const ROW_NAME = /^growth: (?<size>[\d,]+) (?<dimension>.+)$/
@@ -35,5 +35,5 @@ function tableOf(dimension: string, columns: readonly Column[]): string {
   const names = [...columns[0]!.values.keys()]
   const lines = names.map((name) => [name, ...columns.map(({ values }) => numberText(values.get(name)!)), ratio(name)])
   const head = [dimension, ...columns.map(({ size }) => size), 'last ÷ the one before']
-  return [head, head.map(() => '---'), ...lines].map((cells) => `| ${cells.join(' | ')} |\n`).join('')
+  return markdownTable([head, ...lines])
 }

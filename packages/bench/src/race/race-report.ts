@@ -1,6 +1,6 @@
 /** Renders the client comparison as Markdown: one table per metric, with a line per workload and a column per client. */
 import { isCost, summariesOf } from '../comparison.ts'
-import { numberText } from '../report.ts'
+import { markdownTable, numberText } from '../report.ts'
 import type { RowResult } from '../row.ts'
 
 const ROW_NAME = /^race: (?<racer>\S+) (?<workload>.+)$/
@@ -20,7 +20,7 @@ export function renderRace(results: readonly RowResult[]): string {
   const tables = figures.map(({ name }) => {
     const lines = Array.from(byWorkload, ([workload, own]) => lineOf(workload, mediansOf(own, name), { racers, name }))
     const head = [name, ...racers, 'ottla: times the best other']
-    return [head, head.map(() => '---'), ...lines].map((cells) => `| ${cells.join(' | ')} |\n`).join('')
+    return markdownTable([head, ...lines])
   })
   return tables.join('\n')
 }

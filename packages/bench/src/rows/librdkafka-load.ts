@@ -3,6 +3,7 @@ import { CommandError, numberOf, runGenerator } from '../child.ts'
 import type { Durability } from '../contestants/contestant.ts'
 import { programOf } from '../generators.ts'
 import type { Outcome, RowRun } from '../row.ts'
+import { supplyWarmPages } from '../warm-pages.ts'
 
 export interface Size {
   readonly name: string
@@ -50,6 +51,8 @@ const RUN_MS_MAX = 120_000
  * rate.
  */
 const QUEUE_MESSAGES_MAX = 500_000
+/** More than a broker writes in a quick run. */
+const QUICK_BYTES_MAX = 1.5e9
 const MEGABYTE = 1e6
 
 /** Ends after the given time, or after the given number of messages. */
@@ -58,6 +61,8 @@ export async function produce(run: RowRun, load: ProduceLoad): Promise<Outcome> 
   const { partitions, messages = messagesMax } = load
   const seconds = load.messages !== undefined ? RUN_MS_MAX / 1000 : run.quick ? SECONDS.quick : SECONDS.full
   const numbers = ['-p', partitions, '-n', messages, '-s', bytes, '-T', seconds, '-P', load.producers ?? 1]
+  const bytesMax = run.quick ? Math.min(messages * bytes, QUICK_BYTES_MAX) : messages * bytes
+  await using _pages = load.size === LARGE ? await supplyWarmPages(run, bytesMax) : null
   const outcome = await runLibrdkafka(run, [...numbers.map(String), ...propertiesOf(load)])
   if (load.messages === undefined || outcome.messages === messages) return outcome
   throw new CommandError(`Only ${outcome.messages} of ${messages} messages were produced in ${seconds} s`)
@@ -87,7 +92,7 @@ export function propertiesOf({
   })
 }
 
-function wordsOf(properties: Readonly<Record<string, string | number>>): string[] {
+export function wordsOf(properties: Readonly<Record<string, string | number>>): string[] {
   return Object.entries(properties).flatMap(([name, value]) => ['-X', `${name}=${value}`])
 }
 

@@ -7,12 +7,11 @@
 
 import { openClient } from '@ottla/client'
 import { createTopics, deleteTopics } from '@ottla/client/admin'
-import { EtcdMember } from '../../../../tests/support/etcd-process.ts'
 import { runCommand } from '../child.ts'
 import { CONTESTANTS } from '../contestants/all.ts'
 import type { Durability, LiveBroker } from '../contestants/contestant.ts'
-import { startKafkaCluster } from '../contestants/kafka.ts'
 import { startOttla } from '../contestants/ottla.ts'
+import { assignmentsOf, BROKER_IDS, missingEtcd, startThreeBrokers } from '../contestants/three-brokers.ts'
 import { sampleProcess } from '../process-sample.ts'
 import type { Group, Outcome, Row, RowRun, Surroundings } from '../row.ts'
 import { measureLatency } from './latency-rows.ts'
@@ -39,8 +38,6 @@ interface Cluster {
 type Act = (run: RowRun, cluster: Cluster) => Promise<Outcome>
 
 const LAYOUTS: readonly Layout[] = ['one broker', 'three brokers', 'three brokers in one process']
-const BROKERS = [1, 2, 3]
-const ETCD = '/usr/bin/etcd'
 const SYNC_MS_MAX = 120_000
 const SETTLE_MS = 500
 const GIGABYTE = 1e9
@@ -83,12 +80,13 @@ function rowOf(setting: Setting, act: Act): Omit<Row, 'name' | 'figures'> {
     // The other groups compare a single, warm broker with other brokers.
     contestants: layout === 'three brokers' ? ['ottla', 'earlier', 'kafka'] : ['ottla', 'earlier'],
     quick: true,
-    obstacle: ({ ports }: Surroundings) =>
-      layout !== 'three brokers' || ports.disk.exists(ETCD) ? null : `${ETCD} is not there`,
+    obstacle: (surroundings: Surroundings) => (layout === 'three brokers' ? missingEtcd(surroundings) : null),
     run: async (run: RowRun): Promise<Outcome> => {
       await using stack = new AsyncDisposableStack()
       const cluster = await start(layout, run, stack)
-      await warmUp(run, (topic) => onTopic(topic, { run: { ...run, quick: true }, cluster, setting, act }))
+      await warmUp(run, (topic) =>
+        onTopic(topic, { run: { ...run, quick: true, isWarmUp: true }, cluster, setting, act }),
+      )
       return await onTopic(run.topic, { run, cluster, setting, act })
     },
   }
@@ -98,27 +96,18 @@ function rowOf(setting: Setting, act: Act): Omit<Row, 'name' | 'figures'> {
 async function start(layout: Layout, run: RowRun, stack: AsyncDisposableStack): Promise<Cluster> {
   const version = run.contestant.name
   const places = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
-  if (version === 'kafka') return clusterOf(await startKafkaCluster(BROKERS, { ...places, stack }))
+  if (layout === 'three brokers')
+    return clusterOf((await startThreeBrokers(run, { stack, tls: null })).map(({ broker }) => broker))
   if (layout === 'one broker') return clusterOf([stack.use(await startOttla(places))])
-  if (layout === 'three brokers in one process') {
-    const { pid, bootstrap } = stack.use(await startOttla({ ...places, brokers: BROKERS.length, inProcess: true }))
-    return { bootstrap: bootstrap.split(',')[0]!, pids: [pid], replicas: BROKERS }
-  }
-  const { address } = stack.use(await EtcdMember.start())
-  const brokers: LiveBroker[] = []
-  for (const id of BROKERS) {
-    const settings = { 'node.id': `${id}`, 'metadata.store': `etcd://${address}/bench` }
-    const dataDirectory = `${places.dataDirectory}-${id}`
-    brokers.push(stack.use(await startOttla({ ...places, dataDirectory, settings })))
-  }
-  return clusterOf(brokers)
+  const { pid, bootstrap } = stack.use(await startOttla({ ...places, brokers: BROKER_IDS.length, inProcess: true }))
+  return { bootstrap: bootstrap.split(',')[0]!, pids: [pid], replicas: BROKER_IDS }
 }
 
 function clusterOf(brokers: readonly LiveBroker[]): Cluster {
   return {
     bootstrap: brokers[0]!.bootstrap,
     pids: brokers.map(({ pid }) => pid),
-    replicas: BROKERS.slice(0, brokers.length),
+    replicas: BROKER_IDS.slice(0, brokers.length),
   }
 }
 
@@ -129,15 +118,12 @@ async function warmUp({ topic, quick, contestant, ports }: RowRun, load: (topic:
   for (let i = 0; ports.clock.monotonicMs() < endMs; i++) await load(`${topic}-warm-${i}`)
 }
 
-/** The partitions are led by the brokers in turn. */
 async function onTopic(
   topic: string,
   { run, cluster, setting, act }: { run: RowRun; cluster: Cluster; setting: Setting; act: Act },
 ): Promise<Outcome> {
   const { bootstrap, replicas } = cluster
-  const assignments = Array.from({ length: setting.partitions }, (_, first) =>
-    replicas.map((_, i) => replicas[(first + i) % replicas.length]!),
-  )
+  const assignments = assignmentsOf(replicas, setting.partitions)
   const configs = {
     // Otherwise the kernel would still write the data of a deleted topic during the next row.
     'file.delete.delay.ms': '0',

@@ -2,12 +2,11 @@
 
 import { openClient } from '@ottla/client'
 import { createAcls, createTopics } from '@ottla/client/admin'
-import { freePorts } from '../../../../tests/support/apache-kafka.ts'
-import { CertificateAuthority } from '../../../../tests/support/certificates.ts'
 import { CONTESTANTS } from '../contestants/all.ts'
 import type { LiveBroker } from '../contestants/contestant.ts'
 import { startKafkaWith } from '../contestants/kafka.ts'
 import { startOttla } from '../contestants/ottla.ts'
+import { createTls, startOttlaListening } from '../contestants/tls.ts'
 import { sampleProcess } from '../process-sample.ts'
 import type { Group, Outcome, Row, RowRun } from '../row.ts'
 import { consume, LARGE, produce, SMALL } from './librdkafka-load.ts'
@@ -57,7 +56,8 @@ async function measure(run: RowRun, security: Security): Promise<Outcome> {
   const { clock } = run.ports
   const seconds = CONTESTANTS[run.contestant.name].warmUpSeconds[run.quick ? 'quick' : 'full']
   const endMs = clock.monotonicMs() + seconds * 1000
-  for (let i = 0; clock.monotonicMs() < endMs; i++) await loads({ ...run, quick: true }, place, `warm-${i}`)
+  for (let i = 0; clock.monotonicMs() < endMs; i++)
+    await loads({ ...run, quick: true, isWarmUp: true }, place, `warm-${i}`)
   return await loads(run, place, 'measured')
 }
 
@@ -98,25 +98,14 @@ async function start(run: RowRun, security: Security, stack: AsyncDisposableStac
     const broker = stack.use(await started)
     return { broker, bootstrap: broker.bootstrap, properties: {} }
   }
-  const authority = stack.use(await CertificateAuthority.make())
-  const { cert, key } = await authority.certify('broker')
-  const { disk } = run.ports
-  const keyStore = `${run.directory}/${run.topic}.pem`
-  disk.replaceFile(keyStore, Buffer.concat([disk.readFile(key), disk.readFile(cert)]))
-  const settings = {
-    'ssl.keystore.type': 'PEM',
-    'ssl.keystore.location': keyStore,
-    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL',
-  }
-  const properties = { 'security.protocol': 'ssl', 'ssl.ca.location': authority.cert }
+  const tls = await createTls(run, stack)
+  const { settings, properties } = tls
   if (isKafka) {
     const { broker, morePort } = await startKafkaWith(places, { settings, moreListener: 'SSL' })
     return { broker: stack.use(broker), bootstrap: `127.0.0.1:${morePort}`, properties }
   }
-  const { morePort } = await freePorts()
-  const listeners = `PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:${morePort}`
-  const broker = stack.use(await startOttla({ ...places, settings: { ...settings, listeners } }))
-  return { broker, bootstrap: `127.0.0.1:${morePort}`, properties }
+  const { broker, address } = await startOttlaListening(places, tls)
+  return { broker: stack.use(broker), bootstrap: address, properties }
 }
 
 async function makeTopic(run: RowRun, { bootstrap }: LiveBroker, topic: string): Promise<void> {

@@ -1,0 +1,48 @@
+/** Starts a contestant with a TLS listener. Every broker also keeps a listener without TLS, which the bench uses for administration. */
+import { freePorts } from '../../../../tests/support/apache-kafka.ts'
+import { CertificateAuthority } from '../../../../tests/support/certificates.ts'
+import type { RowRun } from '../row.ts'
+import type { LiveBroker } from './contestant.ts'
+import { type OttlaOptions, startOttla } from './ottla.ts'
+
+export interface Tls {
+  /** The PEM file with the brokers' key and certificate. */
+  readonly keyStore: string
+  /** For Ottla and for Kafka. The listener's name is SSL. */
+  readonly settings: Readonly<Record<string, string>>
+  /** For librdkafka. */
+  readonly properties: Readonly<Record<string, string>>
+}
+
+export interface ListeningBroker {
+  readonly broker: LiveBroker
+  /** HOST:PORT of the listener for the load. */
+  readonly address: string
+}
+
+/** Creates a CA and the brokers' certificate. The stack removes the CA. */
+export async function createTls({ ports, directory, topic }: RowRun, stack: AsyncDisposableStack): Promise<Tls> {
+  const authority = stack.use(await CertificateAuthority.make())
+  const { cert, key } = await authority.certify('broker')
+  const keyStore = `${directory}/${topic}.pem`
+  ports.disk.replaceFile(keyStore, Buffer.concat([ports.disk.readFile(key), ports.disk.readFile(cert)]))
+  const settings = {
+    'ssl.keystore.type': 'PEM',
+    'ssl.keystore.location': keyStore,
+    'ssl.truststore.type': 'PEM',
+    'ssl.truststore.location': authority.cert,
+    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL',
+  }
+  return { keyStore, settings, properties: { 'security.protocol': 'ssl', 'ssl.ca.location': authority.cert } }
+}
+
+/** With `tls`, the load's listener uses TLS. */
+export async function startOttlaListening(options: OttlaOptions, tls: Tls | null): Promise<ListeningBroker> {
+  if (tls === null) {
+    const broker = await startOttla(options)
+    return { broker, address: broker.bootstrap }
+  }
+  const address = `127.0.0.1:${(await freePorts()).morePort}`
+  const settings = { ...options.settings, ...tls.settings, listeners: `PLAINTEXT://127.0.0.1:0,SSL://${address}` }
+  return { broker: await startOttla({ ...options, settings }), address }
+}

@@ -1,0 +1,80 @@
+/**
+ * Runs a program that keeps its connections or its memory between several measurements. The program prints one line of JSON when it is
+ * ready, and one for each line on its standard input.
+ */
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import { deferred } from '@ottla/base'
+import { systemTimers } from '@ottla/base/time'
+import { COMPLAINT_LENGTH_MAX, CommandError, type GeneratorResult, parseResult } from './child.ts'
+import { interruption } from './interruption.ts'
+
+/** The program is killed if a line takes longer. */
+const LINE_MS_MAX = 120_000
+
+export class GeneratorSession implements AsyncDisposable {
+  readonly #child: ChildProcessWithoutNullStreams
+  readonly #lines: AsyncIterator<string>
+  readonly #closed = deferred<void>()
+  #errors = ''
+  #greeting: GeneratorResult = {}
+
+  /** Resolves when the program is ready. Rejects with CommandError. */
+  static async start(file: string, argv: readonly (string | number)[]): Promise<GeneratorSession> {
+    const session = new GeneratorSession(file, argv.map(String))
+    session.#greeting = await session.#nextResult()
+    return session
+  }
+
+  private constructor(file: string, argv: readonly string[]) {
+    this.#child = spawn(file, argv, { signal: interruption.signal, killSignal: 'SIGKILL' })
+    this.#lines = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]()
+    this.#child.stderr.on('data', (chunk: Buffer) => this.#note(chunk.toString()))
+    this.#child.on('error', ({ message }) => this.#note(message))
+    // A write fails only if the program has exited, which the next read reports.
+    this.#child.stdin.on('error', () => {})
+    this.#child.on('close', () => this.#closed.resolve())
+  }
+
+  get pid(): number {
+    return this.#child.pid!
+  }
+
+  /** The first line that the program printed. */
+  get greeting(): GeneratorResult {
+    return this.#greeting
+  }
+
+  /** Sends the numbers as one line. Rejects with CommandError. */
+  async request(...numbers: readonly number[]): Promise<GeneratorResult> {
+    this.#child.stdin.write(`${numbers.join(' ')}\n`)
+    return await this.#nextResult()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#child.kill('SIGKILL')
+    await this.#closed.promise
+  }
+
+  async #nextResult(): Promise<GeneratorResult> {
+    const timeout = systemTimers.after(LINE_MS_MAX, () => {
+      this.#note(`It printed nothing for ${LINE_MS_MAX} ms.`)
+      this.#child.kill('SIGKILL')
+    })
+    try {
+      const { done, value } = await this.#lines.next()
+      if (done !== true) return parseResult(this.#child.spawnfile, value)
+      await this.#closed.promise
+      throw new CommandError(`${this.#child.spawnfile} failed: ${this.#errors.trim()}`)
+    } catch (error) {
+      await this[Symbol.asyncDispose]()
+      throw error
+    } finally {
+      timeout.cancel()
+    }
+  }
+
+  #note(text: string): void {
+    this.#errors = (this.#errors + text).slice(-COMPLAINT_LENGTH_MAX)
+  }
+}

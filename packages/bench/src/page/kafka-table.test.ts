@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { rowOf, sampleOf } from '../testing/samples.ts'
+import { kafkaTable } from './kafka-table.ts'
+
+const measured = { brokerCpuPerGigabyte: 1.5, residentBytes: 100e6 }
+const row = rowOf(
+  'write',
+  [{ name: 'MB/s' }, { name: 'p99 ms', required: 2 }, { name: 'max ms', required: null }],
+  'synced',
+)
+
+test('a row lists its metrics and the broker’s CPU and memory, with missed requirements in bold', () => {
+  const samples = [
+    sampleOf('ottla', { 'MB/s': 300, 'p99 ms': 10 }, measured),
+    sampleOf('ottla', { 'MB/s': 330, 'p99 ms': 10, 'max ms': 12 }, measured),
+    sampleOf('kafka', { 'MB/s': 21, 'p99 ms': 15, 'max ms': 16 }, { brokerCpuPerGigabyte: 3, residentBytes: 900e6 }),
+  ]
+  assert.deepEqual(
+    kafkaTable([{ row, samples, failures: [], skipped: null }])
+      .trimEnd()
+      .split('\n'),
+    [
+      '| workload | metric | Ottla | Kafka | × | CPU s/GB | resident MB |',
+      '| --- | --- | --- | --- | --- | --- | --- |',
+      '| write (synced) | MB/s | 315 (10 %) | 21 | 15 | 1.5, 3 | 100, 900 |',
+      '|  | p99 ms | 10 | 15 | **1.50** of 2 |  |  |',
+    ],
+  )
+})
+
+test('a broker without samples has a dash, and empty columns are omitted', () => {
+  const samples = [sampleOf('ottla', { 'MB/s': 300 })]
+  assert.match(kafkaTable([{ row, samples, failures: [], skipped: null }]), /\| MB\/s \| 300 \| – \| – \|\n$/)
+})

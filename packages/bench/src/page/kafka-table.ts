@@ -1,0 +1,57 @@
+/** The comparison with Apache Kafka as a Markdown table. */
+import { type FigureLine, figureLines, judge } from '../comparison.ts'
+import type { ContestantName } from '../contestants/contestant.ts'
+import { markdownTable, numberText } from '../report.ts'
+import type { RowResult } from '../row.ts'
+import { rowTitle } from '../row-title.ts'
+
+/** Informational metrics. They appear once per row, in the last columns. */
+const CPU = 'broker CPU s/GB'
+const RESIDENT = 'resident MB'
+/** Ratios from here on need no decimals. */
+const WHOLE_RATIO_FROM = 10
+
+/** Omits the other informational metrics. */
+export function kafkaTable(results: readonly RowResult[]): string {
+  const headings = ['workload', 'metric', 'Ottla', 'Kafka', '×', 'CPU s/GB', RESIDENT]
+  const lines = results.flatMap(rowLines)
+  const isUsed = (column: number): boolean => lines.some((cells) => cells[column] !== '')
+  return markdownTable([headings, ...lines].map((cells) => cells.filter((_, column) => isUsed(column))))
+}
+
+function rowLines(result: RowResult): string[][] {
+  const lines = figureLines(result)
+  const ofBoth = (name: string): string => {
+    const line = lines.find((one) => one.name === name)
+    return line === undefined ? '' : `${medianText(line, 'ottla')}, ${medianText(line, 'kafka')}`
+  }
+  const own = lines.filter(({ name, required }) => required !== null && name !== RESIDENT)
+  return own.map((line, index) => [
+    index === 0 ? rowTitle(result.row) : '',
+    line.name,
+    summaryText(line, 'ottla'),
+    summaryText(line, 'kafka'),
+    verdictText(line),
+    ...(index === 0 ? [ofBoth(CPU), ofBoth(RESIDENT)] : ['', '']),
+  ])
+}
+
+export function medianText({ summaries }: FigureLine, name: ContestantName): string {
+  const summary = summaries.get(name)
+  return summary === undefined ? '–' : numberText(summary.median)
+}
+
+/** The median of several runs is shown with their spread. */
+export function summaryText(line: FigureLine, name: ContestantName): string {
+  const spread = line.summaries.get(name)?.spread ?? 0
+  return spread === 0 ? medianText(line, name) : `${medianText(line, name)} (${Math.round(spread * 100)} %)`
+}
+
+/** Bold if Ottla misses the row's requirement. */
+export function verdictText(line: FigureLine): string {
+  const verdict = judge(line, 'kafka')
+  if (verdict === null) return '–'
+  const { ratio, isMet } = verdict
+  const text = Number.isFinite(ratio) ? ratio.toFixed(ratio < WHOLE_RATIO_FROM ? 2 : 0) : '∞'
+  return isMet === false ? `**${text}** of ${line.required}` : text
+}

@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryDisk } from '@ottla/base/disk'
+import { UsageError } from '../arguments.ts'
+import { allGroups } from '../plan.ts'
+import { type Report, reportData } from '../report.ts'
+import type { RowResult } from '../row.ts'
+import { HIGHEST_RATE } from '../rows/production-row.ts'
+import { reportOf, sampleOf } from '../testing/samples.ts'
+import { renderPage } from './page.ts'
+import { pageGroups } from './page-rows.ts'
+import { checkSameSetup, mergeReports, readReport } from './saved-report.ts'
+
+const rows = pageGroups(allGroups(), { isTrial: false }).flatMap((group) => group.rows)
+const VALUES = { ottla: 3, kafka: 5, earlier: 777 }
+
+/** Every row has one sample of each of its contestants, unless `changes` has an entry for the start of its name. */
+function reportWith(changes: Record<string, Partial<RowResult>> = {}): Report {
+  const names = ['ottla', 'kafka', 'earlier'] as const
+  const results = rows.map((row) => {
+    const samples = (row.contestants ?? names).map((name) =>
+      sampleOf(name, Object.fromEntries(row.figures.map((figure) => [figure.name, VALUES[name]]))),
+    )
+    const change = Object.entries(changes).find(([start]) => row.name.startsWith(start))?.[1]
+    return { row, samples, failures: [], skipped: null, ...change }
+  })
+  return reportOf(names, results)
+}
+
+test('the page has a table in every section, and nothing about the earlier version', () => {
+  const page = renderPage(reportWith())
+  const sections = page.split(/^## /m).slice(1)
+  assert.deepEqual(
+    sections.map((section) => section.includes('| --- |')),
+    [true, true, true, true, true],
+  )
+  assert.doesNotMatch(page, /777|earlier|undefined|NaN/)
+  assert.match(
+    page,
+    /^\| large batches with lz4.* \| s\/GB \| 3 \| 3 \| 3 \| \*\*3\.00\*\*, target 1\.5 \| 3\.00 \| 3 B\/request \|$/m,
+  )
+})
+
+test('a system that meets the latency limit at no rate has no rate and no ratio', () => {
+  const samples = [
+    sampleOf('ottla', { [HIGHEST_RATE]: 20_000, 'p99 ms': 40 }),
+    sampleOf('kafka', { [HIGHEST_RATE]: 0, 'p99 ms': 90 }),
+  ]
+  const page = renderPage(reportWith({ production: { samples } }))
+  assert.match(page, /^\| highest records\/s \| 20,000 \| none \| {2}\|\n\| p99 ms \| 40 \| 90 \|/m)
+  assert.match(page, /lowest rate, 625 records\/s/)
+})
+
+test('the page names rows that failed or did not run, without paths of the machine', () => {
+  const failures = [{ contestant: 'kafka' as const, repetition: 1, reason: '/var/tmp/x/production failed: no\nmore' }]
+  const page = renderPage(reportWith({ production: { samples: [], failures }, replicated: { samples: [] } }))
+  assert.match(page, /^- A run of kafka failed: production.*: `production failed: no`$/m)
+  assert.match(page, /^- Not measured: replicated/m)
+})
+
+test('saved samples render the same page, and a row is replaced only by new samples', () => {
+  const disk = new MemoryDisk()
+  disk.replaceFile('/samples.json', Buffer.from(JSON.stringify(reportData(reportWith()))))
+  const saved = readReport(disk, '/samples.json', rows)
+  assert.equal(renderPage(saved), renderPage(reportWith()))
+  const start = { samples: [sampleOf('ottla', { 'idle MB': 42 })] }
+  const fresh = reportWith({ start, '': { samples: [] } })
+  assert.equal(renderPage(mergeReports(saved, fresh)), renderPage(reportWith({ start })))
+  assert.throws(() => readReport(disk, '/missing.json', rows), UsageError)
+})
+
+test('samples of another machine cannot be merged', () => {
+  const saved = reportWith()
+  checkSameSetup(saved, reportOf(['ottla', 'kafka'], []))
+  assert.throws(() => checkSameSetup(saved, { ...saved, machine: { ...saved.machine, cores: 64 } }), /64 cores/)
+})

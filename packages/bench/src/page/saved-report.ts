@@ -1,0 +1,44 @@
+/** Reads the samples of an earlier run, which `reportData` wrote, and merges rows that were measured again into them. */
+import type { Disk } from '@ottla/base/disk'
+import { UsageError } from '../arguments.ts'
+import type { Report, reportData } from '../report.ts'
+import type { Row } from '../row.ts'
+import { rowTitle } from '../row-title.ts'
+
+/** Returns a result for each of `rows`, without samples if the file has none. Throws UsageError. */
+export function readReport(disk: Disk, path: string, rows: readonly Row[]): Report {
+  try {
+    const { rows: saved, ...head } = JSON.parse(disk.readFile(path).toString()) as ReturnType<typeof reportData>
+    const results = rows.map((row) => {
+      const { samples = [], failures = [], skipped = null } = saved.find((one) => rowTitle(one) === rowTitle(row)) ?? {}
+      return { row, samples, failures, skipped }
+    })
+    return { ...head, results }
+  } catch (error) {
+    const reason = (error as Error).message
+    throw new UsageError(`Cannot read the samples in "${path}": ${reason}. Measure the whole page first`, {
+      cause: error,
+    })
+  }
+}
+
+/** A row keeps its saved results until it has a new sample, so a run that fails or is interrupted loses nothing. */
+export function mergeReports(saved: Report, fresh: Report): Report {
+  const results = saved.results.map(
+    (old) => fresh.results.find(({ row, samples }) => rowTitle(row) === rowTitle(old.row) && samples.length > 0) ?? old,
+  )
+  const added = fresh.contestants.filter(({ name }) => !saved.contestants.some((entry) => entry.name === name))
+  return { ...saved, contestants: [...saved.contestants, ...added], results }
+}
+
+/** The page describes one machine, and one version of each broker. Throws UsageError. */
+export function checkSameSetup(saved: Report, fresh: Pick<Report, 'machine' | 'contestants'>): void {
+  const setupOf = ({ machine, contestants }: typeof fresh): string => {
+    const versions = contestants.filter(({ name }) => name !== 'earlier').map(({ description }) => description)
+    return [machine.cpu, `${machine.cores} cores`, machine.fileSystem, ...versions].join('; ')
+  }
+  if (setupOf(saved) !== setupOf(fresh))
+    throw new UsageError(
+      `The saved samples are from "${setupOf(saved)}", not "${setupOf(fresh)}". Measure the whole page`,
+    )
+}

@@ -1,0 +1,13 @@
+/** Keeps the machine's cost for fresh pages out of rows that fill the page cache quickly. load/warm-pages.c explains the method. */
+import { GeneratorSession } from './generator-session.ts'
+import { programOf } from './generators.ts'
+import type { Surroundings } from './row.ts'
+
+/** Supplies up to this many bytes until it is disposed. Null during a warm-up, and on a system that cannot compile the program. */
+export async function supplyWarmPages(
+  { generators, isWarmUp }: Surroundings,
+  bytes: number,
+): Promise<AsyncDisposable | null> {
+  if (isWarmUp || 'missing' in generators['warm-pages']) return null
+  return await GeneratorSession.start(programOf(generators, 'warm-pages'), ['-n', bytes])
+}
