@@ -15,7 +15,7 @@ export const TOPIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'delete.retention.ms':
     'How long a tombstone is retained after the compaction that removes the older records of its key; up to three days longer while a replica is out of sync.',
   'deletion.protection':
-    'Whether the brokers reject requests to delete the topic or its records, or to change its cleanup.policy, retention.ms or retention.bytes.',
+    'Whether the brokers reject requests to delete the topic or its records, to change its cleanup.policy, retention.ms or retention.bytes, or to disable its tiered storage.',
   'diskless.enable':
     'Whether records are written directly to the object store, and the brokers store only references to them. Cannot be changed after the topic is created.',
   'errors.deadletterqueue.group.enable':

@@ -1,4 +1,5 @@
 /** The topic setting `deletion.protection`, which makes the loss of a topic's records take two deliberate steps. Pure. */
+import { isTieringWanted } from '@ottla/config'
 import { ProtocolError } from '@ottla/protocol'
 
 type Values = ReadonlyMap<string, string>
@@ -16,6 +17,9 @@ export function protectionError(action: string): ProtocolError {
 
 /** Also rejects a request that removes the protection at the same time, as a non-incremental AlterConfigs does by omission. */
 export function checkProtectedRetention(before: Values, after: Values): void {
+  if (!isProtected(before)) return
   const changed = RETENTION_SETTINGS.find((name) => before.get(name) !== after.get(name))
-  if (changed !== undefined && isProtected(before)) throw protectionError(`change ${changed}`)
+  if (changed !== undefined) throw protectionError(`change ${changed}`)
+  if (isTieringWanted(before) && !isTieringWanted(after))
+    throw protectionError('disable tiered storage, which deletes the records in the object store')
 }
