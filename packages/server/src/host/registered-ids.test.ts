@@ -6,11 +6,11 @@ import type { SchemaRules } from '@ottla/broker/options'
 import { RegisteredIds } from './registered-ids.ts'
 
 function fixture(value: SchemaRules['value'] = 'TopicNameStrategy') {
-  const registry = { subjects: ['t-value'], isDown: false, queries: 0, nowMs: 0 }
-  const query = async (): Promise<string[]> => {
+  const registry = { subjects: ['t-value'], alias: '', isDown: false, queries: 0, nowMs: 0 }
+  const query = async (url: string): Promise<unknown> => {
     registry.queries++
     if (registry.isDown) throw new Error('unavailable')
-    return registry.subjects
+    return url === '/config/t-value' ? { alias: registry.alias } : registry.subjects
   }
   const ids = new RegisteredIds({ query, clock: { monotonicMs: () => registry.nowMs }, logger: new MemoryLogger() })
   return { registry, check: () => ids.check({ batchIndex: 0, part: 'value', id: 1 }, { topic: 't', key: null, value }) }
@@ -33,6 +33,14 @@ test('during an outage a cached id stays valid for ten minutes, and is then neit
   await nextTurn(systemTimers)
   registry.nowMs = 600_000
   await assert.rejects(check()!, /unavailable/)
+})
+
+test('the subject of a topic may be an alias', async () => {
+  const { registry, check } = fixture()
+  Object.assign(registry, { subjects: ['shared'], alias: 'other' })
+  assert.match((await check())!, /not registered/)
+  registry.alias = 'shared'
+  assert.equal(await check(), null)
 })
 
 test('each strategy accepts only its own subjects', async () => {

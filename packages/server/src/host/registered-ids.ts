@@ -48,8 +48,9 @@ export class RegisteredIds implements SchemaIds {
   async #verify(key: string, { use, rules }: { use: SchemaUse; rules: SchemaRules }): Promise<string | null> {
     const subjects = await this.#subjectsOf(use.id)
     const expected = expectedSubject(use, rules)
+    const isValid = subjects.some(expected.matches) || (await this.#isAliasOfAny(expected.subject, subjects))
     this.#verifiedMs.delete(key)
-    if (!subjects.some(expected.matches)) {
+    if (!isValid) {
       return `The schema ${use.id} of the ${use.part} is not registered under ${expected.description}`
     }
     this.#verifiedMs.set(key, this.#options.clock.monotonicMs())
@@ -68,6 +69,13 @@ export class RegisteredIds implements SchemaIds {
     return subjects
   }
 
+  /** A serializer that registers under an alias gets an id of the subject that the alias stands for. */
+  async #isAliasOfAny(subject: string | null, subjects: readonly string[]): Promise<boolean> {
+    if (subject === null || subjects.length === 0) return false
+    const config = (await this.#options.query(`/config/${subject}`)) as { alias?: string } | null
+    return subjects.some((one) => one === config?.alias?.replace(/^:\.:/, ''))
+  }
+
   #warn({ topic }: SchemaRules, error: unknown): void {
     const nowMs = this.#options.clock.monotonicMs()
     if (nowMs - this.#warnedMs < WARNING_INTERVAL_MS) return
@@ -83,10 +91,12 @@ export class RegisteredIds implements SchemaIds {
 function expectedSubject({ part }: SchemaUse, rules: SchemaRules) {
   const prefix = rules[part] === 'RecordNameStrategy' ? '' : `${rules.topic}-`
   if (rules[part] === 'TopicNameStrategy') {
-    return { description: `the subject "${prefix}${part}"`, matches: (subject: string) => subject === prefix + part }
+    const subject = prefix + part
+    return { subject, description: `the subject "${subject}"`, matches: (other: string) => other === subject }
   }
   const isRecordName = (name: string): boolean => !name.includes('-') && name !== 'key' && name !== 'value'
   return {
+    subject: null,
     description: `a subject "${prefix}RECORD_NAME"`,
     matches: (subject: string) => subject.startsWith(prefix) && isRecordName(subject.slice(prefix.length)),
   }
