@@ -8,6 +8,7 @@ import { ask, listAcls } from '@ottla/client/admin'
 import { ACL_OPERATIONS, ProtocolError } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
+import type { RunCheck, Source } from './checks/check-types.ts'
 import { RegistryError } from './errors.ts'
 import { SCHEMAS_TOPIC } from './store/reader.ts'
 import { isContextScope } from './subject-names.ts'
@@ -71,6 +72,22 @@ export class Permissions {
       `subject '${scope}'`,
       `${operation[0]!.toUpperCase()}${operation.slice(1)} on the topic '${resourceOf(scope)}'`,
     )
+  }
+
+  /** Rejects with FORBIDDEN unless the caller may read each of the subjects. */
+  async requireAllReadable(subjects: readonly string[]): Promise<void> {
+    const readable = new Set(await this.readable(subjects))
+    const denied = subjects.find((one) => !readable.has(one))
+    if (denied !== undefined) await this.require('describe', denied)
+  }
+
+  /** The result of a check can contain parts of every schema that its schemas depend on, so the caller must be allowed to read them all. */
+  guardChecks(run: RunCheck): RunCheck {
+    return async (check, signal) => {
+      const { source, writer }: { source: Source; writer?: Source } = check
+      await this.requireAllReadable([...source.references, ...(writer?.references ?? [])].map(({ subject }) => subject))
+      return await run(check, signal)
+    }
   }
 
   async requireAdministrator(): Promise<void> {

@@ -113,7 +113,7 @@ class Registry {
       caller.isHost === true ? { isEnforced: async () => false } : probe,
       caller.client,
     )
-    const checking = { run: this.#ports.runCheck, fingerprints: this.#fingerprints, signal }
+    const checking = { run: permissions.guardChecks(this.#ports.runCheck), fingerprints: this.#fingerprints, signal }
     const query = new URL(request.url).searchParams
     return await route.handle(new Call({ params, query, body, client, store, permissions, checking }))
   }

@@ -5,7 +5,7 @@ import type { CompatibilityOptions, Finding, ReferencedSchema, SchemaType } from
 export interface Source {
   readonly type: SchemaType
   readonly text: string
-  readonly references: readonly ReferencedSchema[]
+  readonly references: readonly (ReferencedSchema & { readonly subject: string })[]
   /** A registry has already accepted the schema, so faults that other registries tolerate are tolerated. */
   readonly isStored: boolean
 }

@@ -141,13 +141,11 @@ export const SUBJECT_ROUTES: readonly Route[] = [
   },
 ]
 
-/** A response can contain the referenced schemas, so the caller must be allowed to read them. */
+/** Authorizes the references before they are resolved, because the errors would reveal which versions exist. */
 async function submissionOf(call: Call, subject: string): Promise<Submission> {
   const request = schemaRequestOf(call.body())
   const referenced = request.references.map((reference) => qualify(reference.subject, contextOf(subject)))
-  const readable = new Set(await call.permissions.readable(referenced))
-  const denied = referenced.find((one) => !readable.has(one))
-  if (denied !== undefined) await call.permissions.require('describe', denied)
+  await call.permissions.requireAllReadable(referenced)
   return new Submission({ subject, request, normalize: call.flag('normalize'), checking: call.checking })
 }
 

@@ -1,5 +1,5 @@
 /** Resolves the references of a schema to the texts that its parser needs. */
-import type { ReferencedSchema, SchemaType } from '@ottla/schemas/definition'
+import type { SchemaType } from '@ottla/schemas/definition'
 import type { Source } from '../checks/check-types.ts'
 import { RegistryError } from '../errors.ts'
 import type { Reference, SchemaContent } from '../store/schema-content.ts'
@@ -34,7 +34,7 @@ export function sourceOf(
   if (type === undefined) {
     throw new RegistryError('INVALID_SCHEMA', `Invalid schema type ${schema.type}: expected ${SCHEMA_TYPES.join(', ')}`)
   }
-  const references: ReferencedSchema[] = []
+  const references: Source['references'][number][] = []
   const names = new Set<string>()
   let length = 0
   const visit = (reference: Reference, from: string): void => {
@@ -48,7 +48,7 @@ export function sourceOf(
       throw new RegistryError('TOO_LARGE', `The schema depends on more than ${limits}. Remove references`)
     }
     for (const next of found.schema.references) visit(next, contextOf(found.subject))
-    references.push({ name: reference.name, text: found.schema.text })
+    references.push({ name: reference.name, subject: found.subject, text: found.schema.text })
   }
   for (const reference of schema.references) visit(reference, context)
   return { type, text: schema.text, references, isStored: schema.isStored ?? true }

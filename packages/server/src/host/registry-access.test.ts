@@ -118,6 +118,27 @@ test('a subject has the ACLs of its topic, and callers get no access to the regi
   assert.deepEqual(await listTopics(ofAnn), [])
 })
 
+test('no response contains parts of a referenced schema that the caller may not read', async () => {
+  await using cluster = await startCluster(SASL, 1)
+  await using client = await openClient({ bootstrap: cluster.bootstrap, sasl: as('admin') })
+  await createAcls(client, [allow('ann', 'write', { resourceName: 'orders' })])
+  const [admin, ann] = ['admin', 'ann'].map((user) => callerAt(cluster.first.port, { user }))
+  const record = (name: string, type: string, subject?: string) => ({
+    schema: JSON.stringify({ type: 'record', name, fields: [{ name: 'part', type }] }),
+    references: subject === undefined ? [] : [{ name: type, subject, version: 1 }],
+  })
+  const order = record('Order', 'Secret', 'secret')
+  await admin!('POST /subjects/secret/versions', record('Secret', 'int'))
+  await admin!('POST /subjects/orders-value/versions', order)
+  const cases: [string, object | undefined, unknown][] = [
+    ['GET /schemas/ids/2', undefined, order.schema],
+    ['GET /schemas/ids/2?format=resolved', undefined, 403],
+    ['POST /subjects/orders-key/versions?format=resolved', record('Key', 'Order', 'orders-value'), 403],
+    ['POST /compatibility/subjects/orders-value/versions?verbose=true', record('Order', 'int'), 403],
+  ]
+  for (const [line, body, expected] of cases) assert.deepEqual(await ann!(line, body), expected, line)
+})
+
 test('a service’s principal needs a broker’s signature, and may use only what it owns', async () => {
   await using cluster = await startCluster(SASL, 1)
   const signed = cluster.first.signPrincipal({
