@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { createTopics, deleteTopics, incrementalAlterConfigs, listTopics } from '@ottla/client/admin'
 import { GroupConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
+import { RegistryReader } from './store/reader.ts'
 import { avro, RegistryFixture } from './testing/registry-fixture.ts'
 
 const V1 = avro('Order', 'a')
@@ -262,7 +263,6 @@ test('the topic cannot be deleted or given a retention while it is protected', a
   assert.equal((await set('cleanup.policy', 'delete'))?.error, 'POLICY_VIOLATION')
   assert.match((await deleteTopics(registry.client, ['_schemas']))[0]!.error!.message, /deletion.protection=true/)
   assert.deepEqual([await set('deletion.protection', 'false'), await set('cleanup.policy', 'delete')], [null, null])
-  await registry.restart()
   assert.match(await registry.fails(50001, 'POST /subjects/s/versions', V2), /Set cleanup.policy=compact/)
   assert.equal((await deleteTopics(registry.client, ['_schemas']))[0]!.error, null)
 })
@@ -275,9 +275,13 @@ test('the topic of another registry is served read-only until it is taken over',
   const schema = '{"fields":[{"name":"a","type":"int"}],"name":"Order","type":"record"}'
   const key = '{"subject":"s","version":1,"magic":1,"keytype":"SCHEMA"}'
   await producer.send('_schemas', { key, value: JSON.stringify({ subject: 's', version: 1, id: 41, schema }) })
+  const loser = { subject: 't', version: 1, id: 41, schema: '"int"' }
+  await producer.send('_schemas', { key: key.replace('"s"', '"t"'), value: JSON.stringify(loser) })
   assert.equal(await registry.register('s', V1), 41)
   assert.match(await registry.fails(42205, 'POST /subjects/s/versions', V2), /POST \/takeover/)
   assert.deepEqual(await registry.ok('POST /takeover'), { schemas: 1 })
+  await using reader = new RegistryReader({ client: registry.client, logger: registry.logger })
+  assert.deepEqual((await reader.read()).state.repairs(), [])
   assert.equal(await registry.register('s', V2), 42)
   assert.equal((await registry.ok('GET /schemas/ids/41'))['schema'], schema)
   await producer.send('_schemas', { key: '{"keytype":"NOOP","magic":0}', value: null })

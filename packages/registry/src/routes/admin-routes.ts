@@ -101,7 +101,7 @@ export const REGISTRY_ROUTES: readonly Route[] = [
       await call.permissions.requireAdministrator()
       const takeover = call.flag('force') ? 'forced' : 'checked'
       const decide = (state: RegistryState) => ({
-        entries: [...state.contexts()].map((context) => highestIdEntry(state, context)),
+        entries: [...[...state.contexts()].map((context) => highestIdEntry(state, context)), ...state.repairs()],
         result: { schemas: state.schemaCount },
       })
       return await call.store.change(decide, { signal: call.checking.signal, takeover })

@@ -75,7 +75,7 @@ export class RegistryReader implements AsyncDisposable {
   }
 
   async #catchUp(): Promise<Replica> {
-    const { client } = this.#options
+    const { client, logger } = this.#options
     const topicId = await this.#findTopic()
     if (topicId === null) return { state: new RegistryState(), position: 0 }
     const query = { topic: SCHEMAS_TOPIC, partition: 0, at: 'end' } as const
@@ -85,8 +85,13 @@ export class RegistryReader implements AsyncDisposable {
       return this.#follower
     }
     // A follower that has fallen behind may have missed tombstones, so it is replaced and not resumed.
-    await this.#follower?.[Symbol.asyncDispose]()
+    const previous = this.#follower
+    await previous?.[Symbol.asyncDispose]()
     this.#follower = await Follower.open(this.#options, { topicId, endOffset: end!.offset })
+    if (previous !== null && this.#follower.state.reserveIdsOf(previous.state)) {
+      const message = `The topic ${SCHEMAS_TOPIC} has lost schemas. This registry will not reuse their ids. Import them again`
+      logger.warn(message, { event: 'registry.schemas-lost' })
+    }
     return this.#follower
   }
 

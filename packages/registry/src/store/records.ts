@@ -4,7 +4,7 @@
  *   keytype          other fields of the key    value
  *   SCHEMA           subject, version           subject, version, id, schema, deleted; schemaType, references, metadata, ruleSet, md5
  *   CONFIG, MODE     subject, unless global     the settings; mode
- *   DELETE_SUBJECT   subject                    version: all versions up to this one are soft-deleted
+ *   DELETE_SUBJECT   subject                    version: all versions up to this one are soft-deleted. Redpanda omits it, and means all
  *   CLEAR_SUBJECT    subject, unless global     Confluent forgets the soft-deleted versions of this scope. Ottla only reads it.
  *   CONTEXT          tenant, context            the same
  *   NOOP             highestIdOf: a context     id: the highest id that the context has ever had
@@ -158,7 +158,11 @@ export function decodeRecord(record: TextRecord, offset: number): Entry | null {
     case 'MODE':
       return { kind: 'mode', scope: subject, value: read((fields) => stringIn(fields, 'mode')) }
     case 'DELETE_SUBJECT':
-      return { kind: 'subject-deleted', subject, value: read((fields) => integerIn(fields, 'version')) }
+      return {
+        kind: 'subject-deleted',
+        subject,
+        value: read((fields) => integerIn({ version: INT32_MAX, ...fields }, 'version')),
+      }
     case 'CLEAR_SUBJECT':
       return { kind: 'scope-cleared', scope: subject, value: read(() => true as const) }
     case 'CONTEXT':

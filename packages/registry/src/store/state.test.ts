@@ -9,12 +9,30 @@ import { RegistryState, type StoredRecord } from './state.ts'
 
 type Row = readonly [key: object, value: object | null]
 
-function replay(rows: readonly Row[]): { state: RegistryState; skipped: string[] } {
+function replay(rows: readonly Row[]): { state: RegistryState; log: StoredRecord[]; skipped: string[] } {
   const state = new RegistryState()
-  const reasons = rows.map(([key, value], offset) =>
-    state.apply({ offset, key: JSON.stringify(key), value: value && JSON.stringify(value), isOwn: false }),
-  )
-  return { state, skipped: reasons.filter((reason) => reason !== null) }
+  const log = rows.map(([key, value], offset) => ({
+    offset,
+    key: JSON.stringify(key),
+    value: value && JSON.stringify(value),
+    isOwn: false,
+  }))
+  return { state, log, skipped: log.map((record) => state.apply(record)).filter((reason) => reason !== null) }
+}
+
+function write({ state, log }: { state: RegistryState; log: StoredRecord[] }, entries: readonly Entry[]): void {
+  for (const record of state.recordsOf(entries)) {
+    log.push({ ...record, offset: log.length, isOwn: true })
+    state.apply(log.at(-1)!)
+  }
+}
+
+/** The state of a registry that starts after compaction has removed all tombstones and superseded records. */
+function afterCompaction(log: readonly StoredRecord[]): RegistryState {
+  const state = new RegistryState()
+  const last = new Map(log.map((record) => [record.key, record]))
+  for (const record of log) if (last.get(record.key) === record && record.value !== null) state.apply(record)
+  return state
 }
 
 function schemaRow(
@@ -79,6 +97,47 @@ test('a record of Redpanda counts only at the offset in its key', () => {
   assert.deepEqual(summary(state), ['b v1 #2'])
 })
 
+test('Redpanda soft-deletes a subject without naming a version', () => {
+  const { state, skipped } = replay([
+    schemaRow('a', 1, { id: 1, key: { seq: 0, node: 1 } }),
+    [{ keytype: 'DELETE_SUBJECT', seq: 1, node: 1, subject: 'a', magic: 0 }, { subject: 'a' }],
+    schemaRow('a', 2, { id: 2, key: { seq: 2, node: 1 } }),
+  ])
+  assert.deepEqual([summary(state), skipped], [['a v1 #1 deleted', 'a v2 #2'], []])
+})
+
+test('after the repairs of a takeover, compaction does not activate the ignored records of another registry', () => {
+  const topic = replay([
+    schemaRow('winner', 1, { id: 1 }),
+    schemaRow('loser', 1, { id: 1, schema: '"another"' }),
+    schemaRow('kept', 1, { id: 2 }),
+    schemaRow('kept', 1, { id: 1, schema: '"another"' }),
+    schemaRow('respelled', 1, { id: 3, key: { magic: 0 } }),
+    [{ keytype: 'SCHEMA', subject: 'respelled', version: 1, magic: 1 }, null],
+    [{ keytype: 'MODE', magic: 0 }, { mode: 'READONLY' }],
+    [{ keytype: 'MODE', subject: null, magic: 0 }, null],
+    schemaRow('cleared', 1, { id: 4 }),
+    schemaRow('cleared', 2, { id: 5 }),
+    [{ keytype: 'DELETE_SUBJECT', subject: 'cleared', magic: 0 }, { version: 2 }],
+    [{ keytype: 'CLEAR_SUBJECT', subject: 'cleared', magic: 0 }, {}],
+    schemaRow('imported', 1, { id: 5, schema: '"imported"' }),
+  ])
+  const { state, log } = topic
+  write(topic, state.repairs())
+  assert.deepEqual(state.repairs(), [])
+  write(topic, deleteVersion(state, { subject: 'winner', version: 1, isPermanent: false }).entries)
+  write(topic, [registration(state, 'cleared')])
+  write(topic, deleteSubject(state, { subject: 'cleared', isPermanent: false }).entries)
+  const compacted = afterCompaction(log)
+  assert.deepEqual(summary(compacted), [
+    'cleared v1 #6 deleted',
+    'imported v1 #5',
+    'kept v1 #2',
+    'winner v1 #1 deleted',
+  ])
+  assert.deepEqual([summary(compacted), compacted.mode('')], [summary(state), undefined])
+})
+
 test('a permanent delete writes a tombstone for each spelling of the key', () => {
   const rows = [schemaRow('a', 1, { id: 1, key: { magic: 0 } }), schemaRow('a', 1, { id: 1, deleted: true })]
   const records = replay(rows).state.recordsOf([{ kind: 'version', subject: 'a', version: 1, value: null }])
@@ -100,14 +159,9 @@ test('compaction changes neither the versions nor the highest id', () => {
         () => deleteVersion(state, { subject, version: 1 + random.below(3), isPermanent }).entries,
         () => deleteSubject(state, { subject, isPermanent }).entries,
       ]
-      for (const record of state.recordsOf(unlessRejected(changes[random.below(changes.length)]!))) {
-        log.push({ ...record, offset: log.length, isOwn: true })
-        state.apply(log.at(-1)!)
-      }
+      write({ state, log }, unlessRejected(changes[random.below(changes.length)]!))
     }
-    const compacted = new RegistryState()
-    const last = new Map(log.map((record) => [record.key, record]))
-    for (const record of log) if (last.get(record.key) === record && record.value !== null) compacted.apply(record)
+    const compacted = afterCompaction(log)
     assert.deepEqual(
       [summary(compacted), compacted.highestId('.')],
       [summary(state), state.highestId('.')],

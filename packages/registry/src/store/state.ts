@@ -1,6 +1,6 @@
 /**
- * The state of the registry, as a function of the records of `_schemas`. Only `apply` and `applyAborted` change it. It performs no I/O, and
- * does not parse schemas, so a replay costs two `JSON.parse` calls and one hash for each record.
+ * The state of the registry, as a function of the records of `_schemas`. Only `apply`, `applyAborted` and `reserveIdsOf` change it. It
+ * performs no I/O, and does not parse schemas, so a replay costs two `JSON.parse` calls and one hash for each record.
  */
 import { firstIndex, getOrInsert, unreachable } from '@ottla/base'
 import { contextOf, DEFAULT_CONTEXT, isInScope, qualify } from '../subject-names.ts'
@@ -55,6 +55,8 @@ export class RegistryState {
   readonly #contexts = new Set([DEFAULT_CONTEXT])
   /** The other spellings under which a key has a value, by its canonical spelling. Each needs a tombstone of its own. */
   readonly #keySpellings = new Map<string, string[]>()
+  /** The tombstones of keys whose records in the topic may differ from this state, by canonical key. See `repairs`. */
+  readonly #diverged = new Map<string, Entry>()
   #lastWriter: 'none' | 'ottla' | 'other' = 'none'
 
   /** Returns why the record was skipped, if an operator should know; otherwise null. */
@@ -62,7 +64,8 @@ export class RegistryState {
     this.#lastWriter = record.isOwn ? 'ottla' : 'other'
     const entry = decodeOrExplain(record)
     if (entry === null || typeof entry === 'string') return entry
-    if (!record.isOwn || record.value === null) this.#noteSpelling(entry, record.key)
+    // Most records of Ottla need no bookkeeping, so their keys are not encoded again.
+    if (!record.isOwn || record.value === null || this.#diverged.size > 0) this.#noteKey(entry, record)
     return this.#applyEntry(entry)
   }
 
@@ -73,6 +76,18 @@ export class RegistryState {
     this.#raiseHighestId(contextOf(entry.subject), entry.value.schema.id)
   }
 
+  /**
+   * Clients and their records keep the ids that a restored or recreated topic has lost, so those ids must not be assigned again. Returns
+   * whether the earlier state has a schema with an id that this state has never reached.
+   */
+  reserveIdsOf(earlier: RegistryState): boolean {
+    const isLost = earlier.#ids
+      .entries()
+      .some(([context, ids]) => ids.keys().some((id) => id > this.highestId(context)))
+    for (const [context, id] of earlier.#highestIds) this.#raiseHighestId(context, id)
+    return isLost
+  }
+
   /** Returns the records that store the entries. */
   recordsOf(entries: readonly Entry[]): TextRecord[] {
     return entries.flatMap((entry) => {
@@ -80,6 +95,15 @@ export class RegistryState {
       const others = value === null ? (this.#keySpellings.get(key) ?? NONE) : NONE
       return [...others, key].map((spelling) => ({ key: spelling, value }))
     })
+  }
+
+  /**
+   * Returns the entries that make this state independent of compaction. Another registry can leave records that have no effect only because
+   * of other records: the loser of two schemas with one id, a version that CLEAR_SUBJECT has removed, or a value whose tombstone has another
+   * spelling. They would take effect when compaction removes those other records.
+   */
+  repairs(): Entry[] {
+    return Array.from(this.#diverged.values(), (tombstone) => this.#currentEntry(tombstone))
   }
 
   /** Which registry has written the last record. */
@@ -140,11 +164,26 @@ export class RegistryState {
     return this.#modes.get(scope)
   }
 
-  #noteSpelling(entry: Entry, spelling: string): void {
+  #noteKey(entry: Entry, { key: spelling, isOwn }: StoredRecord): void {
     const key = encodeKey(entry)
-    if (spelling === key) return
-    removeFrom(this.#keySpellings, key, spelling)
-    if (entry.value !== null) addTo(this.#keySpellings, key, spelling)
+    if (spelling !== key) {
+      removeFrom(this.#keySpellings, key, spelling)
+      if (entry.value !== null) addTo(this.#keySpellings, key, spelling)
+    }
+    const mayLeaveValue = !isOwn && entry.value === null && (spelling !== key || this.#keySpellings.has(key))
+    // A leftover marker is harmless: it affects only the versions before it, which have their own tombstones.
+    if (mayLeaveValue && ['version', 'config', 'mode'].includes(entry.kind)) this.#diverged.set(key, entry)
+    else this.#diverged.delete(key)
+  }
+
+  #noteDiverged({ subject, version }: Pick<Version, 'subject' | 'version'>): void {
+    const tombstone: Entry = { kind: 'version', subject, version, value: null }
+    this.#diverged.set(encodeKey(tombstone), tombstone)
+  }
+
+  #currentEntry(tombstone: Entry): Entry {
+    if (tombstone.kind !== 'version') return tombstone
+    return { ...tombstone, value: this.version(tombstone.subject, tombstone.version) ?? null }
   }
 
   #applyEntry(entry: Entry): string | null {
@@ -179,7 +218,10 @@ export class RegistryState {
     const context = contextOf(subject)
     const owner = value === null ? undefined : this.byId(context, value.schema.id)?.schema
     // Two writers of another registry have assigned the same id. As in Confluent's registry, the first one wins.
-    if (owner !== undefined && owner.text !== value?.schema.text) return `id ${owner.id} belongs to another schema`
+    if (owner !== undefined && owner.text !== value?.schema.text) {
+      this.#noteDiverged({ subject, version })
+      return `id ${owner.id} belongs to another schema`
+    }
     const previous = this.version(subject, version)
     if (previous !== undefined) this.#remove(previous)
     if (value !== null) this.#add({ subject, version, schema: owner ?? value.schema, isDeleted: value.isDeleted })
@@ -195,7 +237,10 @@ export class RegistryState {
 
   #forgetDeleted(scope: string): void {
     const subjects = [...this.subjects().filter((subject) => isInScope(subject, scope))]
-    for (const one of subjects.flatMap((subject) => this.versionsOf(subject))) if (one.isDeleted) this.#remove(one)
+    for (const one of subjects.flatMap((subject) => this.versionsOf(subject)).filter(({ isDeleted }) => isDeleted)) {
+      this.#remove(one)
+      this.#noteDiverged(one)
+    }
   }
 
   #add(added: Version): void {

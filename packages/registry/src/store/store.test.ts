@@ -5,6 +5,7 @@ import { deferred, seededRandom } from '@ottla/base'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
 import { openClient } from '@ottla/client'
+import { createTopics, deleteTopics, incrementalAlterConfigs } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { SCHEMAS_TOPIC } from './reader.ts'
 import { encodeKey, encodeValue } from './records.ts'
@@ -128,6 +129,27 @@ test('the open transaction of a dead writer blocks neither reads nor the next wr
   await time.until(sent.promise)
   assert.deepEqual(idsOf(await time.until(c.store.read(), { withinMs: 100 })), { first: [1] })
   assert.equal(await time.until(b.register('next'), { withinMs: 2_000 }), 3)
+})
+
+test('a recreated topic is checked and protected again, and the ids of the old topic are not reused', async () => {
+  await using cluster = await open()
+  const { time, a, b } = cluster
+  const set = (name: string, value: string) => {
+    const changes = [{ name, operation: 'set', value }] as const
+    return time.until(
+      incrementalAlterConfigs(b.client, [{ resource: { type: 'topic', name: SCHEMAS_TOPIC }, changes }]),
+    )
+  }
+  await time.until(a.register('lost'))
+  await set('deletion.protection', 'false')
+  await time.until(deleteTopics(b.client, [SCHEMAS_TOPIC]))
+  await time.until(createTopics(b.client, [{ name: SCHEMAS_TOPIC }]))
+  await assert.rejects(time.until(a.register('new')), /Set cleanup.policy=compact/)
+  await set('cleanup.policy', 'compact')
+  const id = await time.until(a.register('new'))
+  assert.notEqual(id, 1)
+  assert.deepEqual(idsOf(await time.until(a.store.read())), { new: [id] })
+  assert.equal((await time.until(deleteTopics(b.client, [SCHEMAS_TOPIC])))[0]!.error?.error, 'POLICY_VIOLATION')
 })
 
 test('under delays, resets and partitions, each change is stored once, and is visible everywhere when it is acknowledged', async () => {

@@ -151,7 +151,8 @@ export class RegistryStore implements AsyncDisposable {
     this.#producer ??= new Producer(this.#options.client, PRODUCING)
     // The function runs after the previous writer was fenced, so the outcome of every earlier attempt is final.
     const { result, endOffset } = await this.#producer.transaction(async (transaction) => {
-      const { state, position } = await this.#reader.read()
+      // The topic may have been altered or recreated since this writer's previous change.
+      const [{ state, position }] = await Promise.all([this.#reader.read(), protectSchemasTopic(this.#options.client)])
       this.#isSuperseded = false
       if (this.#sent?.isCommitted === true) return { result: this.#sent.result as T, endOffset: position }
       const { entries, result } = await decide(state)
@@ -187,7 +188,6 @@ export class RegistryStore implements AsyncDisposable {
     // Karapace creates the topic at startup, and writes nothing until its first change.
     const mayBeShared = takeover === 'checked' || (takeover === undefined && (await this.read()).lastWriter === 'none')
     if (mayBeShared && !isCreated) await checkNoOtherRegistry(client)
-    await protectSchemasTopic(client)
   }
 
   /** Does not wait for the abort: the next writer aborts the transaction too. */

@@ -8,6 +8,7 @@ import {
   describeGroups,
   incrementalAlterConfigs,
 } from '@ottla/client/admin'
+import { UnsupportedVersionError } from '@ottla/client/errors'
 import { orThrow } from '@ottla/service'
 import { RegistryError } from '../errors.ts'
 import { SCHEMAS_TOPIC } from './reader.ts'
@@ -25,7 +26,11 @@ const SAFEGUARDS = new Map([
 
 /** Resolves with false if the topic exists already. */
 export async function createSchemasTopic(client: Client, logger: Logger): Promise<boolean> {
-  const { brokers } = await describeCluster(client, ADMIN)
+  // Stopped brokers count, or a first change during an outage would leave the topic with one replica forever.
+  const { brokers } = await describeCluster(client, { ...ADMIN, includeFenced: true }).catch((error: unknown) => {
+    if (!(error instanceof UnsupportedVersionError)) throw error
+    return describeCluster(client, ADMIN)
+  })
   const replicationFactor = Math.min(REPLICAS_MAX, brokers.length)
   const configs = {
     'cleanup.policy': 'compact',
@@ -46,13 +51,17 @@ export async function createSchemasTopic(client: Client, logger: Logger): Promis
   return isCreated
 }
 
-/** Rejects if retention could delete schemas. */
+/** Rejects if the topic is a mirror, which protection would detach from the settings of its source, or if retention could delete schemas. */
 export async function protectSchemasTopic(client: Client): Promise<void> {
-  const names = ['cleanup.policy', ...SAFEGUARDS.keys()]
+  const names = ['cleanup.policy', 'mirror.link', ...SAFEGUARDS.keys()]
   const [described] = await describeConfigs(client, [RESOURCE], { ...ADMIN, names })
   orThrow(described)
   const { entries } = described!
-  const policy = entries.find(({ name }) => name === 'cleanup.policy')?.value
+  const [link, policy] = ['mirror.link', 'cleanup.policy'].map((key) => entries.find(({ name }) => name === key)?.value)
+  if (link) {
+    const reason = `the link '${link}' mirrors the topic ${SCHEMAS_TOPIC}. Send changes to the source's registry, or promote the topic`
+    throw new RegistryError('OPERATION_NOT_PERMITTED', `This registry is read-only, because ${reason}`)
+  }
   if (policy?.trim() !== 'compact') {
     const problem = `has cleanup.policy=${policy}, so retention could delete schemas. Set cleanup.policy=compact`
     throw new RegistryError('STORE_ERROR', `The topic ${SCHEMAS_TOPIC} ${problem}`)

@@ -1,0 +1,35 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { LocalCluster } from '@ottla/broker/local-cluster'
+import { openClient } from '@ottla/client'
+import { describeConfigs, incrementalAlterConfigs } from '@ottla/client/admin'
+import { SCHEMAS_TOPIC } from './reader.ts'
+import { createSchemasTopic, protectSchemasTopic } from './topic.ts'
+
+test('the topic gets replicas on stopped brokers too', async () => {
+  await using cluster = await LocalCluster.start({ storage: 'memory', port: 0, brokers: 3 })
+  for (const broker of cluster.brokers.slice(1)) await broker[Symbol.asyncDispose]()
+  await using client = await openClient({ bootstrap: cluster.brokers[0]!.bootstrap })
+  await createSchemasTopic(client, new MemoryLogger())
+  assert.deepEqual(client.metadata.topic(SCHEMAS_TOPIC)!.partitions[0]!.replicas.toSorted(), [1, 2, 3])
+})
+
+test('a mirror is read-only, and does not get the protection that would block its link', async () => {
+  await using source = await LocalCluster.start({ storage: 'memory', port: 0, brokers: 1 })
+  await using target = await LocalCluster.start({ storage: 'memory', port: 0, brokers: 1 })
+  await using ofSource = await openClient({ bootstrap: source.bootstrap })
+  await using client = await openClient({ bootstrap: target.bootstrap })
+  await createSchemasTopic(ofSource, new MemoryLogger())
+  const changes = [
+    { name: 'bootstrap.servers', operation: 'set', value: source.bootstrap },
+    { name: 'topics', operation: 'set', value: SCHEMAS_TOPIC },
+  ] as const
+  await incrementalAlterConfigs(client, [{ resource: { type: 'link', name: 'old' }, changes }])
+  await client.metadata.find(SCHEMAS_TOPIC, { timeoutMs: 30_000, autoCreate: false })
+  await assert.rejects(protectSchemasTopic(client), { kind: 'OPERATION_NOT_PERMITTED', message: /the link 'old'/ })
+  const [described] = await describeConfigs(client, [{ type: 'topic', name: SCHEMAS_TOPIC }], {
+    names: ['deletion.protection'],
+  })
+  assert.equal(described!.entries[0]!.value, 'false')
+})
