@@ -98,3 +98,26 @@ test('a restore during an outage keeps its new records, although the manifest st
   await cluster.time.run(20_000)
   assert.deepEqual((await w.read()).slice(-3), ['new8', 'new9', 'new10'])
 })
+
+for (const count of [0, 3]) {
+  test(`a log that ends before the manifest starts is saved only if it has newer records: ${count} new records`, async () => {
+    await using w = await tieredFixture({ replicas: [2], configs: { 'remote.storage.enable': 'false' } })
+    const restoreCluster = await backUp(w)
+    await restoreCluster()
+    await w.put(10, 'old')
+    await enableTiering(w)
+    await w.cluster.time.run(20_000)
+    await w.cluster.time.until(deleteRecords(w.client, [{ ...PLACE, beforeOffset: 8 }]))
+    await w.cluster.time.run(5000)
+    await restoreCluster()
+    await w.put(count, 'new')
+    await restartLeader(w)
+    await enableTiering(w)
+    await w.cluster.time.run(30_000)
+    assert.deepEqual(await w.read(), ['old8', 'old9', 'old10'])
+    const directory = `${DATA_DIRECTORY}/.ottla_truncated/possibly-committed/${TOPIC}-0`
+    const disk = w.cluster.disk(2)
+    const saved = disk.exists(directory) ? disk.list(directory).map(({ name }) => name.split('-', 2).map(Number)) : []
+    assert.deepEqual(saved, count === 0 ? [] : [[2, 5]])
+  })
+}

@@ -90,6 +90,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly waiters = new FetchWaiters()
   readonly epochs: LeadingEpochs
   readonly removedTombstones: RemovedTombstones
+  readonly truncatedRecords: TruncatedRecords
   readonly #localBrokerId: number
   readonly #clock: Clock
   readonly #timers: Timers
@@ -114,7 +115,6 @@ export class Partition implements FollowedPartition, TieredPartition {
   /** Unless the topic was new when the log was opened, its files may be from a backup. So may the leader epoch. */
   readonly #mayBeRestored: boolean
   readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']
-  readonly #truncatedRecords: TruncatedRecords
 
   static async open(options: PartitionOptions): Promise<Partition> {
     const log = await Log.open(options.log)
@@ -156,7 +156,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     const { removedTombstonesEnd: endOffset = log.logEndOffset, cleanOffset = 0 } = options
     this.removedTombstones = new RemovedTombstones({ endOffset, cleanOffset })
     this.#saveCleanOffset = options.saveCleanOffset
-    this.#truncatedRecords = options.truncatedRecords
+    this.truncatedRecords = options.truncatedRecords
     const known = Math.max(options.highWatermark ?? 0, log.logStartOffset)
     this.#highWatermark = new HighWatermark(log, isAlone ? log.logEndOffset : Math.min(known, log.logEndOffset))
     this.logStart.openTiers(options.remoteStartOffset ?? null)
@@ -411,7 +411,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       },
       removedTombstones,
       saveCleanOffset: this.#saveCleanOffset,
-      truncatedRecords: this.#truncatedRecords,
+      truncatedRecords: this.truncatedRecords,
       follows: (role) => this.#follower === role && !this.#isResigned,
     }
   }

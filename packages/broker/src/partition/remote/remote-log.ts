@@ -318,6 +318,8 @@ export class RemoteLog implements RemoteRecords {
     const { partition, parts } = this
     const history = await this.#historyAt(segments, segments.at(-1)!)
     this.assertLeads(leaderEpoch)
+    const savedTo = await this.#saveUnverified(segments[0]!, leaderEpoch)
+    this.assertLeads(leaderEpoch)
     if ((partition.leaderRole?.producersWaiting ?? 0) > 0) {
       throw new RemoteLogError(
         `Cannot restart the log of "${nameOf(this.partition)}" yet: producers are waiting for acknowledgements`,
@@ -330,12 +332,29 @@ export class RemoteLog implements RemoteRecords {
         ...placeOf(partition),
         localEndOffset: partition.log.logEndOffset,
         logEndOffset: history.startOffset,
+        ...(savedTo !== null && { savedTo }),
       },
     )
     parts.probes?.reach('remote.log-restored-from-bucket')
     await partition.restartAfter(history)
     this.assertLeads(leaderEpoch)
     this.comparison.compare(segments)
+  }
+
+  /**
+   * A log that ends before the first uploaded record has no batch to compare. Its records have usually expired, but they may have been
+   * written after a restore. Saves those that are newer than the first uploaded segment, and returns the path of the copy. A diskless
+   * partition accepts no records before the comparison, because it needs the object store for them.
+   */
+  async #saveUnverified(first: RemoteSegment, leaderEpoch: number): Promise<string | null> {
+    const { partition } = this
+    const { log, topicId, topicName, index } = partition
+    if (log.logEndOffset > first.startOffset || partition.rules.isDiskless) return null
+    const newer = await log.offsetForTimestamp(first.maxTimestamp + 1)
+    const isWanted = (): boolean => this.leads(leaderEpoch)
+    if (newer === null || !isWanted()) return null
+    const copy = { topicId, topicName, index, offset: newer.offset, reason: 'possibly-committed', isWanted } as const
+    return await partition.truncatedRecords.save(log, copy)
   }
 
   async #historyAt(segments: readonly RemoteSegment[], last: RemoteSegment): Promise<History> {

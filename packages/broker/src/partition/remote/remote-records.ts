@@ -14,6 +14,7 @@ import type {
   TimestampOffset,
 } from '@ottla/storage'
 import type { DisklessRecords } from '../storage/diskless-records.ts'
+import type { TruncatedRecords } from '../storage/truncated-records.ts'
 
 /** The settings of a topic with `remote.storage.enable`. */
 export interface RemoteRules {
@@ -54,6 +55,7 @@ export interface TieredPartition {
     /** Called with the first offset in the object store. Does nothing if the partition starts later. */
     remoteStartsAt(offset: number): void
   }
+  readonly truncatedRecords: Pick<TruncatedRecords, 'save'>
   readonly reads: { failed(error: Error): void }
   /**
    * Called when the object store already contains this leader epoch. If this broker leads, the controller bumps the partition's epoch above

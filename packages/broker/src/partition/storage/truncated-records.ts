@@ -1,6 +1,6 @@
 /**
- * Owns the copies of records that followers have truncated although they may have been committed. A follower decides what to save
- * (follower/lost-records.ts). No broker reads or deletes the copies.
+ * Owns the copies of records that replicas have truncated although they may have been committed. The replica decides what to save
+ * (follower/lost-records.ts, remote/remote-log.ts). No broker reads or deletes the copies.
  *
  * Path: `<log directory>/.ottla_truncated/<reason>/<topic>-<partition>/<offset>-<end offset>-<last leader epoch>-<topic id>.log`. The
  * content is that of a segment. The name identifies the records, so a truncation that is retried leaves one copy.
