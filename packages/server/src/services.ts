@@ -33,6 +33,7 @@ const GATEWAY: ServiceEntry = {
   access: { bodies: 'any', isForWebApps: true, callersMax: 2_000 },
   settings: ['allow.anonymous', 'allowed.origins', 'read.only', ...REGISTRY_SETTINGS],
   sharedSettings: ['masked.fields', 'shown.fields', 'read.only', 'token'].map((name) => `console.${name}`),
+  isOnDataPath: true,
   load: () => import('@ottla/gateway'),
 }
 

@@ -21,13 +21,13 @@ const SLOWEST_BYTES_PER_SECOND = 16 * 1024
 const REST_MS_MAX = 60_000
 const CHECK_MS = 2_000
 
-/** Resolves with null if the body exceeds `bytesMax`. The rest is then discarded. */
-export async function bodyOf(message: IncomingMessage, bytesMax: number): Promise<Buffer | null> {
+/** Resolves with null as soon as `fits` rejects the size that has arrived. The rest is then discarded. */
+export async function bodyOf(message: IncomingMessage, fits: (bytes: number) => boolean): Promise<Buffer | null> {
   const parts: Buffer[] = []
   let size = 0
   for await (const part of message.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
     size += part.length
-    if (size > bytesMax) return null
+    if (!fits(size)) return null
     parts.push(part)
   }
   return Buffer.concat(parts)

@@ -48,8 +48,8 @@ export interface HttpRequest {
   readonly principal: string | null
   /** Aborts when the client closes the connection or the response is complete. */
   readonly gone: AbortSignal
-  /** Reads the body. Resolves with null if it exceeds `bytesMax`. */
-  body(bytesMax: number): Promise<Buffer | null>
+  /** Reads the body. Resolves with null if it exceeds `bytesMax`, or if `admit` rejects the size that has arrived so far. */
+  body(bytesMax: number, admit?: (bytes: number) => boolean): Promise<Buffer | null>
 }
 
 export type HttpHandler = (request: HttpRequest) => HttpAnswer | Promise<HttpAnswer>
@@ -76,6 +76,8 @@ const HEADER_BYTES_MAX = 65_536
 /** Capped at an eighth of the open file limit, so that monitoring cannot lock out Kafka clients. */
 const CONNECTIONS_MAX = 1_000
 const FILES_DIVISOR = 8
+/** The reason of `gone`. The default reason would capture a stack trace for each request. */
+const RESPONSE_ENDED = new DOMException('The response has ended', 'AbortError')
 const FAILED: HttpAnswer = { status: 500, contentType: 'text/plain', body: 'Internal server error\n' }
 
 export class HttpServer implements AsyncDisposable {
@@ -182,7 +184,7 @@ async function serve(
 ): Promise<void> {
   watchBody(message, response, time)
   const gone = new AbortController()
-  response.on('close', () => gone.abort())
+  response.on('close', () => gone.abort(RESPONSE_ENDED))
   const sender = new AnswerSender(response, { isHead: message.method === 'HEAD', time })
   try {
     await sender.send(await handler(requestOf(message, gone.signal)))
@@ -204,7 +206,7 @@ function requestOf(message: IncomingMessage, gone: AbortSignal): HttpRequest {
     remoteAddress,
     principal: 'principal' in socket ? (socket.principal as string | null) : null,
     gone,
-    body: async (bytesMax) => await bodyOf(message, bytesMax),
+    body: (bytesMax, admit) => bodyOf(message, (bytes) => bytes <= bytesMax && admit?.(bytes) !== false),
   }
 }
 

@@ -14,10 +14,16 @@ const CALLER_DIVISOR = 2
 /** The total for all responses that callers have not read yet. A larger response is sent only when no other is pending. */
 const ANSWERS_LENGTH_MAX = 256 * 1024 * 1024
 
+interface Reservation {
+  readonly caller: string
+  readonly bytes: number
+}
+
 export class BodyBudget {
   readonly #service: string
   /** The reservations of requests that the thread has not responded to, by request id. */
-  readonly #bodies = new Map<number, { readonly caller: string; readonly bytes: number }>()
+  readonly #bodies = new Map<number, Reservation>()
+  readonly #bytesByCaller = new Map<string, number>()
   #bodiesBytes = 0
   #answersLength = 0
 
@@ -34,19 +40,18 @@ export class BodyBudget {
   async read(request: HttpRequest, id: number): Promise<Buffer<ArrayBuffer> | HttpError> {
     const { headers, body } = request
     if (!hasBody(request)) return Buffer.alloc(0)
-    const bytesMax = Number(headers['content-length'] ?? BODY_BYTES_MAX)
-    if (bytesMax > BODY_BYTES_MAX) return tooLarge()
-    const budgetBytes = BODIES_BYTES_MAX + (bytesMax > SMALL_BYTES_MAX ? 0 : SMALL_BODIES_BYTES_MAX)
+    const announced = Number(headers['content-length'] ?? 0)
+    if (announced > BODY_BYTES_MAX) return tooLarge()
     const caller = `${request.remoteAddress} ${headers['authorization'] ?? ''}`
-    if (this.#bodiesBytes + bytesMax > budgetBytes || this.#bytesOf(caller) + bytesMax > budgetBytes / CALLER_DIVISOR) {
-      return new HttpError(503, `The ${this.#service} is busy with other large requests: try again`)
-    }
-    this.#bodiesBytes += bytesMax
-    this.#bodies.set(id, { caller, bytes: bytesMax })
-    let found: Buffer | null = null
+    if (!this.#reserve(id, { caller, bytes: announced })) return this.#busy()
+    let [found, fits] = [null as Buffer | null, true]
     try {
-      found = await body(bytesMax)
-      return (found as Buffer<ArrayBuffer> | null) ?? tooLarge()
+      // A chunked body is charged as it arrives.
+      found = await body(announced || BODY_BYTES_MAX, (bytes) => {
+        fits = bytes <= announced || this.#reserve(id, { caller, bytes })
+        return fits
+      })
+      return (found as Buffer<ArrayBuffer> | null) ?? (fits ? tooLarge() : this.#busy())
     } finally {
       if (found === null) this.release(id)
     }
@@ -54,7 +59,8 @@ export class BodyBudget {
 
   /** Idempotent. */
   release(id: number): void {
-    this.#bodiesBytes -= this.#bodies.get(id)?.bytes ?? 0
+    const known = this.#bodies.get(id)
+    if (known !== undefined) this.#charge(known.caller, -known.bytes)
     this.#bodies.delete(id)
   }
 
@@ -72,9 +78,26 @@ export class BodyBudget {
     return null
   }
 
-  #bytesOf(caller: string): number {
-    const own = this.#bodies.values().filter((body) => body.caller === caller)
-    return own.reduce((sum, { bytes }) => sum + bytes, 0)
+  /** Replaces the reservation of the request. Returns false if the new one does not fit. */
+  #reserve(id: number, { caller, bytes }: Reservation): boolean {
+    this.release(id)
+    const budgetBytes = BODIES_BYTES_MAX + (bytes > SMALL_BYTES_MAX ? 0 : SMALL_BODIES_BYTES_MAX)
+    const callerBytes = this.#bytesByCaller.get(caller) ?? 0
+    if (this.#bodiesBytes + bytes > budgetBytes || callerBytes + bytes > budgetBytes / CALLER_DIVISOR) return false
+    this.#charge(caller, bytes)
+    this.#bodies.set(id, { caller, bytes })
+    return true
+  }
+
+  #charge(caller: string, bytes: number): void {
+    this.#bodiesBytes += bytes
+    const callerBytes = (this.#bytesByCaller.get(caller) ?? 0) + bytes
+    if (callerBytes === 0) this.#bytesByCaller.delete(caller)
+    else this.#bytesByCaller.set(caller, callerBytes)
+  }
+
+  #busy(): HttpError {
+    return new HttpError(503, `The ${this.#service} is busy with other large requests: try again`)
   }
 }
 

@@ -14,6 +14,9 @@ interface Open {
   stream: AsyncIterator<string | Uint8Array> | null
 }
 
+/** The default reason of an abort would capture a stack trace for each request. */
+const DONE = new DOMException('The response has ended', 'AbortError')
+
 function end({ stream }: Open): void {
   stream?.return?.().catch(() => {})
 }
@@ -111,7 +114,7 @@ export async function serveRequests(
   function done(id: number): void {
     const one = open.get(id)
     open.delete(id)
-    one?.leaving.abort()
+    one?.leaving.abort(DONE)
     if (one !== undefined) end(one)
   }
 

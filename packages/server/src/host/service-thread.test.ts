@@ -181,6 +181,19 @@ test('bounds the memory of requests that are still arriving', async () => {
   assert.equal((await console.answer(large)).status, 200)
 })
 
+test('a chunked body is charged for the bytes that have arrived', async () => {
+  const { console } = open(async () => text('well'))
+  const arrived = deferred<Buffer>()
+  const statusOf = async (bytes: number): Promise<number> => {
+    const body: HttpRequest['body'] = async (_, admit) => (admit!(bytes) ? await arrived.promise : null)
+    return (await console.answer({ ...request(), body })).status
+  }
+  const waiting = [...Array(50).fill(100), 16_000_000, 16_000_000].map(statusOf)
+  assert.equal(await statusOf(16_000_000), 503)
+  arrived.resolve(Buffer.alloc(0))
+  assert.deepEqual(new Set(await Promise.all(waiting)), new Set([200]))
+})
+
 test('a caller that sends large requests slowly leaves budget for others', async () => {
   const { console } = open(async () => text('well'))
   const arrived = deferred<Buffer>()
