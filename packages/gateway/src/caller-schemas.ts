@@ -60,7 +60,7 @@ export class CallerSchemas {
     this.#reader = new RecordReader(new Schemas(this.#registry?.connection ?? null), masks)
   }
 
-  /** Returns one line of JSON. With `decode`, rejects with HttpError while the registry is unavailable. */
+  /** Returns one line of JSON. With `decode` or masks, rejects with HttpError while the registry is unavailable. */
   jsonOf(record: ConsumerRecord, { decode }: { readonly decode: boolean }): string | Promise<string> {
     if (decode || this.#isMasked) return this.#displayed(record, decode)
     const { topic, partition, offset, timestampMs: timestamp } = record
@@ -98,10 +98,12 @@ export class CallerSchemas {
   async #displayed(record: ConsumerRecord, decode: boolean): Promise<string> {
     const row = await this.#reader.rowOf(record, { isWhole: true })
     const undecoded = [row.key, row.value].find(({ reasonCode }) => reasonCode !== undefined)
-    if (decode && TEMPORARY.includes(undecoded?.reasonCode))
+    // Masks hide all of a value that cannot be decoded, so the caller would move past the record without its content.
+    const delayed = [row.key, row.value].find(({ reasonCode }) => TEMPORARY.includes(reasonCode))
+    if (delayed !== undefined)
       throw new HttpError(
         503,
-        `Cannot decode offset ${record.offset} of partition ${record.partition}: ${undecoded!.reason}`,
+        `Cannot decode offset ${record.offset} of partition ${record.partition}: ${delayed.reason}`,
       )
     const jsonOf = (content: Content, bytes: Buffer | null, isDecoded: boolean): string => {
       // Line breaks in valid JSON are whitespace.

@@ -1,7 +1,8 @@
 /** What a route declares, and what its handler gets. The router, the OpenAPI document and the reference all read the same declarations. */
+import { isUtf8 } from 'node:buffer'
 import { nearest } from '@ottla/base'
 import type { Client } from '@ottla/client'
-import { HttpError } from '@ottla/service'
+import { HttpError, TextResponse } from '@ottla/service'
 import type { CallerSchemas } from './caller-schemas.ts'
 
 export type JsonSchema = Readonly<Record<string, unknown>>
@@ -30,7 +31,8 @@ export interface Call {
   /** The topic or the queue. */
   readonly name: string
   readonly query: Query
-  readonly request: Request
+  readonly request: Pick<Request, 'headers'>
+  readonly body: Uint8Array
   readonly client: Client
   /** Null if the cluster has no authentication. */
   readonly user: string | null
@@ -50,7 +52,18 @@ export function invalid(message: string): HttpError {
 }
 
 export function jsonResponse(json: string, status = 200): Response {
-  return new Response(`${json}\n`, { status, headers: { 'content-type': JSON_TYPE } })
+  return new TextResponse(`${json}\n`, { status, headers: { 'content-type': JSON_TYPE } })
+}
+
+/** URLSearchParams would replace bytes that are not UTF-8, and so store different keys as the same one. */
+function parametersOf(url: string): URLSearchParams {
+  const at = url.indexOf('?')
+  const query = at < 0 ? '' : url.slice(at)
+  for (const [escaped] of query.matchAll(/(?:%[\da-f]{2})+/gi)) {
+    if (!isUtf8(Buffer.from(escaped.replaceAll('%', ''), 'hex')))
+      throw invalid('The query is not UTF-8. For a key or header in other bytes, send JSON lines with {"base64": "…"}')
+  }
+  return new URLSearchParams(query)
 }
 
 /** The query parameters of a request. Each method returns null for an absent parameter, and throws HttpError for an invalid one. */
@@ -59,7 +72,8 @@ export class Query {
   readonly #declared: RouteDefinition['query']
 
   /** Throws HttpError for an unknown parameter, so that a misspelt one is not ignored. */
-  constructor(given: URLSearchParams, declared: RouteDefinition['query']) {
+  constructor(url: string, declared: RouteDefinition['query']) {
+    const given = parametersOf(url)
     this.#given = given
     this.#declared = declared
     const known = Object.keys(declared)

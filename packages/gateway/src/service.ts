@@ -42,10 +42,19 @@ function addRoutes(
       const name = req.param('name')!
       if (!NAME.test(name))
         throw invalid(`Invalid name ${JSON.stringify(name)}: use up to 249 of a-z, A-Z, 0-9, ".", "_" and "-"`)
-      const query = new Query(new URL(req.url).searchParams, route.query)
+      const query = new Query(req.url, route.query)
       const client = await env.client()
-      const { user, signal } = env
-      return await handle({ name, query, request: req.raw, client, user, signal, schemas: schemasOf(client, env) })
+      const { user, body, signal } = env
+      return await handle({
+        name,
+        query,
+        request: req.raw,
+        body,
+        client,
+        user,
+        signal,
+        schemas: schemasOf(client, env),
+      })
     })
   }
   for (const [path, same] of Map.groupBy(ROUTES, ({ path }) => path)) {

@@ -145,7 +145,10 @@ export function isBase64(value: unknown): value is { readonly base64: string } {
   return isObject(value) && typeof value['base64'] === 'string' && Object.keys(value).length === 1
 }
 
-export const BASE64 = /^[\w+/-]*={0,2}$/
+/** A single character in the last group encodes no byte, so such a text was truncated. */
+export function isValidBase64(text: string): boolean {
+  return /^[\w+/-]*={0,2}$/.test(text) && text.replace(/==?$/, '').length % 4 !== 1
+}
 
 function bytesOf(value: unknown, what: string, lineNumber: number): string | Buffer | null {
   if (value === undefined || value === null) return null
@@ -154,7 +157,7 @@ function bytesOf(value: unknown, what: string, lineNumber: number): string | Buf
     throw new InputError(lineNumber, `${what} contains an unpaired surrogate (\\ud800 to \\udfff)`)
   }
   if (isBase64(value)) {
-    if (BASE64.test(value.base64)) return Buffer.from(value.base64, 'base64')
+    if (isValidBase64(value.base64)) return Buffer.from(value.base64, 'base64')
     throw new InputError(lineNumber, `${what} is not base64`)
   }
   throw new InputError(lineNumber, `${what} is not a string, null or {"base64": "…"}; put other JSON into a string`)

@@ -213,6 +213,7 @@ export class CallerClients implements AsyncDisposable {
 }
 
 function keyOf({ login, caller }: User): string {
+  if (login === null && caller === null) return ''
   const signed = caller === null ? '' : Buffer.from(caller.signed).toString('base64')
   return createHash('sha256')
     .update(JSON.stringify([login, signed]))

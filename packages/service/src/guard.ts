@@ -21,6 +21,7 @@ import { originsIn } from './web-apps.ts'
 /** `localhost` and its subdomains, or an IP address. An attacker cannot rebind these to this machine. */
 const LOCAL_NAME = /^$|^(?:.+\.)?localhost$|^\d+\.\d+\.\d+\.\d+$|^\[[0-9a-f:.]+\]$/i
 const THIS_MACHINE = /^(?:(?:::ffff:)?127\.\d+\.\d+\.\d+|::1|\[::1\])(?::\d+)?$/i
+const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via']
 
 export interface Login {
   readonly user: string
@@ -140,6 +141,7 @@ function rejectWithoutCertificate({ cluster: { lacksCertificate, bootstrap } }: 
 
 /** A local proxy makes every caller appear local. Many proxies add a header that identifies the original client or the proxy. */
 function rejectForwarded(headers: ServiceRequest['headers'], service: string): void {
+  if (PROXY_HEADERS.every((name) => headers[name] === undefined)) return
   const forwarded = (headers['forwarded'] ?? '').matchAll(/\bfor="?([^",;]+)/gi).map(([, caller]) => caller)
   const callers = [headers['x-forwarded-for'], headers['x-real-ip'], ...forwarded].join(',').split(',')
   const foreign = callers.map((caller) => caller.trim()).find((caller) => caller !== '' && !THIS_MACHINE.test(caller))

@@ -17,6 +17,7 @@ import type { Caller, Service, ServiceContext } from './service.ts'
 import type { ServiceCall, ServiceConfig, ServiceRequest } from './service-config.ts'
 import { ServiceMetrics } from './service-metrics.ts'
 import { ServiceSettings } from './service-settings.ts'
+import { TextResponse } from './text-response.ts'
 
 /** What the host provides to a service. */
 export interface RuntimePorts extends Pick<ServiceContext, 'logger' | 'traffic'> {
@@ -31,7 +32,9 @@ export class ServiceRuntime implements AsyncDisposable {
   readonly #logger: RuntimePorts['logger']
   readonly #call: RuntimePorts['call']
   /** Routes match the path as it was sent, and only their parameters are decoded. So the guard and the router see the same path. */
-  readonly #routes = new Hono<{ Bindings: Caller }>({ getPath: ({ url }) => new URL(url).pathname })
+  readonly #routes = new Hono<{ Bindings: Caller }>({
+    getPath: ({ url }) => url.slice(ORIGIN.length).split('?', 1)[0]!,
+  })
   readonly #metrics: ServiceMetrics
   readonly #ownClient: OwnClient
   /** By the name of the listener to which the callers connect; the empty name is for other addresses. */
@@ -88,8 +91,15 @@ export class ServiceRuntime implements AsyncDisposable {
 
   async #route(request: ServiceRequest, signal: AbortSignal): Promise<HttpAnswer> {
     if (request.isFromHost === true) {
-      const host = { client: () => this.#ownClient.get(), user: null, callService: null, isHost: true, signal }
-      return await answerOf(await this.#routes.fetch(fetchRequestOf(request, signal), host), signal)
+      const host = {
+        client: () => this.#ownClient.get(),
+        user: null,
+        callService: null,
+        isHost: true,
+        body: request.body,
+        signal,
+      }
+      return await answerOf(await this.#routes.fetch(fetchRequestOf(request, this.#config), host), signal)
     }
     const rules = rulesAt(this.#config, request.listener)
     const user = { login: guard(request, rules), caller: request.caller ?? null }
@@ -105,8 +115,8 @@ export class ServiceRuntime implements AsyncDisposable {
     const name = user.login?.user ?? user.caller?.principal?.replace('User:', '') ?? null
     try {
       const callService = this.#call === undefined ? null : callingAs(request, this.#call)
-      const caller = { client, user: name, callService, signal }
-      const response = await this.#routes.fetch(fetchRequestOf(request, signal), caller)
+      const caller = { client, user: name, callService, body: request.body, signal }
+      const response = await this.#routes.fetch(fetchRequestOf(request, this.#config), caller)
       return await answerOf(response, signal)
     } catch (error) {
       if (error instanceof AuthenticationError) clients.doubt(user)
@@ -131,14 +141,16 @@ function callingAs(
   }
 }
 
-function fetchRequestOf({ method, url, headers, body }: ServiceRequest, signal: AbortSignal): Request {
+/** A body and a signal are the expensive parts of a Request. Routes have the signal of their Caller. */
+function fetchRequestOf({ method, url, headers, body }: ServiceRequest, { access }: ServiceConfig): Request {
   // The Fetch API cannot represent such a request.
   if (method === 'TRACE') throw new HttpError(405, 'TRACE is not supported')
   // Some proxies send an absolute URL. A path that begins with two slashes does not name a host.
   const parsed = URL.parse(url.startsWith('/') ? ORIGIN + url : url, ORIGIN)
   if (parsed === null) throw new HttpError(400, 'The request URL is malformed')
   // The HTTP server omits the body for HEAD, but needs it for the content-length header.
-  const init = { method: method === 'HEAD' ? 'GET' : method, headers, body: body.length === 0 ? null : body, signal }
+  const hasBody = body.length > 0 && access?.bodies !== 'any'
+  const init = { method: method === 'HEAD' ? 'GET' : method, headers, body: hasBody ? body : null }
   return new Request(`${ORIGIN}${parsed.pathname}${parsed.search}`, init)
 }
 
@@ -150,6 +162,8 @@ async function answerOf(response: Response, gone: AbortSignal): Promise<HttpAnsw
     'content-length': _,
     ...headers
   } = all
+  if (response instanceof TextResponse)
+    return withHeaders({ status: response.status, contentType, headers, body: response.content })
   const parts = response.body === null ? null : partsOf(response.body, gone)
   const body = parts !== null && encoding === 'chunked' ? parts : joined(await Array.fromAsync(parts ?? []))
   return withHeaders({ status: response.status, contentType, headers, body })

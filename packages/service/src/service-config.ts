@@ -31,7 +31,10 @@ export interface AccessPolicy {
    * machine. `clients` admits every caller that can reach a Kafka client listener, or the port of a standalone service.
    */
   readonly anonymous?: 'local' | 'clients'
-  /** The media types of request bodies, in lower case. Default: `application/json`. */
+  /**
+   * The media types of request bodies, in lower case. Default: `application/json`. With `any`, a body is only in `Caller.body`, and not in
+   * the Request.
+   */
   readonly bodies?: readonly string[] | 'any'
   /**
    * Whether the operator can open it to web applications, with its settings `allowed.origins` and `allow.anonymous`. It also accepts its

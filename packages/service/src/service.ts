@@ -14,6 +14,7 @@ import type { ServiceSettings } from './service-settings.ts'
 export { errorAnswer } from './answers.ts'
 export { HttpError, httpErrorOf, orThrow } from './http-error.ts'
 export { streamResponse } from './stream-response.ts'
+export { TextResponse } from './text-response.ts'
 export { EVENT_STREAM, failureEvent, RETRY_FIELD, wantsEvents } from './web-apps.ts'
 export type { ServiceSettings, Traffic }
 
@@ -58,6 +59,8 @@ export interface Caller {
   readonly callService: HttpClient | null
   /** Whether the host process itself is the caller. Its `client` is the service's own. */
   readonly isHost?: boolean
+  /** The body of the request. Its memory is freed when the handler returns. */
+  readonly body: Uint8Array
   /** Aborts when the caller has disconnected, or the response is complete. */
   readonly signal: AbortSignal
 }

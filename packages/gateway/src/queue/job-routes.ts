@@ -1,4 +1,5 @@
 /** The routes of job queues. A receipt is the only state of a worker, so any broker can respond to any of its requests. */
+import { decodeText } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
@@ -62,8 +63,8 @@ export class JobRoutes {
     }
   }
 
-  async acknowledge({ client, name, request }: Call, type: Acknowledgement): Promise<Response> {
-    const texts = await receiptsIn(request)
+  async acknowledge({ client, name, body }: Call, type: Acknowledgement): Promise<Response> {
+    const texts = receiptsIn(body)
     const receipts = texts.map(parseReceipt)
     const { locks } = this.#workerOf(client)
     const errors = await Promise.all(
@@ -108,11 +109,18 @@ function close({ queues }: Worker, name: string): void {
 }
 
 /** A duplicate is acknowledged once. */
-async function receiptsIn(request: Request): Promise<unknown[]> {
-  const body = (await request.json().catch(() => null)) as { readonly receipts?: unknown } | null
-  const receipts = body?.receipts
+function receiptsIn(body: Uint8Array): unknown[] {
+  const receipts = parsedOrNull(body)?.receipts
   if (Array.isArray(receipts) && receipts.length > 0 && receipts.length <= JOBS_MAX) return [...new Set(receipts)]
   throw invalid(`The body must be {"receipts": ["…"]}, with 1 to ${JOBS_MAX} receipts`)
+}
+
+function parsedOrNull(body: Uint8Array): { readonly receipts?: unknown } | null {
+  try {
+    return JSON.parse(decodeText(body).text)
+  } catch {
+    return null
+  }
 }
 
 function failureOf(error: unknown): HttpError {

@@ -25,6 +25,15 @@ test('evicts the oldest chunks at its limit, and all chunks when they expire', a
   assert.ok(cache.length <= CACHE_LENGTH_MAX)
   assert.deepEqual([cache.find(list, 6), cache.find(list, 7)?.from], [null, 7])
   await time.run(30_000)
-  cache.evict()
+  cache.expire()
   assert.deepEqual([cache.length, list], [0, []])
+})
+
+test('keeps a chunk that exceeds the limit until the next one is added, so that its reader makes progress', () => {
+  const [cache, list] = [new ChunkCache(new FakeTime()), []]
+  cache.add(list, chunk(0, 1, 'x'.repeat(CACHE_LENGTH_MAX)))
+  cache.expire()
+  assert.equal(cache.find(list, 0)?.from, 0)
+  cache.add(list, chunk(1, 2))
+  assert.deepEqual(list, [chunk(1, 2)])
 })

@@ -44,7 +44,7 @@ export class ChunkCache {
     return chunk !== undefined && chunk.from <= offset ? chunk : null
   }
 
-  /** Adds the part of the chunk before the first offset that is already cached. */
+  /** Adds the part of the chunk before the first offset that is already cached. A chunk above the limit stays until the next is added. */
   add(list: PartitionChunks, given: Chunk): void {
     const index = indexAfter(list, given.from)
     const until = Math.min(given.until, list[index]?.from ?? given.until)
@@ -52,16 +52,19 @@ export class ChunkCache {
     const chunk = { ...given, until, records: given.records.filter(({ offset }) => offset < until) }
     const length = chunk.records.reduce((sum, { json }) => sum + json.length + RECORD_OVERHEAD, CHUNK_OVERHEAD)
     list.splice(index, 0, chunk)
-    this.evict(length)
+    this.#evictWhile(() => this.#length + length > CACHE_LENGTH_MAX)
     this.#entries.set(chunk, { list, length, addedMs: this.#clock.monotonicMs() })
     this.#length += length
   }
 
-  /** Drops expired chunks, and the oldest ones until this length is free. */
-  evict(freeLength = 0): void {
+  expire(): void {
     const oldestMs = this.#clock.monotonicMs() - AGE_MS_MAX
+    this.#evictWhile((addedMs) => addedMs <= oldestMs)
+  }
+
+  #evictWhile(mustEvict: (addedMs: number) => boolean): void {
     for (const [chunk, { list, addedMs }] of this.#entries) {
-      if (addedMs > oldestMs && this.#length + freeLength <= CACHE_LENGTH_MAX) return
+      if (!mustEvict(addedMs)) return
       list.splice(indexAfter(list, chunk.from), 1)
       this.#forget(chunk)
     }

@@ -4,7 +4,7 @@ import { describeTopics } from '@ottla/client/admin'
 import { type ConsumerRecord, PartitionPosition } from '@ottla/client/consumer'
 import { errorName, ProtocolError, type ResponseOf, ZERO_UUID } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { orThrow } from '@ottla/service'
+import { HttpError, orThrow } from '@ottla/service'
 import { type Chunk, RECORD_OVERHEAD } from './chunk-cache.ts'
 
 export const REQUEST_TIMEOUT_MS = 5_000
@@ -45,6 +45,8 @@ export async function authorizeRead(client: Client, topic: string): Promise<void
   const connection = await client.connections.any()
   const { errorCode, responses } = await connection.request(Fetch, request, { ...BY_NAME, timeoutMs: FETCH_TIMEOUT_MS })
   const error = errorName(responses[0]?.partitions[0]?.errorCode ?? errorCode)
+  // Apache Kafka omits all partitions from a throttled response.
+  if (error === 'NONE') throw new HttpError(429, 'The caller has exceeded its quota: try again')
   if (error !== 'UNKNOWN_TOPIC_OR_PARTITION')
     throw new ProtocolError(error, `Cannot read the topic "${topic}": ${error}`)
 }

@@ -80,6 +80,21 @@ test('a follower gets the records of committed transactions only, and those of n
   )
 })
 
+test('a follower that starts above the last stable offset gets its records after the commit', async () => {
+  await using fixture = await gatewayFixture()
+  const { gateway, admin } = fixture
+  await fixture.create({ name: 't' })
+  await using producer = new Producer(admin, { transactionalId: 'a' })
+  const { events } = await producer.transaction(async (transaction) => {
+    for (const value of ['0', '1']) await transaction.send('t', { value })
+    const events = (await gateway.follow(`${URL}?from=1`)).take(2)
+    // This read ends after the follower's first fetch has been sent.
+    assert.equal((await gateway.ask(URL)).text, '')
+    return { events }
+  })
+  assert.equal((await events)[1]!.data.value, '1')
+})
+
 test('reports deleted records and a recreated topic', async () => {
   await using fixture = await gatewayFixture()
   const { gateway, admin } = fixture
@@ -144,4 +159,20 @@ test('no route returns a field that the console masks', async () => {
     assert.match(text, /ada.*"masked":true/s)
     assert.ok(!text.includes('secret') && !text.includes(hidden), text)
   }
+})
+
+test('with masks, a read fails while the registry is unavailable, instead of hiding the whole record', async () => {
+  await using fixture = await gatewayFixture({
+    settings: { 'console.masked.fields': 'password' },
+    call: async () => ({ status: 503, body: '{}' }),
+  })
+  await fixture.gateway.ask(URL, { body: Buffer.of(0, 0, 0, 0, 7, 2) })
+  assert.equal((await fixture.gateway.ask(URL)).status, 503)
+})
+
+test('a time may have a plus sign that is not escaped', async () => {
+  await using fixture = await gatewayFixture()
+  await fixture.create({ name: 't', configs: { 'retention.ms': '-1' } })
+  await fixture.gateway.postLines(URL, numbered(3))
+  assert.equal(valuesOf((await fixture.gateway.ask(`${URL}?from=1970-01-01T01:00:01+01:00`)).lines), '12')
 })

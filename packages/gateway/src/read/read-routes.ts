@@ -6,7 +6,7 @@ import { type Counter, getOrInsert } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
 import type { Lane } from '@ottla/client'
 import { ProtocolError } from '@ottla/protocol'
-import { EVENT_STREAM, HttpError, type ServiceContext, streamResponse, wantsEvents } from '@ottla/service'
+import { EVENT_STREAM, HttpError, type ServiceContext, streamResponse, TextResponse, wantsEvents } from '@ottla/service'
 import { PerClient } from '../per-client.ts'
 import { RecentResults } from '../recent-results.ts'
 import { type Call, invalid, JSON_LINES } from '../route.ts'
@@ -59,7 +59,7 @@ export class ReadRoutes {
     const reader = this.#open(call, { selection, offsets: start.offsets, ends })
     if (limit !== null) {
       const page = await linePage(reader, limit)
-      return new Response(page, { headers: { 'content-type': JSON_LINES, [CURSOR_HEADER]: reader.cursor } })
+      return new TextResponse(page, { headers: { 'content-type': JSON_LINES, [CURSOR_HEADER]: reader.cursor } })
     }
     const response = await streamResponse(lineParts(reader), JSON_LINES)
     response.headers.set(CURSOR_HEADER, cursorText({ topicId: start.topicId, offsets: ends }))
@@ -101,7 +101,7 @@ export class ReadRoutes {
       const [onFetch, onEnded] = [() => this.#fetches.add(), () => void this.#feeds.delete(key)]
       return new TopicFeed(topic, { cache: this.#cache, historyLanes: this.#historyLanes, onFetch, onEnded })
     })
-    this.#cache.evict()
+    this.#cache.expire()
     const authorizations = this.#authorizations.of(
       client,
       () => new RecentResults(client.ports.clock, SHARED_AUTHORIZATION_MS),

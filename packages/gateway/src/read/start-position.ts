@@ -58,7 +58,8 @@ export async function startFrom(selection: Selection, from: string): Promise<Sta
     if (offset > end) throw invalid(`Invalid from=${from}: partition ${partition} ends at offset ${end}`)
     return await startAfter(selection, { topicId, offsets: only(partition, offset) })
   }
-  const timestampMs = parseIsoTime(from)
+  // A query turns the plus sign of a time zone into a space.
+  const timestampMs = parseIsoTime(from.replace(/(:[\d.]+) (?=\d\d:?\d\d$)/, '$1+'))
   if (timestampMs === null)
     throw invalid(`Invalid from=${from}: expected beginning, end, an offset, or a time such as 2026-01-31T12:00:00Z`)
   // The ends are requested first, so that records that arrive between the two requests are not skipped.

@@ -135,6 +135,8 @@ export class TopicFeed {
     this.#parts.onFetch()
     // A broker responds as soon as it has read records that exist, but it may have to load them from an object store.
     const waits = loop === 'tail' || places.some(({ partition, offset }) => offset < this.#tailOf(partition))
+    // Readers above a known tail have started the tail loop, which wakes them. Waking them here would make them request in a busy loop.
+    const areAboveTail = places.every(({ partition, offset }) => offset > (this.#stateOf(partition).tail ?? offset))
     const how = { lane: this.#laneOf(loop, client), waitMs: waits ? FETCH_WAIT_MS : 0 }
     const fetched = await fetchFrom(client, { topic: this.topic, leaderId, places, ...how })
     const rows = new Map(fetched.map((row) => [row.partitionIndex, row]))
@@ -149,10 +151,8 @@ export class TopicFeed {
         failure ??= error
       }
     }
-    this.#parts.cache.evict()
-    // A reader above the last stable offset gets nothing. Waking it would make it request the same offset in a busy loop.
-    if (hasChanged || places.some(({ partition, offset }) => offset <= this.#tailOf(partition)))
-      this.changes.notifyAll()
+    this.#parts.cache.expire()
+    if (hasChanged || !areAboveTail) this.changes.notifyAll()
     if (failure !== null) throw failure
   }
 

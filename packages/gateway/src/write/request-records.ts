@@ -18,7 +18,7 @@ export interface RequestRecord {
   readonly line: number | null
 }
 
-export function hasJsonLines({ headers }: Request): boolean {
+export function hasJsonLines({ headers }: Call['request']): boolean {
   return JSON_LINES_TYPES.test(headers.get('content-type') ?? '')
 }
 
@@ -32,7 +32,7 @@ export async function recordsOf(call: Call): Promise<RequestRecord[]> {
   const coding = request.headers.get('content-encoding') ?? 'identity'
   if (coding.toLowerCase() !== 'identity')
     throw new HttpError(415, `The content encoding ${coding} is not supported: send the body uncompressed`)
-  const body = Buffer.from(await request.arrayBuffer())
+  const body = Buffer.from(call.body.buffer, call.body.byteOffset, call.body.length)
   const encode = query.text('encode')
   const parts = (['key', 'value'] as const).filter((part) => encode === part || encode === 'both')
   let records = hasJsonLines(request) ? linesOf(body, { query, parts }) : [singleRecord(body, query)]

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { createAcls } from '@ottla/client/admin'
 import { JSON_LINES } from '../route.ts'
 import { gatewayFixture } from '../testing/gateway-fixture.ts'
 import { RECORDS_MAX } from './request-records.ts'
@@ -82,6 +83,8 @@ test('writes nothing if any part of the request is invalid', async () => {
     ['{"name":"Ada"}', 400, /^Line 2: "name" is not one of .* into "value"/],
     ['{"key":"k","value":{"base64":"%"}}', 400, /^Line 2: value is not base64/],
     [Buffer.from('{"key":"k","value":"\xfc"}', 'latin1'), 400, /^Line 2: it is not UTF-8/],
+    ['{"key":"k","value":{"base64":"AAAAA"}}', 400, /^Line 2: value is not base64/],
+    ['{"key":"k","value":"v","timestamp":1700000000000000}', 400, /^Line 2: its timestamp is outside/],
     ['{"key":"k","value":"v","partition":1}', 400, /^Line 2: "t" has no partition 1/],
     ['{"key":"k","value":"v","timestamp":-2}', 400, /^Line 2: its timestamp is negative/],
     ['{"key":"k","value":"v","transaction":"aborted"}', 400, /^Line 2: its transaction is aborted/],
@@ -100,19 +103,55 @@ test('writes nothing if any part of the request is invalid', async () => {
   assert.match((await gateway.ask(`${URL}?kye=k`, { body: 'v' })).json.message, /Unknown query parameter "kye"/)
   assert.equal((await gateway.ask(`${URL}?key=k&tombstone=true`, { body: 'v' })).status, 400)
   assert.equal((await gateway.ask(`${URL}?key=k`, { body: 'v', headers: { 'content-encoding': 'gzip' } })).status, 415)
+  assert.match((await gateway.ask(`${URL}?key=M%FCller`, { body: 'v' })).json.message, /^The query is not UTF-8/)
   const large = await gateway.ask(`${URL}?key=k`, { body: 'v'.repeat(2000) })
   assert.deepEqual([large.status, large.json.outcome], [413, 'rejected'])
   assert.equal((await gateway.ask(URL)).text, '')
 })
 
+/** The user `writer` cannot read the topic's settings, so only the broker can reject its records. */
+async function fixtureWithWriter(configs: Record<string, string>) {
+  const fixture = await gatewayFixture({ users: ['writer'] })
+  await fixture.create({ name: 't', partitions: 2, configs })
+  const resource = { resourceType: 'topic', resourceName: 't', patternType: 'literal' } as const
+  await createAcls(fixture.admin, [
+    { ...resource, principal: 'User:writer', host: '*', operation: 'write', permission: 'allow' },
+  ])
+  return fixture
+}
+
+test('an invalid record does not fail the concurrent requests of the same user', async () => {
+  await using fixture = await fixtureWithWriter({
+    'cleanup.policy': 'compact',
+    'message.timestamp.before.max.ms': '3600000',
+  })
+  const queries = ['key=a', '', 'key=b', 'key=c&timestamp=1', 'key=d']
+  for (const user of ['writer', 'admin']) {
+    const replies = await Promise.all(
+      queries.map((query) => fixture.gateway.ask(`${URL}?partition=0&${query}`, { body: 'v', user })),
+    )
+    assert.deepEqual(
+      replies.map(({ status }) => status),
+      [200, 400, 200, 400, 200],
+    )
+  }
+  const { lines } = await fixture.gateway.ask(URL, { user: 'admin' })
+  assert.equal(
+    lines
+      .map(({ key }) => key)
+      .toSorted()
+      .join(''),
+    'aabbdd',
+  )
+})
+
 test('reports the outcome of each record if the broker rejects some', async () => {
-  await using fixture = await gatewayFixture()
-  await fixture.create({ name: 't', partitions: 2, configs: { 'message.timestamp.before.max.ms': '3600000' } })
+  await using fixture = await fixtureWithWriter({ 'message.timestamp.before.max.ms': '3600000' })
   const lines = [
     { value: 'new', partition: 0 },
     { value: 'old', partition: 1, timestamp: 1 },
   ]
-  const { status, json } = await fixture.gateway.postLines(URL, lines)
+  const { status, json } = await fixture.gateway.postLines(URL, lines, { user: 'writer' })
   assert.equal(status, 400)
   assert.match(json.message, /^1 of 2 records were not acknowledged/)
   assert.deepEqual(json.records[0], { partition: 0, offset: 0 })
@@ -148,3 +187,22 @@ for (const [schemaType, schema] of Object.entries(SCHEMAS)) {
     assert.match(text, /"value":\{"id":"?9223372036854775807"?\}/)
   })
 }
+
+test('a JSON schema validates each number, and stores it as it was written', async () => {
+  const schema = '{"type":"array","items":{"type":"number","minimum":0}}'
+  await using fixture = await gatewayFixture({
+    call: async () => ({ status: 200, body: JSON.stringify({ id: 7, schemaType: 'JSON', schema }) }),
+  })
+  const { gateway } = fixture
+  const value = '[0.12345678901234567890123,9007199254740993.0,1.10,2]'
+  assert.equal((await gateway.ask(`${URL}?encode=value`, { body: value })).status, 200)
+  assert.equal((await gateway.ask(`${URL}?encode=value`, { body: '[-1.10]' })).status, 400)
+  assert.ok((await gateway.ask(`${URL}?decode=true`)).text.includes(`"value":${value},`))
+})
+
+test('a number that overflows a double is rejected', async () => {
+  await using fixture = await gatewayFixture({
+    call: async () => ({ status: 200, body: JSON.stringify({ id: 7, schema: '"double"' }) }),
+  })
+  assert.match((await fixture.gateway.ask(`${URL}?encode=value`, { body: '1e400' })).json.message, /1e400 is too large/)
+})

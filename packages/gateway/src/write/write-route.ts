@@ -2,7 +2,7 @@
  * POST of records: validates all of them, sends them with the caller's idempotent producer, and reports the outcome of each. A request is
  * not a transaction, so a failure after the validation can leave some of its records stored.
  */
-import type { Counter } from '@ottla/base'
+import { type Counter, Semaphore } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeConfigs } from '@ottla/client/admin'
 import { DeliveryTimeoutError, OverloadError, RecordTooLargeError } from '@ottla/client/errors'
@@ -33,14 +33,25 @@ const REJECTIONS: readonly ErrorName[] = [
   'POLICY_VIOLATION',
 ]
 
+/** With these errors, a broker rejects a whole batch because of one record, which may belong to another request. */
+const CAUSED_BY_ONE_RECORD: readonly (string | undefined)[] = ['INVALID_RECORD', 'INVALID_TIMESTAMP']
+
 /** What a topic requires of its records. */
 interface TopicRules {
   readonly bytesMax: number
   readonly needsKeys: boolean
+  /** How far a timestamp may be before and after the current time. */
+  readonly beforeMsMax: number
+  readonly afterMsMax: number
 }
 
 interface Writer {
-  readonly producer: Producer
+  /** Concurrent requests share the batches of these two. Single records are separate, because only the broker validates them. */
+  readonly forSingle: Producer
+  readonly forMany: Producer
+  /** Sends one request at a time. */
+  readonly exclusive: Producer
+  readonly exclusiveTurn: Semaphore
   readonly rules: RecentResults<TopicRules | null>
 }
 
@@ -62,24 +73,20 @@ export class WriteRoute {
   }
 
   async write(call: Call): Promise<Response> {
-    const { client, name, request } = call
+    const { client, request } = call
     const records = await recordsOf(call)
     const writer = this.#writers.of(client, () => newWriter(client))
     if (records.length > 0) await validate(records, { call, writer })
-    if (!writer.producer.hasCapacity)
+    const producer = records.length === 1 ? writer.forSingle : writer.forMany
+    if (!producer.hasCapacity)
       throw new HttpError(
         503,
         'Too many records of this caller are waiting for the brokers. Nothing was written: try again',
       )
-    const retriesBefore = retryCount(client)
-    const outcomes = await Promise.all(
-      records.map(({ record }) =>
-        writer.producer.send(name, record).then(
-          ({ partition, offset }): Outcome => ({ partition, offset }),
-          (error: unknown) => failureOf(error, { wasRetried: retryCount(client) > retriesBefore }),
-        ),
-      ),
-    )
+    let outcomes = await send(records, { call, producer })
+    // If some records are stored, sending the others again could reorder them.
+    if (outcomes.length > 0 && outcomes.every(mayBeCausedByOthers))
+      outcomes = await sendAlone(records, { call, writer })
     const failures = outcomes.filter((outcome) => 'outcome' in outcome)
     this.#written.add(outcomes.length - failures.length)
     const failure = failures.find(({ outcome }) => outcome === 'unknown') ?? failures[0]
@@ -88,14 +95,55 @@ export class WriteRoute {
   }
 }
 
-/** The producer ends when the client is closed. */
 function newWriter(client: Client): Writer {
-  const options = {
+  return {
+    forSingle: newProducer(client),
+    forMany: newProducer(client),
+    exclusive: newProducer(client),
+    exclusiveTurn: new Semaphore({ permitsMax: 1 }),
+    rules: new RecentResults(client.ports.clock, RULES_AGE_MS_MAX),
+  }
+}
+
+/** The producer ends when the client is closed. */
+function newProducer(client: Client): Producer {
+  return new Producer(client, {
     recordBytesMax: RECORD_BYTES_MAX,
     deliveryTimeoutMs: DELIVERY_TIMEOUT_MS,
     waitingSendsMax: 2 * RECORDS_MAX,
+  })
+}
+
+function send(
+  records: readonly RequestRecord[],
+  { call: { client, name }, producer }: { call: Call; producer: Producer },
+): Promise<Outcome[]> {
+  const retriesBefore = retryCount(client)
+  return Promise.all(
+    records.map(({ record }) =>
+      producer.send(name, record).then(
+        ({ partition, offset }): Outcome => ({ partition, offset }),
+        (error: unknown) => failureOf(error, { wasRetried: retryCount(client) > retriesBefore }),
+      ),
+    ),
+  )
+}
+
+function mayBeCausedByOthers(outcome: Outcome): boolean {
+  return 'outcome' in outcome && outcome.outcome === 'rejected' && CAUSED_BY_ONE_RECORD.includes(outcome.code)
+}
+
+async function sendAlone(
+  records: readonly RequestRecord[],
+  { call, writer }: { call: Call; writer: Writer },
+): Promise<Outcome[]> {
+  await writer.exclusiveTurn.acquire()
+  try {
+    call.signal.throwIfAborted()
+    return await send(records, { call, producer: writer.exclusive })
+  } finally {
+    writer.exclusiveTurn.release()
   }
-  return { producer: new Producer(client, options), rules: new RecentResults(client.ports.clock, RULES_AGE_MS_MAX) }
 }
 
 /** Finds the records that a broker would reject, before any record is sent. */
@@ -113,14 +161,17 @@ async function validate(
   }
   // The broker's verdict on a single record cannot cause a partial write.
   const rules = records.length === 1 ? null : await writer.rules.get(name, () => rulesOf(client, name))
+  const nowMs = client.ports.clock.wallMs()
   for (const one of records) {
-    const { partition = 0, key = null, timestampMs = 0 } = one.record
+    const { partition = 0, key = null, timestampMs = nowMs } = one.record
     if (partition >= count)
       throw recordError(one, `"${name}" has no partition ${partition}; it has ${count}, numbered from 0`)
     if (timestampMs < -1) throw recordError(one, 'its timestamp is negative')
-    if (rules?.needsKeys === true && key === null)
-      throw recordError(one, `it needs a key, because "${name}" is compacted`)
-    if (rules !== null && sizeOf(one.record) > rules.bytesMax)
+    if (rules === null) continue
+    if (timestampMs !== -1 && (nowMs - timestampMs > rules.beforeMsMax || timestampMs - nowMs > rules.afterMsMax))
+      throw recordError(one, `its timestamp is outside message.timestamp.before.max.ms and after.max.ms of "${name}"`)
+    if (rules.needsKeys && key === null) throw recordError(one, `it needs a key, because "${name}" is compacted`)
+    if (sizeOf(one.record) > rules.bytesMax)
       throw recordError(one, `it exceeds the max.message.bytes of "${name}", which is ${rules.bytesMax}`, 413)
   }
 }
@@ -130,7 +181,11 @@ async function rulesOf(client: Client, name: string): Promise<TopicRules | null>
   const { error, entries } = (await describeConfigs(client, [{ type: 'topic', name }]))[0]!
   if (error !== null) return null
   const setting = (wanted: string): string => entries.find((entry) => entry.name === wanted)?.value ?? ''
+  const timeLimit = (wanted: string): number =>
+    setting('message.timestamp.type') === 'CreateTime' ? Number(setting(wanted) || Infinity) : Infinity
   return {
+    beforeMsMax: timeLimit('message.timestamp.before.max.ms'),
+    afterMsMax: timeLimit('message.timestamp.after.max.ms'),
     bytesMax: Number(setting('max.message.bytes')) || RECORD_BYTES_MAX,
     needsKeys: setting('cleanup.policy').includes('compact'),
   }

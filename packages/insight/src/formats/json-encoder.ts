@@ -1,8 +1,8 @@
-/** Encodes JSON text with a registered schema. Integers keep all their digits, and `{"base64": "…"}` is a value for a field of bytes. */
+/** Encodes JSON text with a registered schema. Numbers keep all digits that the format can store, and `{"base64": "…"}` is a value for a field of bytes. */
 import type { AsyncFormat } from '@ottla/client'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import type { SchemaRegistry } from '@ottla/client/registry'
-import { BASE64, isBase64 } from '../record-json.ts'
+import { isBase64, isValidBase64 } from '../record-json.ts'
 
 /** Rejects if the text is not JSON, or does not match the schema. It removes a stale schema id from the headers. */
 export type JsonEncoder = (json: string, part: Parameters<AsyncFormat<unknown>['encode']>[1]) => Promise<Buffer>
@@ -16,9 +16,9 @@ export function jsonEncoder(
 ): JsonEncoder {
   const protobuf = () => registry.protobuf(id, message === undefined ? {} : { message })
   const format = type === 'JSON' ? registry.json(id) : type === 'PROTOBUF' ? protobuf() : registry.avro(id)
-  const integerOf = type === 'JSON' ? rawJSON : BigInt
+  const parse = type === 'JSON' ? parseVerbatim : parseWithBigInts
   return async (json, part) => {
-    const value = parseExactly(json, integerOf)
+    const value = parse(json)
     try {
       return Buffer.from(await format.encode(value, part))
     } catch (error) {
@@ -32,14 +32,26 @@ export function jsonEncoder(
 function withBytes(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value
   if (Array.isArray(value)) return value.map(withBytes)
-  if (isBase64(value) && BASE64.test(value.base64)) return Buffer.from(value.base64, 'base64')
+  if (isBase64(value) && isValidBase64(value.base64)) return Buffer.from(value.base64, 'base64')
   return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, withBytes(member)]))
 }
 
-/** `integerOf` represents an integer beyond 2^53 for the format. */
-function parseExactly(json: string, integerOf: (digits: string) => unknown): unknown {
-  if (!/\d{16}/.test(json)) return JSON.parse(json)
+function parseNumbers(json: string, numberOf: (value: number, source: string) => unknown): unknown {
   return JSON.parse(json, (_name, value: unknown, { source = '' }: { source?: string } = {}) =>
-    typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? integerOf(source) : value,
+    typeof value === 'number' ? numberOf(value, source) : value,
   )
+}
+
+/** Each number is serialized as it was written. */
+function parseVerbatim(json: string): unknown {
+  return parseNumbers(json, (value, source) => (String(value) === source ? value : rawJSON(source)))
+}
+
+function parseWithBigInts(json: string): unknown {
+  if (!/\d{16}|\de\+?\d{3}/i.test(json)) return JSON.parse(json)
+  return parseNumbers(json, (value, source) => {
+    if (!Number.isSafeInteger(value) && /^-?\d+$/.test(source)) return BigInt(source)
+    if (Number.isFinite(value)) return value
+    throw new RangeError(`${source} is too large for a 64-bit float`)
+  })
 }
