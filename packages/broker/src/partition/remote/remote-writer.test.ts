@@ -63,6 +63,7 @@ async function leader(
     lowWatermark: Number.POSITIVE_INFINITY,
     leaderRole: null,
     logStart: { remoteStartsAt: () => {} },
+    truncatedRecords: { save: async () => null },
     reads: { failed: () => {} },
     needsEpochAbove: () => {},
     restartAfter: async () => assert.fail('the log is there'),
