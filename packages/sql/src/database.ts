@@ -13,8 +13,11 @@ const INSTALL_ADVICE = `Install it beside ottla:
 const MAJOR_VERSION_MIN = 2
 /** Each thread needs buffers that cannot spill, so one for each core of a large machine would exceed the default memory limit. */
 const THREADS_MAX = 8
-/** What `SET` may change. The other settings are locked, because some of them enable downloads. */
-const OPEN_SETTINGS = ['TimeZone', 'Calendar', 'memory_limit', 'threads', 'preserve_insertion_order']
+/**
+ * What `SET` may change. The other settings are locked, because some of them enable downloads, and because a result passes through a table
+ * and so keeps its ORDER BY only with `preserve_insertion_order`.
+ */
+const OPEN_SETTINGS = ['TimeZone', 'Calendar', 'memory_limit', 'threads']
 
 export interface DatabaseOptions {
   /** Where DuckDB spills what exceeds its memory. */

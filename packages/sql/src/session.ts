@@ -96,10 +96,13 @@ export class SqlSession implements Disposable {
       for (const { topic } of await this.#resolve(await statement.tables(), { statement, topics })) {
         if (!states.has(topic)) states.set(topic, await this.#tables.stateOf(topic, { signal }))
       }
+      // The body of a view or macro has no syntax tree, so it may read any row of a topic that the statement also names.
+      const narrows =
+        this.#options.narrows && !statement.tokens.some(({ text }) => this.#definitions.has(text.toLowerCase()))
       const outcome =
         states.size === 0
           ? await this.#execute(statement, signal)
-          : await this.#executeOnTopics({ statement, topics, states, narrows: this.#options.narrows, signal })
+          : await this.#executeOnTopics({ statement, topics, states, narrows, signal })
       if (statement.definedName !== null) this.#definitions.set(statement.definedName, statement)
       return outcome ?? (await QueryResult.open(this.#database))
     } catch (error) {

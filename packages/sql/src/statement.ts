@@ -40,8 +40,9 @@ export class Statement {
     return this.#tree !== null || QUERY.test(this.outline)
   }
 
-  /** The name of the view, macro or prepared statement that it creates, in lower case. */
+  /** The name of the view, macro or prepared statement that it creates or renames, in lower case. */
   get definedName(): string | null {
+    if (/^alter view .* rename to \S+$/.test(this.outline)) return this.tokens.at(-1)!.text.toLowerCase()
     const start = DEFINITION.exec(this.outline)?.[0]
     if (start === undefined) return null
     let index = start.split(' ').length
@@ -52,7 +53,7 @@ export class Statement {
   /** The tables without their conditions. */
   async tables(): Promise<TableReference[]> {
     if (this.#tree !== null) return await tableReferences(this.#tree, async () => null)
-    return possibleTables(this.tokens).map((path) => ({ path, condition: ALWAYS, rowsMax: Infinity }))
+    return possibleTables(this.tokens).map((path) => ({ path, condition: ALWAYS, rowsMax: Infinity, columns: [] }))
   }
 
   /** Like `tables`. Call it in the transaction that runs the statement, in which `now()` is constant. */

@@ -2,6 +2,7 @@
 import { appendTo, removeFile } from './files.ts'
 import { identifier, literal } from './query/sql-text.ts'
 import { type Column, RowWriter, type RowWriterOptions } from './rows/row-writer.ts'
+import { RECORD_COLUMNS } from './rows/shape.ts'
 import { Spool } from './rows/spool.ts'
 import { type OffsetRange, Scan, type ScanOptions, type Source } from './scan.ts'
 
@@ -64,6 +65,11 @@ export class TopicSnapshot implements Disposable {
     this.#path = path
     this.#spool = new Spool((bytes) => appendTo(path, bytes))
     this.#writer = new RowWriter(this.#spool, options)
+  }
+
+  /** Whether the decoded views have the column. The name is in lower case. */
+  hasColumn(name: string): boolean {
+    return RECORD_COLUMNS.includes(name) || this.#columns.some((column) => column.name.toLowerCase() === name)
   }
 
   /** The query that defines a view. */

@@ -86,7 +86,10 @@ export class TopicTables {
     const path = join(this.#options.directory, `${this.#fileCount++}.jsonl`)
     const snapshot = await TopicSnapshot.take(source, { ...this.#options, plan, path, isRaw: view === 'raw' })
     this.#snapshots.set(key, { content, snapshot })
-    return { snapshot, isPartial: content !== fullContent }
+    const isPartial = content !== fullContent
+    const expected = references.flatMap((one) => (one.view === 'topics' || one.view === 'latest' ? one.columns : []))
+    if (!isPartial || expected.every((name) => snapshot.hasColumn(name))) return { snapshot, isPartial }
+    return await this.snapshotFor(references, { state, narrows: false, signal })
   }
 }
 

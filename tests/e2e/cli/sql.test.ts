@@ -145,6 +145,30 @@ test('JSON keeps late fields, changed types, all digits, and names that collide'
   assert.deepEqual(await csv('select late from events where _partition = 0 and _offset = 0'), ['late'])
 })
 
+test('a number keeps its digits, whatever else its column holds', async () => {
+  await fill('digits', [
+    '{"a":9007199254740993,"b":0.10000000000000001,"c":0.10000000000000001}',
+    '{"a":1e3,"b":0.123456789012345678,"c":1.5}',
+  ])
+  assert.equal((await csv('select a, b, typeof(c) from digits'))[2], '9007199254740993,0.100000000000000010,DOUBLE')
+})
+
+test('a name is a field of the topic, even if the narrowed range lacks that field', async () => {
+  await fill('sparse', ['{"n":1}', '{"n":2,"user":"ada","id":1}'])
+  assert.deepEqual(await csv('select count(user) as n from sparse where _offset = 0'), ['n', '0'])
+  const query = 'select count(*) as n from orders where id in (select id from sparse where _offset = 0)'
+  assert.deepEqual(await csv(query), ['n', '0'])
+})
+
+test('a table function, a macro or a renamed view reads the whole topic beside a narrowed reference', async () => {
+  const narrowed = 'orders o where o._offset = 0'
+  assert.deepEqual(await csv(`select sum(count) as n from histogram(orders, country), ${narrowed}`), ['n', '3'])
+  const macro = 'create macro size(t) as (select count(*) from query_table(t))'
+  assert.deepEqual(await csv(`${macro}; select size('orders') as n from ${narrowed}`), ['n', '3'])
+  const view = 'create view a as from orders; alter view a rename to b'
+  assert.deepEqual(await csv(`${view}; select count(*) as n from b`), ['n', '3'])
+})
+
 test('records that do not fit are counted, reported and available, and add no column', async () => {
   const unknownId = Buffer.from([0, 0, 0, 9, 9, 1])
   await fill('dirty', ['{"a":1}', '{"a":"x","b":', 'text', unknownId, { value: null }, '{"a":2}'])
@@ -288,6 +312,8 @@ test('conditions narrow the scan, and never change the result', async () => {
     'events where not (_offset < 100 or _offset >= 199.5)',
     `events where _offset between '10' and 20 or (_partition = 2 and _offset = 99)`,
     'events where _offset > 1e6',
+    '(select n % 2 as odd from events, range(2) where events._offset < 9 group by odd)',
+    '(select n % 2 as odd from events where _offset < 9 and _timestamp < current_timestamp group by odd)',
     `events where _timestamp > ${time} + interval 1 day`,
     `events where _timestamp >= ${time} and _partition = 1 and _timestamp < '2020-01-01 02:10:00.0005'`,
     'latest.events where _offset >= 2985 and _offset < 2990',
@@ -305,6 +331,7 @@ test('conditions narrow the scan, and never change the result', async () => {
     '(select n, 9 - _offset as _offset from events) where _offset < 5',
     'events e(_offset) where e._offset > 8000',
     '(select n from events order by n desc limit 3)',
+    '(select _partition from events group by all limit 5)',
   ]
   for (const from of [...narrowing, ...others]) {
     const query = `select count(*), sum(#1) from ${from}`
@@ -362,6 +389,10 @@ test('statements that would download an extension are rejected', async () => {
     'h',
     '9',
   ])
+})
+
+test('no setting discards the order of a result', async () => {
+  assert.match(await ottla(['sql', 'set preserve_insertion_order = false'], { code: 1 }), /locked/)
 })
 
 test('the prompt continues after an error and after Ctrl+C', async () => {

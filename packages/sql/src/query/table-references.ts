@@ -16,6 +16,8 @@ export interface SyntaxNode {
   readonly limit?: SyntaxNode
   readonly offset?: SyntaxNode
   readonly sample?: unknown
+  readonly aggregate_handling?: string
+  readonly function?: SyntaxNode
   readonly join_type?: string
   readonly ref_type?: string
   readonly left?: SyntaxNode
@@ -37,6 +39,8 @@ export interface TableReference {
   readonly condition: Condition
   /** Any this many rows give a correct result. Infinity unless the query is a plain SELECT with a LIMIT. */
   readonly rowsMax: number
+  /** The columns that the query expects, in lower case. If the table lacks one, DuckDB may bind the name to something else. */
+  readonly columns: readonly string[]
 }
 
 /** Computes a constant expression as a value of the column. Resolves with null if it has none. */
@@ -57,6 +61,10 @@ const MIRRORED = { '=': '=', '<>': '<>', '<': '>', '<=': '>=', '>': '<', '>=': '
 const STABLE_FUNCTION =
   /^([-+*/]|now|today|trunc|date_trunc|epoch_ms|make_(date|timestamp(tz)?)|to_(timestamp|[a-z]+s))$/i
 const CURRENT_TIME = /^current_(date|timestamp)$/i
+/** Unless a column has such a name, DuckDB reads it as a function. */
+const SESSION_VALUE = /^((current_|session_)?user|current_(role|catalog|schema|time)|localtime(stamp)?)$/
+/** Other table functions, such as `query_table` and `histogram`, may read a table that is named in an argument. */
+const SELF_CONTAINED_FUNCTION = /^(range|generate_series|unnest|json_(each|tree)|read_\w+)$/i
 /** The members of a SELECT that returns one row for each row of its table, apart from LIMIT. */
 const PLAIN_MEMBERS = ['type', 'cte_map', 'select_list', 'from_table', 'modifiers', 'aggregate_handling']
 
@@ -70,7 +78,8 @@ export async function tableReferences(tree: SyntaxNode, evaluate: Evaluate): Pro
     const scope = { name: (table.alias || path.at(-1)!).toLowerCase(), isAlone: select?.from_table === table, evaluate }
     const where = select?.where_clause
     const condition = where === undefined ? ALWAYS : await new ConditionReader(scope).read(where, false)
-    references.push({ path, condition, rowsMax: select !== undefined && scope.isAlone ? rowsMaxOf(select) : Infinity })
+    const rowsMax = select !== undefined && scope.isAlone ? rowsMaxOf(select) : Infinity
+    references.push({ path, condition, rowsMax, columns: select === undefined ? [] : columnsOf(select, scope) })
   }
   return references
 }
@@ -79,14 +88,15 @@ class TableFinder {
   readonly tables: SyntaxNode[] = []
   /** For a table, the SELECT whose WHERE clause may be applied to it before its joins. */
   readonly selects = new Map<SyntaxNode, SyntaxNode>()
-  /** `query()` and `query_table()` name tables in strings, and may need the rows that another reference excludes. */
+  /** A table function may read a table, and need the rows that another reference excludes. */
   hasHiddenTables = false
 
   visit(value: unknown, outerCtes: ReadonlySet<string>): void {
     if (typeof value !== 'object' || value === null) return
     const { cte_map: cteMap, ...node } = value as SyntaxNode
     const ctes = this.#visitCtes(cteMap, outerCtes)
-    if (/^query(_table)?$/i.test(node.function_name ?? '')) this.hasHiddenTables = true
+    if (node.type === 'TABLE_FUNCTION' && !SELF_CONTAINED_FUNCTION.test(node.function?.function_name ?? ''))
+      this.hasHiddenTables = true
     if (node.type === 'SELECT_NODE' && node.sample === undefined) {
       for (const table of filterableTables(node.from_table)) this.selects.set(table, value)
     }
@@ -117,12 +127,31 @@ function filterableTables(from: SyntaxNode | undefined): SyntaxNode[] {
   return isPlainJoin && !from.alias ? [...filterableTables(from.left), ...filterableTables(from.right)] : []
 }
 
+/** The unqualified names of a SELECT that are not its aliases. In a join most of them may belong to another table. */
+function columnsOf(select: SyntaxNode, { isAlone }: Scope): string[] {
+  const aliases = new Set(select.select_list!.map(({ alias }) => alias?.toLowerCase()))
+  return Object.values(select)
+    .flatMap(unqualifiedNames)
+    .filter((name) => SESSION_VALUE.test(name) || (isAlone && !aliases.has(name) && !CURRENT_TIME.test(name)))
+}
+
+/** Omits nested queries, which have their own tables. */
+function unqualifiedNames(value: unknown): string[] {
+  if (typeof value !== 'object' || value === null) return []
+  const { type, column_names: names } = value as SyntaxNode
+  if (type === 'SELECT_NODE') return []
+  if (type === 'COLUMN_REF') return names?.length === 1 ? [names[0]!.toLowerCase()] : []
+  return Object.values(value).flatMap(unqualifiedNames)
+}
+
 function rowsMaxOf(select: SyntaxNode): number {
   const [modifier, ...others] = select.modifiers ?? []
   const isColumn = (node: SyntaxNode): boolean =>
     node.class === 'COLUMN_REF' || (node.class === 'STAR' && !('replace_list' in node))
   const isPlain =
     Object.keys(select).every((member) => PLAIN_MEMBERS.includes(member)) && select.select_list!.every(isColumn)
+  // GROUP BY ALL adds no member of its own.
+  if (select.aggregate_handling !== 'STANDARD_HANDLING') return Infinity
   if (!isPlain || modifier?.type !== 'LIMIT_MODIFIER' || others.length > 0) return Infinity
   if (/percent/i.test(JSON.stringify(Object.values(modifier)))) return Infinity
   const skipped = modifier.offset === undefined ? 0 : integerOf(modifier.offset)

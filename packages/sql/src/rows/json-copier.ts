@@ -227,7 +227,9 @@ export class JsonCopier {
     if (hasExponent || integerDigits + scale > SAFE_DIGITS) {
       const text = this.#bytes.toString('latin1', start, this.#at)
       kind = scale === 0 && !hasExponent ? integerKind(text) : fractionKind(text, hasExponent)
-      if (kind === KIND.decimal || kind === KIND.text) this.#replace(start, `"${text}"`)
+      // DuckDB reprints a double with its fewest digits, which would change the number if the column becomes a DECIMAL.
+      const isReprinted = kind === KIND.fraction && !isShortest(text)
+      if (kind === KIND.decimal || kind === KIND.text || isReprinted) this.#replace(start, `"${text}"`)
     }
     // Text is the last resort for a number, and the second flag has the column reported.
     this.#note(shape, kind === KIND.text ? KIND.decimal : kind)
@@ -268,7 +270,7 @@ function integerKind(text: string): number {
   if (Number.isSafeInteger(Number(text))) return KIND.safeInteger
   if (text.length > INT64_DIGITS + 1) return KIND.decimal
   const value = BigInt(text)
-  return BigInt.asIntN(64, value) === value ? KIND.int64 : KIND.decimal
+  return BigInt.asIntN(64, value) === value ? KIND.unsafeInteger : KIND.decimal
 }
 
 /** A number is a double if the nearest double prints with the same significant digits. */
@@ -279,6 +281,11 @@ function fractionKind(text: string, hasExponent: boolean): number {
   const isDouble = String(value) === text || isSame(significantDigits(text))
   if (hasExponent) return isDouble ? KIND.double : KIND.text
   return isDouble ? KIND.fraction : KIND.decimal
+}
+
+function isShortest(text: string): boolean {
+  const shortest = String(Number(text))
+  return shortest === text || significantDigits(shortest) === significantDigits(text)
 }
 
 function significantDigits(text: string): string {

@@ -29,6 +29,8 @@ export const KIND = {
   map: 1 << 17,
   struct: 1 << 18,
   json: 1 << 19,
+  /** A JSON integer of 64 bits that a double would round. */
+  unsafeInteger: 1 << 20,
 } as const
 
 export const RECORD_COLUMNS = ['_key', '_timestamp', '_partition', '_offset', '_headers']
@@ -42,7 +44,7 @@ const DEPTH_MAX = 16
 const NESTED_FIELDS_MAX = 10_000
 const DECIMAL_DIGITS_MAX = 38
 
-const INTEGERS = KIND.int32 | KIND.safeInteger | KIND.int64
+const INTEGERS = KIND.int32 | KIND.safeInteger | KIND.unsafeInteger | KIND.int64
 const CONTAINERS = KIND.list | KIND.map | KIND.struct | KIND.json
 /** The first row that covers all kinds of a shape gives its type. */
 const SCALAR_TYPES: readonly (readonly [kinds: number, type: string])[] = [
