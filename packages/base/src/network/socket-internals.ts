@@ -3,6 +3,7 @@
  * tests/compat/node-versions.test.ts checks that every supported Node version has them.
  */
 import type { Socket } from 'node:net'
+import { Readable } from 'node:stream'
 
 interface Internals {
   [key: symbol]: unknown
@@ -61,4 +62,7 @@ export function reuseReadBuffers(socket: Socket, { nextBuffer, onRead }: ReusedR
   internals[callback] = onRead
   internals[generator] = nextBuffer
   handle.useUserBuffer(internals[buffer])
+  // With these fields, the socket's own `read` restarts reading even if the socket is paused and its stream is full. The stream calls `read`
+  // one tick after each `resume`, so a connection that was paused again in between would buffer without a bound.
+  socket.read = Readable.prototype.read
 }

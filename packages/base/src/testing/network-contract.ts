@@ -422,4 +422,38 @@ export function reusedMemoryContract(name: string, makeNetwork: () => Network): 
       assert.ok(memory.equals(big))
       assert.ok(inPlace > 0)
     }))
+
+  test(`${name}: a reader that pauses right after each resume leaves the bytes in the kernel`, () =>
+    joined(makeNetwork(), async ({ client, server }) => {
+      const [writes, backlog, small] = [1_000, 100, big.subarray(0, 1_000)]
+      const write = async (count: number): Promise<void> => {
+        for (let written = 0; written < count; written++) await client.write(small)
+      }
+      const nextTurn = () => new Promise((resolve) => setImmediate(resolve))
+      await Promise.all([write(1), server.reads(1)])
+      const { connection } = server
+      const { onData } = connection.handlers
+      const bytesIn = new Map<ArrayBufferLike, number>()
+      connection.handlers.onData = (bytes) => {
+        if (bytesIn.size === 0) connection.pause()
+        bytesIn.set(bytes.buffer, (bytesIn.get(bytes.buffer) ?? 0) + bytes.length)
+        onData(bytes)
+      }
+      // With a backlog, one read contains several TLS records. Those that are decrypted after the pause fill the socket's stream.
+      connection.pause()
+      await write(backlog)
+      connection.resume()
+      for (let turn = 0; turn < backlog; turn++) await nextTurn()
+      const writing = write(writes - backlog - 1)
+      for (let turn = 0; turn < writes; turn++) {
+        connection.resume()
+        connection.pause()
+        await nextTurn()
+      }
+      connection.resume()
+      await Promise.all([writing, server.reads(writes * small.length)])
+      // The bytes that stayed in the kernel arrive in the shared buffer, and the others in small copies.
+      const heldBytes = writes * small.length - Math.max(...bytesIn.values())
+      assert.ok(heldBytes < 256 * 1024, `the paused connection held ${heldBytes} bytes`)
+    }))
 }
