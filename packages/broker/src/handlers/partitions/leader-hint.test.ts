@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { deferred } from '@ottla/base'
 import type { PartitionImage } from '@ottla/metadata'
 import { errorName } from '@ottla/protocol'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { refuse } from '../../partition/leader/batch-validation.ts'
+import type { AppendResult } from '../../partition/leader/partition-requests.ts'
 import { call } from '../../testing/admin-fixture.ts'
 import { broker, FetchFixture, TOPIC_ID } from '../../testing/fetch-fixture.ts'
 import { produce } from '../00-produce.ts'
@@ -48,6 +51,16 @@ test('a producer also receives the leader if this broker has no replica, or has 
   assert.deepEqual(await waiting(), ['NOT_LEADER_OR_FOLLOWER', HINT, [ENDPOINT]])
   fixture.isHere = false
   assert.deepEqual(await (await produceAt(fixture, 13))(), ['NOT_LEADER_OR_FOLLOWER', HINT, [ENDPOINT]])
+})
+
+test('a producer receives the leader that was elected while its diskless batch was uploaded', async (t) => {
+  const fixture = await FetchFixture.open({ image: LED_HERE, brokers: [broker(1), broker(2)] })
+  const upload = deferred<AppendResult>()
+  t.mock.method(fixture.partition, 'append', () => ({ kind: 'storing', result: upload.promise, whenRoom: null }))
+  const waiting = await produceAt(fixture, 13)
+  await fixture.publish(LED_ELSEWHERE)
+  upload.resolve(refuse('NOT_LEADER_OR_FOLLOWER'))
+  assert.deepEqual(await waiting(), ['NOT_LEADER_OR_FOLLOWER', HINT, [ENDPOINT]])
 })
 
 test('a leader without an address on the client’s listener is still reported, and a fenced leader has no address', async () => {

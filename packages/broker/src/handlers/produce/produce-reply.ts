@@ -92,14 +92,13 @@ export class PendingReply {
 
   /** Called once, when each batch has its entry. */
   whenSafe(): ProduceReply | Promise<ProduceReply> {
-    hintLeaders(this.#parts, this.#context, this.reply)
     if (this.#pendingCount === 0) return this.#complete()
     this.#done = deferred()
     return this.#done.promise
   }
 
   #complete(): ProduceReply | Promise<ProduceReply> {
-    return this.#failures === null ? this.reply : this.#withFailures(this.#failures)
+    return this.#failures === null ? this.#withHints() : this.#withFailures(this.#failures)
   }
 
   async #withFailures(failures: readonly LateFailure[]): Promise<ProduceReply> {
@@ -108,6 +107,11 @@ export class PendingReply {
     for (const { batch, error } of failures) {
       Object.assign(batch.row!, failedRow(batch.partition.index, lateError(batch.partition, error)))
     }
+    return this.#withHints()
+  }
+
+  /** The hints are added last, because the leader may change while batches wait for replicas or for the object store. */
+  #withHints(): ProduceReply {
     hintLeaders(this.#parts, this.#context, this.reply)
     return this.reply
   }
