@@ -130,6 +130,8 @@ export interface InputProgress {
    * - `ended`: a bounded run has read all of a source topic. Repartition topics end by markers, and are never reported as ended.
    */
   readonly state: 'lagging' | 'caught-up' | 'ended'
+  /** The wall-clock time up to which `caught-up` is known to hold. The clock moves event time only that far. Default: any time. */
+  readonly confirmedMs?: number
 }
 
 /**

@@ -8,12 +8,13 @@ import {
   type JoinOptions,
   resolving,
   responding,
+  retainingVersions,
   streamTableJoin,
   subscribing,
   tableJoin,
 } from '../operators/table-joins.ts'
 import { TableLookup, type View } from '../operators/tables.ts'
-import type { Flow, Partitioning } from './graph.ts'
+import type { Flow, Node, Partitioning } from './graph.ts'
 import { checkedFunction, checkOptions } from './options.ts'
 import { append, isPartitionedLike, type Partitioned, rekeyed, repartitioned } from './plan-streams.ts'
 import { materialized, type TableFlow } from './plan-tables.ts'
@@ -37,17 +38,29 @@ export function joinStreamWithTable(stream: Flow, table: TableFlow, plan: JoinPl
   const store = stream.graph.store(name, { kind: 'stream-table join' })
   const keyed = options.on === undefined ? stream : rekeyed(stream, options.on, `"${name}"`)
   const aligned = alignedWith(keyed, { name, store: name, partitioning: table.partitioning })
+  const retainsVersions = table.isVersioned && hasPassedRepartition(aligned)
   const port = stream.graph.add({
     label: `${kind} join ${name}`,
     parents: [aligned.port, table.port],
     // Only a repartition topic needs the store.
     ...(aligned === keyed ? {} : { store }),
-    create: (scope, [next]) => [
-      streamTableJoin(new TableLookup(scope, table), { kind, combine, next: next!, skip: () => scope.skip(name) }),
-      NOWHERE,
-    ],
+    usesTime: retainsVersions,
+    create(scope, [next]) {
+      const skip = (): void => scope.skip(name)
+      const join = streamTableJoin(new TableLookup(scope, table), { kind, combine, next: next!, skip })
+      return [retainsVersions ? retainingVersions(scope, { store: table.store, join }) : join, NOWHERE]
+    },
   })
   return { ...joined(aligned, table), port }
+}
+
+function hasPassedRepartition({ port }: Flow): boolean {
+  const upstream = new Set<Node>([port.node])
+  for (const node of upstream) {
+    if ('parents' in node) for (const parent of node.parents) upstream.add(parent.node)
+    else if (node.isInternal) return true
+  }
+  return false
 }
 
 /** The second output has the late records. */

@@ -2,7 +2,7 @@
  * Both ends of a query: the typed reader, which finds the partition, and the function that serves a request from a store. Requests and
  * responses are encoded by `encodeValue`. A response has stored values, and the reader applies filters, maps and aggregators' results.
  */
-import { keyAfter, keyId, keyOf, PAGE_ENTRIES, prefixRange } from '../encoding/keys.ts'
+import { keyAfter, keyId, keyOf, prefixRange, scan } from '../encoding/keys.ts'
 import { decodeValue, encodeValue } from '../encoding/values.ts'
 import { readFixedWindows } from '../operators/fixed-windows.ts'
 import { readSessions } from '../operators/session-windows.ts'
@@ -14,6 +14,10 @@ import type { ReadonlyStore, StateAccess, StoreKey } from '../topology.ts'
 import { checkOptions } from './options.ts'
 
 const WINDOWS_PER_QUERY_MAX = 10_000
+/** A page of rows ends before this many characters, so that it fits into a response at any encoding. A larger row gets its own page. */
+const PAGE_LENGTH_MAX = 200_000
+/** Rows are read in small steps, because a page may have room for only a few. */
+const READ_ROWS_MAX = 50
 
 /** Reads the committed rows of a table, or the state of `process`. */
 export interface TableReader<K, V> {
@@ -36,6 +40,7 @@ export interface QueriedState {
 }
 
 type RowRequest = { readonly id: string } | { readonly from: StoreKey }
+type RowPage = [rows: [StoreKey, unknown][], isLast: boolean]
 
 export function tableReader(access: StateAccess, state: QueriedState): TableReader<unknown, unknown> {
   const { store, view } = state
@@ -48,13 +53,13 @@ export function tableReader(access: StateAccess, state: QueriedState): TableRead
       for (let partition = 0; partition < access.partitionCount(store); partition++) {
         for (let from: StoreKey | null = ROWS; from !== null; ) {
           const response = await access.read(store, { partition, request: encodeValue({ from }) })
-          const page = decodeValue(response) as [StoreKey, unknown][]
-          for (const [storeKey, stored] of page) {
+          const [rows, isLast] = decodeValue(response) as RowPage
+          for (const [storeKey, stored] of rows) {
             const key = keyOf(storeKey.slice(ROWS.length))
             const value = view(stored, key)
             if (value !== null) yield [key, value]
           }
-          from = page.length < PAGE_ENTRIES ? null : keyAfter(page.at(-1)![0])
+          from = isLast ? null : keyAfter(rows.at(-1)![0])
         }
       }
     },
@@ -64,8 +69,15 @@ export function tableReader(access: StateAccess, state: QueriedState): TableRead
 export function serveRows(store: ReadonlyStore, text: string): string {
   const request = decodeValue(text) as RowRequest
   if ('id' in request) return encodeValue((store.get(ROWS + request.id) as Row | undefined)?.[0] ?? null)
-  const page = store.range({ from: request.from, to: prefixRange(ROWS).to, limit: PAGE_ENTRIES })
-  return encodeValue(page.map(([key, row]) => [key, (row as Row)[0]]))
+  const rows: string[] = []
+  let length = 0
+  for (const [key, row] of scan(store, { from: request.from, to: prefixRange(ROWS).to }, READ_ROWS_MAX)) {
+    const text = encodeValue([key, (row as Row)[0]])
+    length += text.length
+    if (rows.length > 0 && length > PAGE_LENGTH_MAX) return `[[${rows.join(',')}],false]`
+    rows.push(text)
+  }
+  return `[[${rows.join(',')}],true]`
 }
 
 export function windowReader(access: StateAccess, state: QueriedState): WindowReader<unknown, unknown> {

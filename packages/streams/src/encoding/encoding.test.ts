@@ -20,6 +20,7 @@ test('values that JSON would change are restored as they were', () => {
     '{"$":["undefined"]}',
     JSON.parse('{"__proto__":{"$":1}}'),
     '\ud800',
+    Object.groupBy(['constructor', '__proto__', '$'], String),
   ]
   for (const value of [...special, ...tricky, [...special, ...tricky]])
     assert.deepEqual(decodeValue(encodeValue(value)), value)

@@ -71,11 +71,15 @@ export function keyAfter(key: StoreKey): StoreKey {
 }
 
 /** Iterates over a range of any size, one page at a time. */
-export function* scan(store: ReadonlyStore, range: { from: StoreKey; to: StoreKey }): Generator<[StoreKey, unknown]> {
+export function* scan(
+  store: ReadonlyStore,
+  range: { from: StoreKey; to: StoreKey },
+  limit = PAGE_ENTRIES,
+): Generator<[StoreKey, unknown]> {
   for (let { from } = range; ; ) {
-    const page = store.range({ from, to: range.to, limit: PAGE_ENTRIES })
+    const page = store.range({ from, to: range.to, limit })
     yield* page
-    if (page.length < PAGE_ENTRIES) return
+    if (page.length < limit) return
     from = keyAfter(page.at(-1)![0])
   }
 }

@@ -11,6 +11,7 @@
  *     bytes      base64; decoded as a Buffer
  *     map, set   an array of entries or members
  *     object     the entries of an object that has a property named "$"
+ *     bare       the entries of an object without a prototype, in which "constructor" is an ordinary name
  *
  * Instances of other classes are rejected, because they would lose their methods at the next restart.
  */
@@ -41,7 +42,7 @@ export function copyValue(value: unknown): unknown {
   if (value instanceof Map) return new Map(Array.from(value, ([key, one]) => [key, copyValue(one)]))
   if (value instanceof Set) return new Set(value)
   if (!isPlainObject(value)) return value
-  const copy = { ...value }
+  const copy: Fields = Object.getPrototypeOf(value) === null ? Object.assign(Object.create(null), value) : { ...value }
   for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyValue(copy[name])
   return copy
 }
@@ -61,7 +62,7 @@ function isJson(value: unknown, depth: number): boolean {
     for (const one of value) if (!isJson(one, depth + 1)) return false
     return true
   }
-  if (!isPlainObject(value)) return false
+  if (!isPlainObject(value) || Object.getPrototypeOf(value) === null) return false
   for (const name in value) if (name === TAG || !isJson(value[name], depth + 1)) return false
   return true
 }
@@ -80,6 +81,7 @@ function tagged(value: unknown, depth: number): unknown {
   if (value instanceof Set) return { [TAG]: ['set', Array.from(value, inner)] }
   if (!isPlainObject(value)) throw unsupported(value)
   const entries = Object.entries(value).flatMap(([name, one]) => (one === undefined ? [] : [[name, inner(one)]]))
+  if (Object.getPrototypeOf(value) === null) return { [TAG]: ['bare', entries] }
   return Object.hasOwn(value, TAG) ? { [TAG]: ['object', entries] } : Object.fromEntries(entries)
 }
 
@@ -107,5 +109,6 @@ function untagged(value: unknown): unknown {
   if (tag === 'map') return new Map(content)
   if (tag === 'set') return new Set(content)
   if (tag === 'object') return Object.fromEntries(content)
+  if (tag === 'bare') return Object.setPrototypeOf(Object.fromEntries(content), null)
   throw new TypeError(`A stored value has the unknown tag "${tag}": a newer version of Ottla may have written it`)
 }

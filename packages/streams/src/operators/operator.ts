@@ -101,6 +101,8 @@ export class Scope {
   readonly busy = new Set<{ readonly isFull: boolean }>()
   /** What operators do before a commit, with the last operator first, because operators are created in that order. */
   readonly drains: (() => void | Promise<void>)[] = []
+  /** By the store of a versioned table, the times of the repartitioned streams that join it. */
+  readonly joinedTimes = new Map<string, InputTime[]>()
   /** The wall clock at the last call of `process`. */
   nowMs = 0
   #failure: { readonly error: unknown } | null = null

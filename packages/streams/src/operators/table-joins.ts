@@ -14,9 +14,10 @@
  *     NAME           "f" left key id                      the foreign key, in an array
  *     NAME-right     "v" right key id END left key id     0
  */
+import { getOrInsert } from '@ottla/base'
 import { END, keyId, keyOf, prefixRange, scan } from '../encoding/keys.ts'
 import type { Store } from '../topology.ts'
-import { changed, type Item, mergeInputs, type Receiver, relay } from './operator.ts'
+import { changed, type Item, mergeInputs, type Receiver, relay, type Scope } from './operator.ts'
 import { derived, type TableLookup } from './tables.ts'
 
 export type JoinKind = 'inner' | 'left' | 'outer'
@@ -41,6 +42,20 @@ export function streamTableJoin(table: TableLookup, options: JoinOptions & { ski
     const row = item.key === null ? null : table.valueAt(item.key, item.timestampMs)
     if (row !== null || kind === 'left') next.push(changed(item, item.key, combine(item.value, row, item.key)))
   })
+}
+
+/** Makes the versioned table in `store` keep the history that the stream of a join has not reached yet. */
+export function retainingVersions(scope: Scope, { store, join }: { store: string; join: Receiver }): Receiver {
+  const time = { watermarkMs: -Infinity, isIdle: false }
+  getOrInsert(scope.joinedTimes, store, () => []).push(time)
+  return {
+    push: (item) => join.push(item),
+    advance(watermarkMs, isIdle) {
+      time.watermarkMs = watermarkMs
+      time.isIdle = isIdle
+      join.advance(watermarkMs, isIdle)
+    },
+  }
 }
 
 /** A result has the later timestamp of its two rows. */

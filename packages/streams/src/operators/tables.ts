@@ -102,7 +102,12 @@ export class VersionedTable extends TimedOperator implements Receiver {
   }
 
   protected expire(): boolean {
-    return this.takeDue(this.#versions, this.watermarkMs - this.#historyMs, (version) => this.#expireBefore(version))
+    // While a backlog is read, a repartitioned stream can be any distance behind the table, and still needs the versions of its time.
+    let timeMs = this.watermarkMs
+    for (const { watermarkMs, isIdle } of this.scope.joinedTimes.get(this.name) ?? []) {
+      if (!isIdle) timeMs = Math.min(timeMs, watermarkMs)
+    }
+    return this.takeDue(this.#versions, timeMs - this.#historyMs, (version) => this.#expireBefore(version))
   }
 
   #expireBefore({ timeMs, subject: id }: Scheduled): void {

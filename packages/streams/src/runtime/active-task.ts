@@ -151,7 +151,7 @@ export class ActiveTask {
   process(options: { readonly nowMs: number; readonly recordsMax: number }): number {
     const task = this.#task!
     if (this.#host.context.settings.until === 'end') this.#timestampMsMax = options.nowMs
-    for (const input of this.#inputs) this.#feed(task, input)
+    for (const input of this.#inputs) this.#feed(task, input, options.nowMs)
     return task.process(options)
   }
 
@@ -216,15 +216,14 @@ export class ActiveTask {
     return { topic, reader, position, progress: { nextOffset: offset, state: 'lagging' } }
   }
 
-  #feed(task: Task, input: Input): void {
+  #feed(task: Task, input: Input, nowMs: number): void {
     const { topic, reader } = input
     // A repartition record packs many events, so the queue is refilled only when it is empty.
     if (task.queuedCount(topic) > 0) return
     const records = this.#take(reader)
     const { nextOffset } = reader
     const state = nextOffset >= reader.position.untilOffset ? 'ended' : reader.isCaughtUp ? 'caught-up' : 'lagging'
-    if (records.length === 0 && nextOffset === input.progress.nextOffset && state === input.progress.state) return
-    input.progress = { nextOffset, state }
+    input.progress = { nextOffset, state, confirmedMs: reader.confirm(nowMs) }
     task.add(topic, records, input.progress)
     const { topology, counters } = this.#host.context
     if (topology.sourceTopics.includes(topic)) counters.processedRecords += records.length

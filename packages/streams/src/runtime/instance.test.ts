@@ -214,3 +214,39 @@ test('a mistaken option is rejected before anything is created', () =>
     await assert.rejects(start({ commitIntervalMs: '1s' }), /commitIntervalMs must be a non-negative integer/)
     await assert.rejects(start({ stateDirectory: undefined }), /stateDirectory must be the path/)
   }))
+
+test('a rebalance rolls back handlers that are too slow for it, and removes no instance', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const service = deferred<void>()
+    const app = new StreamsApp({ id: 'app' })
+    let callCount = 0
+    app
+      .stream(WORDS)
+      .map((word) => (callCount++ === 0 ? service.promise.then(() => word) : word))
+      .to(COUNTS)
+    await fixture.send(KEYS)
+    await using first = await app.start(fixture.options('first'))
+    await fixture.until(() => callCount > 0)
+    await using second = await app.start(fixture.options('second'))
+    assert.deepEqual(
+      await fixture.untilOutput(KEYS.length),
+      KEYS.map((key) => `${key}=${key}`),
+    )
+    assert.deepEqual([first.metrics().rollbacks, statusesOf(first), statusesOf(second)], [1, ['running'], ['running']])
+    service.resolve()
+  }))
+
+test('an instance lists large rows of another instance', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const app = new StreamsApp({ id: 'app' })
+    const rows = app
+      .stream(WORDS)
+      .map((word) => word.repeat(400_000))
+      .toTable('rows')
+    await using first = await app.start(fixture.options('first'))
+    await using second = await app.start(fixture.options('second'))
+    await fixture.send(KEYS)
+    for (const running of [first, second]) {
+      await fixture.until(async () => (await Array.fromAsync(running.query(rows).entries())).length === KEYS.length)
+    }
+  }))

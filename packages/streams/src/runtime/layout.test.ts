@@ -11,7 +11,7 @@ import {
 } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { StreamsApp, tumbling } from '../index.ts'
-import { counting, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
+import { COUNTS, counting, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
 import { planReset } from './reset.ts'
 
 const CHANGELOG = counting().app.compile().stores[0]!.changelogTopic
@@ -125,4 +125,31 @@ test('a reset deletes only the topics of the stopped application, and its local 
     await assert.rejects(plan(), { code: 'missing-topic' })
     await run(fixture)
     assert.deepEqual(await fixture.output(), ['a=1', 'a=1'])
+  }))
+
+for (const state of ['sizes', 'sizes-rows']) {
+  test(`after a reset of "${state}", an aggregation of a table does not subtract rows that it has not added`, () =>
+    RuntimeFixture.run(async (fixture) => {
+      const app = new StreamsApp({ id: 'app' })
+      app.table('rows', WORDS).groupBy(String).count('sizes').updates().map(String).to(COUNTS)
+      await using producer = new Producer(fixture.client)
+      await producer.send(WORDS.name, { key: 'ann', value: 'a' })
+      await run(fixture, app)
+      await (await planReset(fixture.client, { applicationId: 'app', state, signal })).execute()
+      await producer.send(WORDS.name, { key: 'ann', value: 'b' })
+      await producer.send(WORDS.name, { key: 'bob', value: 'a' })
+      await run(fixture, app)
+      assert.deepEqual(await fixture.output(), ['a=1', 'a=1', 'b=1'])
+    }))
+}
+
+test('a topology that keeps an operator but no longer reads its repartition topic is rejected', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const app = new StreamsApp({ id: 'app' })
+    app.stream(WORDS).repartition('moved').groupBy(String).count('totals')
+    await run(fixture, app)
+    await assert.rejects(run(fixture), { code: 'incompatible-state', message: /no longer reads/ })
+    await assert.rejects(run(fixture, counting().app, { retiredState: ['moved'] }), /"app-totals-repartition"/)
+    await assert.rejects(run(fixture, counting().app, { retiredState: ['totals'] }), /"app-moved-repartition"/)
+    await run(fixture, counting().app, { retiredState: ['moved', 'totals'] })
   }))

@@ -19,7 +19,7 @@ import {
 } from './catalog.ts'
 import type { InstanceContext } from './context.ts'
 import { StreamsError } from './errors.ts'
-import { checkPartitionCounts, checkStates, resetAdvice } from './state-checks.ts'
+import { checkPartitionCounts, checkRepartitions, checkStates, resetAdvice } from './state-checks.ts'
 
 /** A topic is treated as missing after this time, in ms. A new topic takes a moment to reach all brokers. */
 const TOPIC_TIMEOUT_MS = 5_000
@@ -100,7 +100,9 @@ class Preparation {
     const catalog = await readCatalog(client, this.#call)
     await this.#findInternalTopics(catalog)
     const { retiredState = [] } = settings
-    checkStates(topology, { catalog, topics: this.#topics, clusterId: client.metadata.clusterId, retiredState })
+    const stored = { catalog, topics: this.#topics, clusterId: client.metadata.clusterId, retiredState }
+    checkStates(topology, stored)
+    checkRepartitions(topology, stored)
     const partitionCounts = topology.partitionCounts(this.#counts)
     checkPartitionCounts(topology, { needed: partitionCounts, existing: this.#counts })
     if (catalog.has(COMMITTED) && topology.stores.length > 0) await this.#checkOffsets(partitionCounts)

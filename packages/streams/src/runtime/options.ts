@@ -24,7 +24,7 @@ export interface StreamsStartOptions {
   readonly queryTimeoutMs?: number
   /** What to do if input records were deleted before they were processed: fail (the default), or continue at the oldest record. */
   readonly onOutOfRange?: 'error' | 'beginning'
-  /** The names of state that the topology no longer uses. Without this, a start that also adds state is rejected as a possible rename. */
+  /** The names whose state or repartition topic the topology no longer uses. Without this, a start that might lose either is rejected. */
   readonly retiredState?: readonly string[]
   /** The replication factor of new internal topics. Default: the broker's. */
   readonly replicationFactor?: number

@@ -89,6 +89,9 @@ export class PartitionReader {
   readonly #host: ReaderHost
   #offset: number
   #error: Error | null = null
+  #confirmedMs = Number.NEGATIVE_INFINITY
+  /** The next time to confirm, and the response that confirms it. */
+  #unconfirmed = { timeMs: Number.NEGATIVE_INFINITY, answerCount: 0 }
 
   constructor(position: PartitionPosition, host: ReaderHost) {
     this.position = position
@@ -105,6 +108,19 @@ export class PartitionReader {
   get isCaughtUp(): boolean {
     const { offset, lastStableOffset, failures } = this.position
     return this.#isDrained && failures === 0 && lastStableOffset >= 0 && offset >= lastStableOffset
+  }
+
+  /**
+   * Returns the `nowMs` of an earlier call after which a fetch was both sent and completed, so `isCaughtUp` covers all records up to that
+   * time. This takes two responses, because the first may belong to a fetch that was already in flight.
+   */
+  confirm(nowMs: number): number {
+    const { answerCount } = this.position
+    if (answerCount >= this.#unconfirmed.answerCount) {
+      this.#confirmedMs = this.#unconfirmed.timeMs
+      this.#unconfirmed = { timeMs: nowMs, answerCount: answerCount + 2 }
+    }
+    return this.#confirmedMs
   }
 
   /** Returns null if no batch is buffered. Throws if the partition cannot be read. */

@@ -3,7 +3,7 @@
  * the only code that processes or commits, so the two never overlap.
  */
 import { aborted, type Deferred, deferred, type Notifier } from '@ottla/base'
-import { nextTurn, pause } from '@ottla/base/time'
+import { nextTurn, pause, type Timer } from '@ottla/base/time'
 import type { MemberIdentity } from '@ottla/client/consumer'
 import type { ActiveTask, TaskCommit } from './active-task.ts'
 import type { AssignedTasks } from './assigned-tasks.ts'
@@ -29,6 +29,12 @@ const SAVE_INTERVAL_MS = 10_000
 /** An eviction shrinks the caches to this fraction of `cacheBytesMax`. */
 const EVICTED_SHARE = 0.7
 
+/**
+ * A rebalance waits this long for asynchronous handlers, in ms, and then rolls their work back. An instance that missed the rebalance
+ * timeout would be removed and would rejoin, so two instances with slow handlers would remove each other forever.
+ */
+const HAND_OVER_MS_MAX = 20_000
+
 export interface LoopHost {
   readonly committer: Committer
   readonly boundedRun: BoundedRun | null
@@ -53,8 +59,9 @@ export class ProcessingLoop {
   #committedMs = 0
   #pendingBytesMax = PENDING_BYTES_MAX
   #savedMs: number
-  /** Ends the wait for asynchronous handlers. */
-  #draining: Deferred<unknown> | null = null
+  /** Ends the wait for asynchronous handlers, with whether they have finished. */
+  #draining: Deferred<boolean> | null = null
+  #handOverTimer: Timer | null = null
 
   constructor(context: InstanceContext, host: LoopHost) {
     this.#context = context
@@ -67,6 +74,7 @@ export class ProcessingLoop {
   /** Resolves after the work so far is committed or rolled back. */
   pause(): Promise<void> {
     this.#pausing ??= deferred()
+    if (this.#draining !== null) this.#limitDrain()
     this.#host.wakeUps.notifyAll()
     return this.#pausing.promise
   }
@@ -152,7 +160,10 @@ export class ProcessingLoop {
     if (identity === null) return false
     const { committer, boundedRun, aborting } = this.#host
     const { running } = this.#host.tasks()
-    await this.#drain(running)
+    if (!(await this.#drain(running))) {
+      await this.#rollBack(new Error(`A rebalance has waited ${HAND_OVER_MS_MAX} ms for asynchronous handlers`))
+      return true
+    }
     const commits = running.flatMap((task) => task.takeCommit() ?? [])
     if (commits.length === 0) return false
     boundedRun?.committing(commits)
@@ -169,13 +180,25 @@ export class ProcessingLoop {
     return true
   }
 
-  async #drain(tasks: readonly ActiveTask[]): Promise<void> {
+  /** Returns false if a rebalance cannot wait for the handlers any longer. */
+  async #drain(tasks: readonly ActiveTask[]): Promise<boolean> {
     this.#host.aborting.throwIfAborted()
-    const draining = deferred<unknown>()
+    const draining = deferred<boolean>()
     this.#draining = draining
-    Promise.all(tasks.map((task) => task.drain())).then(draining.resolve, draining.reject)
-    await draining.promise
-    this.#draining = null
+    Promise.all(tasks.map((task) => task.drain())).then(() => draining.resolve(true), draining.reject)
+    if (this.#pausing !== null) this.#limitDrain()
+    try {
+      return await draining.promise
+    } finally {
+      this.#handOverTimer?.cancel()
+      this.#handOverTimer = null
+      this.#draining = null
+    }
+  }
+
+  #limitDrain(): void {
+    const { timers } = this.#context.client.ports
+    this.#handOverTimer ??= timers.after(HAND_OVER_MS_MAX, () => this.#draining?.resolve(false))
   }
 
   /**

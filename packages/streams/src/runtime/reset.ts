@@ -2,8 +2,15 @@
 import type { Client } from '@ottla/client'
 import { deleteGroups, deleteTopics, describeGroups, describeTopics, type Outcome } from '@ottla/client/admin'
 import type { ErrorName } from '@ottla/protocol'
-import { catalogTopic, readCatalog, writeCatalog } from './catalog.ts'
+import { type Catalog, catalogTopic, readCatalog, writeCatalog } from './catalog.ts'
 import { StreamsError } from './errors.ts'
+
+/** By the kind of a state, the other topics of its operator, as they continue after the state's name. */
+const COMPANIONS = new Map([
+  ['table aggregation', ['rows-changelog', 'repartition']],
+  ['inner foreign-key join', ['right-changelog']],
+  ['left foreign-key join', ['right-changelog']],
+])
 
 export interface ResetOptions {
   readonly applicationId: string
@@ -34,16 +41,38 @@ export async function planReset(client: Client, options: ResetOptions): Promise<
   }
   check([description!])
   await checkStopped(client, options)
-  const entries = [...(await readCatalog(client, options))]
+  const catalog = await readCatalog(client, options)
+  const entries = [...catalog]
   const states = new Map(entries.flatMap(([topic, entry]) => (entry.type === 'state' ? [[entry.name, topic]] : [])))
   if (state === undefined) {
     const topics = entries.filter(([, { type }]) => type !== 'committed').map(([topic]) => topic)
     return { topics: [...topics, ownTopic], group: applicationId, execute: () => resetAll(client, topics, options) }
   }
-  const topic = states.get(state)
-  if (topic !== undefined) return { topics: [topic], group: null, execute: () => resetState(client, topic, options) }
+  if (states.has(state)) {
+    const topics = topicsOfOperator(catalog, { applicationId, state })
+    return { topics, group: null, execute: () => resetState(client, topics, options) }
+  }
   const names = states.size === 0 ? 'It has none' : `It has: ${[...states.keys()].join(', ')}`
   throw new StreamsError('missing-topic', `The application "${applicationId}" has no state "${state}". ${names}`)
+}
+
+/**
+ * Some operators have several topics that are valid only together. For example, an aggregation of a table that kept the record of its rows
+ * would subtract them from its new, empty groups.
+ */
+function topicsOfOperator(
+  catalog: Catalog,
+  { applicationId, state }: { applicationId: string; state: string },
+): string[] {
+  for (const [topic, entry] of catalog) {
+    if (entry.type !== 'state') continue
+    const { name, descriptor } = entry
+    const suffixes = COMPANIONS.get(descriptor.kind) ?? []
+    const topics = [topic, ...suffixes.map((suffix) => `${applicationId}-${name}-${suffix}`)]
+    if (suffixes.length > 0 && topics.includes(`${applicationId}-${state}-changelog`))
+      return topics.filter((one) => catalog.has(one))
+  }
+  return [`${applicationId}-${state}-changelog`]
 }
 
 /** The coordinator deletes only an empty group, so that comes first. The catalog comes last, because it lists the rest. */
@@ -53,10 +82,10 @@ async function resetAll(client: Client, topics: readonly string[], { application
   check(await deleteTopics(client, [catalogTopic(applicationId)], { signal }), 'UNKNOWN_TOPIC_OR_PARTITION')
 }
 
-async function resetState(client: Client, topic: string, options: ResetOptions): Promise<void> {
+async function resetState(client: Client, topics: readonly string[], options: ResetOptions): Promise<void> {
   await checkStopped(client, options)
-  check(await deleteTopics(client, [topic], { signal: options.signal }), 'UNKNOWN_TOPIC_OR_PARTITION')
-  await writeCatalog(client, new Map([[topic, null]]), options)
+  check(await deleteTopics(client, topics, { signal: options.signal }), 'UNKNOWN_TOPIC_OR_PARTITION')
+  await writeCatalog(client, new Map(topics.map((topic) => [topic, null])), options)
 }
 
 async function checkStopped(client: Client, { applicationId, signal }: ResetOptions): Promise<void> {

@@ -35,6 +35,25 @@ export function checkStates({ applicationId, stores }: Topology, stored: Stored)
   }
 }
 
+/** Records wait in a repartition topic after their input offsets are committed, so an operator that stops reading one loses them. */
+export function checkRepartitions({ applicationId, stores, repartitionTopics }: Topology, stored: Stored): void {
+  const { catalog, topics, retiredState = [] } = stored
+  for (const entry of catalog.values()) {
+    if (entry.type !== 'state' || retiredState.includes(entry.name)) continue
+    const { name, descriptor } = entry
+    // The records of an operator that was removed are not needed, except that those of repartition() belong to the operators after it.
+    if (descriptor.kind !== 'repartition' && !stores.some((store) => store.name === name)) continue
+    const sides = descriptor.kind.endsWith('stream-stream join') ? ['-left', '-right'] : ['']
+    for (const topic of sides.map((side) => `${applicationId}-${name}${side}-repartition`)) {
+      if (!topics.has(topic) || repartitionTopics.includes(topic)) continue
+      const text =
+        `The topology no longer reads the topic "${topic}", which may have unprocessed records for "${name}". Undo the change, ` +
+        `or pause the producers until the old version has processed all records, and start with retiredState: ['${name}']`
+      throw new StreamsError('incompatible-state', text)
+    }
+  }
+}
+
 /** Keys would hash to other partitions than those that have their state. */
 export function checkPartitionCounts(
   { applicationId }: Topology,

@@ -33,6 +33,7 @@ export abstract class Input {
   /** The wall-clock time from which the clock has not yet been added to the watermark. */
   #clockFromMs = Infinity
   #couldRun = false
+  #confirmedMs = Infinity
 
   constructor(scope: Scope, { topic, idleMs, feedsTable, next }: InputOptions) {
     this.scope = scope
@@ -43,11 +44,12 @@ export abstract class Input {
     this.#nextOffset = scope.context.positions.get(topic)?.offset ?? null
   }
 
-  add(records: readonly ConsumerRecord[], { nextOffset, state }: InputProgress): void {
+  add(records: readonly ConsumerRecord[], { nextOffset, state, confirmedMs = Infinity }: InputProgress): void {
     if (records.length > 0) this.#batches.push(records)
     this.queuedCount += records.length
     this.#nextOffset = nextOffset
     this.state = state
+    this.#confirmedMs = confirmedMs
   }
 
   /** Whether the task must wait for this input before it processes another. */
@@ -97,8 +99,9 @@ export abstract class Input {
     else if (!this.#couldRun) this.#clockFromMs = Math.max(this.#clockFromMs, nowMs)
     this.hadData = false
     this.#couldRun = mayRun
-    if (!isQuiet || !mayRun || nowMs < this.#clockFromMs) return false
-    const elapsedMs = Math.floor(nowMs - this.#clockFromMs)
+    // After a pause of the process, the input looks quiet until a fetch returns the records that have arrived meanwhile.
+    const elapsedMs = Math.floor(Math.min(nowMs, this.#confirmedMs) - this.#clockFromMs)
+    if (!isQuiet || !mayRun || elapsedMs < 0) return false
     if (elapsedMs >= Math.min(CLOCK_STEP_MS, this.idleMs)) {
       this.watermarkMs += elapsedMs
       this.#clockFromMs += elapsedMs

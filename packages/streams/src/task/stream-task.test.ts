@@ -139,3 +139,34 @@ test('the end markers of one bounded run do not end the next run before its slow
   }
   assert.deepEqual(output(cluster), ['[0,10]2', '[10,20]2'])
 })
+
+test('the clock moves event time only as far as a fetch has confirmed that the input has no records', async () => {
+  const app = new StreamsApp({ id: 'test', idle: 1000 })
+  counting(tumbling(10, { grace: 0 }))(app).to(OUT)
+  const cluster = new MemoryCluster(app.compile(), () => 1)
+  cluster.append('l', { key: 'a', value: 'x', timestampMs: 5 })
+  await cluster.settle()
+  const { task } = cluster.tasks[0]!.running!
+  const watermarks = [500, 3000].map((quietMs) => {
+    task.add('l', [], { nextOffset: 1, state: 'caught-up', confirmedMs: cluster.nowMs + quietMs })
+    task.process({ nowMs: cluster.nowMs + 9000, recordsMax: 1 })
+    return task.watermarkMs
+  })
+  assert.deepEqual(watermarks, [5, 2005])
+})
+
+test('a versioned table keeps its history until a repartitioned stream has passed it', async () => {
+  const cluster = clusterOf((app) =>
+    app.stream(LEFT).join('join', app.table('rates', RIGHT, { history: 10 }), { on: String, combine: pair }),
+  )
+  for (const timestampMs of [100, 200, 300, 400]) {
+    cluster.append('r', { key: 'usd', value: `${timestampMs}`, timestampMs })
+    cluster.append('l', { value: 'usd', timestampMs: timestampMs + 1 })
+  }
+  const joining = cluster.tasks.find(({ stores }) => stores.has('rates'))!
+  await cluster.step(joining)
+  cluster.close(joining)
+  await cluster.settle()
+  assert.deepEqual(output(cluster), ['usd+100', 'usd+200', 'usd+300', 'usd+400'])
+  assert.equal(joining.stores.get('rates')!.range({ from: 'h', to: 'i', limit: 10 }).length, 1)
+})
