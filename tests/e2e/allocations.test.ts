@@ -18,7 +18,8 @@ import { batchOf, connect, createTopic } from '../support/requests.ts'
 const VERSION = 12
 const TOPIC = 'orders'
 const PARTITIONS = 50
-const REQUESTS = 20
+const REQUESTS = 10
+const ROUNDS = 5
 /** About a tenth above the measured values. */
 const BOUNDS = [
   { acks: 1, requestBytesMax: 12_800, batchBytesMax: 6_000 },
@@ -47,7 +48,7 @@ for (const { acks, requestBytesMax, batchBytesMax } of BOUNDS) {
   })
 }
 
-/** The median number of promises of a request, which ignores the broker's periodic tasks, and the average number of bytes. */
+/** Returns the promises and bytes of a request. The median and the cheapest round exclude the broker's periodic tasks. */
 async function costOf(connection: RawConnection, { acks, batches }: { acks: number; batches: number }) {
   const partitionData = Array.from({ length: batches }, (_, index) => ({ index, records: batchOf(['x'.repeat(100)]) }))
   const request = { acks, timeoutMs: 30_000, topicData: [{ name: TOPIC, partitionData }] }
@@ -57,9 +58,11 @@ async function costOf(connection: RawConnection, { acks, batches }: { acks: numb
     const { responses } = decodeResponse(Produce, VERSION, (await connection.frame())!)
     assert(responses[0]!.partitionResponses.every(({ errorCode }) => errorCode === 0))
   }
-  const bytes = await bytesDuring(async () => {
+  const sendAll = async (): Promise<void> => {
     for (let i = 0; i < REQUESTS; i++) await send()
-  })
+  }
+  let bytes = Number.POSITIVE_INFINITY
+  for (let round = 0; round < ROUNDS; round++) bytes = Math.min(bytes, await bytesDuring(sendAll))
   const counts: number[] = []
   for (let i = 0; i < 11; i++) counts.push(await promisesDuring(send))
   return { bytes: Math.round(bytes / REQUESTS), promises: counts.sort((a, b) => a - b)[5] }
