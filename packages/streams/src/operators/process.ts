@@ -116,8 +116,8 @@ export class Process extends TimedOperator implements Receiver {
       this.store.put(END_KEY, this.#endMs)
     }
     const dueMs = timeMs === Infinity ? (this.#endMs ?? -Infinity) : timeMs
+    // Timers that fire at the end do not move the watermark. Otherwise the next run's earlier timers would fire as soon as they are set.
     return this.takeDue(this.#timers, dueMs + 1, (timer) => {
-      this.reach(timer.timeMs)
       this.#calls.submit({ id: timer.subject, timeMs: timer.timeMs, record: null, emitted: [] })
     })
   }

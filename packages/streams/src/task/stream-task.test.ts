@@ -170,3 +170,20 @@ test('a versioned table keeps its history until a repartitioned stream has passe
   assert.deepEqual(output(cluster), ['usd+100', 'usd+200', 'usd+300', 'usd+400'])
   assert.equal(joining.stores.get('rates')!.range({ from: 'h', to: 'i', limit: 10 }).length, 1)
 })
+
+test('a distant timer that fires at the end of a bounded run does not make the timers of the next run fire early', async () => {
+  const cluster = clusterOf((app) =>
+    app.stream(LEFT).process<string, string>('timers', {
+      onRecord: (delay, { timers }) => (delay === 'cancel' ? timers.cancel() : void timers.after(Number(delay))),
+      onTimer: ({ key, emit }) => emit(String(key)),
+    }),
+  )
+  cluster.isBounded = true
+  cluster.append('l', { key: 'distant', value: '1000', timestampMs: 0 })
+  await cluster.settle()
+  cluster.close(cluster.tasks[0]!)
+  cluster.append('l', { key: 'cancelled', value: '10', timestampMs: 100 })
+  cluster.append('l', { key: 'cancelled', value: 'cancel', timestampMs: 105 })
+  await cluster.settle()
+  assert.deepEqual(output(cluster), ['distant'])
+})
